@@ -25,7 +25,7 @@ from manager.volumes import copies
 from manager.volumes.standbys import all_standbys, standby_of
 
 from .passes import Nodes, Pass, demote, held_names, make_pass, read_standbys, remove_standbys
-from .planner import StandbyPlanner, is_undone, pause_of
+from .planner import StandbyPlanner, pause_of
 from .progress import RETRY_MS, RETRY_MS_MAX
 from .sets import StandbySet, node_fault
 
@@ -91,6 +91,7 @@ class Chores:
     def due(self) -> Iterator[Chore]:
         """Yield what is due, also if it is under way."""
         view, now_ms = self._leader.view, self._leader.now_ms()
+        self._retries = {key: e for key, e in self._retries.items() if now_ms < e[1] + RETRY_MS_MAX}
         yield from self._demotions(view)
         yield from self._cleanups(view)
         for each in self.planner.sets(view):
@@ -175,7 +176,7 @@ class Chores:
         async def attempt() -> None:
             try:
                 await run()
-                self._retries.pop(key, None)
+                self._retries[key] = 0, leader.now_ms() + RETRY_MS  # its effect may take a moment to show
             except CoveyError as error:
                 log.warning("for standbys, cannot %s: %s", key, error)
                 most_ms = PULL_RETRY_MS_MAX if what == "pull" else RETRY_MS_MAX
@@ -207,17 +208,22 @@ class Chores:
         self._missing.pop((job.node_id, image), None)
 
     def _demotions(self, view: View) -> Iterator[Chore]:
-        beside = (view.get(VolumeLocation, location_id(e.node_id, e.name)) for e in all_standbys(view))
-        undone = (each for each in beside if each is not None and is_undone(view, each))
-        for copy in (*view.find(VolumeLocation, BY_RETIRED, True), *undone):
+        """Remove what switches have left. Only its node knows whether a volume beside a standby was made from it."""
+        complete = filter(is_complete, all_standbys(view))
+        beside = (view.get(VolumeLocation, location_id(each.node_id, each.name)) for each in complete)
+        spare = (
+            e for e in beside if e is not None and not (e.claims or e.move or e.restored_ns or e.retirement)
+        )
+        for copy in (*view.find(VolumeLocation, BY_RETIRED, True), *spare):
             if not any(task.may_run for task in mounting_tasks(view, copy)):
                 yield from self._retried(copy.node_id, [copy.name], "retire", partial(self._demote, copy))
 
     async def _demote(self, copy: VolumeLocation) -> None:
+        """The node's next report deletes the location. Deleted here, a report that is under way would bring it back."""
+
         def forget(draft: Draft) -> None:
-            now = draft.get(VolumeLocation, copy.id)
-            if now is not None and now.superseded and not now.move:
-                copies.delete(draft, now)
+            if draft.get(VolumeLocation, copy.id) == copy and not copy.reported:
+                copies.delete(draft, copy)
 
         await self._leader.barrier()
         if self._leader.view.get(VolumeLocation, copy.id) == copy:

@@ -76,9 +76,11 @@ class NodeLink:
                     async with aclosing(self._node_calls.call_with_input(requests())) as responses:
                         async for _ in responses:
                             pass
-            except* CoveyError as errors:
+            except ExceptionGroup as errors:  # in Python 3.11.2, `except*` would wrap the error again
+                if errors.split(CoveyError)[1] is not None:
+                    raise
                 raise errors.exceptions[0] from None
-            except* TimeoutError:
+            except TimeoutError:
                 nodes = " to ".join(name_of_node(self._view, id) for id in (from_node_id, to_node_id))
                 raise Unavailable(
                     f"nothing of volume {volume.name} went from node {nodes} for {limits.standby_stall_s:g} s; "

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.copy_state import CopyState, copy_state
 from covey.model.names import node_name
 from covey.model.objects import Node, VolumeLocation, location_id
 from covey.model.standbys import StandbyStatus, is_complete
@@ -166,7 +165,7 @@ def name_conflict(view: View, each: StandbySet, node_id: str) -> str:
     for name in each.names:
         there = view.get(VolumeLocation, location_id(node_id, name))
         # The target of a move is the standby itself, and the leader removes a retired copy.
-        if there is not None and not (there.move or there.retirement or is_undone(view, there)):
+        if there is not None and not (there.move or there.retirement):
             remove = f"; if you do not need it: covey volume rm --force --node {node} {name}"
             return f"node {node} has a volume {name} already{'' if there.claims else remove}"
     for other in all_standbys(view):
@@ -174,14 +173,3 @@ def name_conflict(view: View, each: StandbySet, node_id: str) -> str:
         if is_foreign and other.node_id == node_id and other.name in each.names:
             return f"node {node} has the standby of another volume {other.name}"
     return ""
-
-
-def is_undone(view: View, copy: VolumeLocation) -> bool:
-    """Tell whether a copy is what a cancelled switch has made from the standby on its node."""
-    return (
-        copy_state(copy) is CopyState.LEFTOVER
-        and not copy.move
-        and any(
-            (e.node_id, e.name) == (copy.node_id, copy.name) and is_complete(e) for e in all_standbys(view)
-        )
-    )

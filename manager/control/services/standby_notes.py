@@ -22,8 +22,8 @@ def standby_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) 
         node = view.get(Node, copy.node_id)
         if node is not None and has_standby(view, copy) and satisfied(new, node) != new:
             texts.append(
-                f"the constraints exclude node {node_name(node)}, which has volume {copy.name}, so the tasks of "
-                f"{spec.name} stop until you move it: covey volume move {copy.name} --to NODE"
+                f"the constraints exclude node {node_name(node)}, which has volume {copy.name}, so new tasks of "
+                f"{spec.name} wait until you move it: covey volume move {copy.name} --to NODE"
             )
             break
     return [f"standby: {text}" for text in texts]

@@ -1,0 +1,181 @@
+"""A node's side of `proto/covey/v1/standbys.proto`, in memory. The files of a volume are a set of rows."""
+
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from covey.errors import AlreadyExists, Conflict, Corrupt, FailedPrecondition, NotFound
+from covey.v1 import standbys_pb2 as pb
+from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+
+Rows = frozenset[Hashable]
+
+
+@dataclass
+class FakeVolume:
+    data_id: str
+    rows: Rows = frozenset()
+    is_subvolume: bool = False
+    is_promoted: bool = False
+    wants_subvolume: bool = False
+
+
+class Snapshot(NamedTuple):
+    data_id: str
+    rows: Rows
+
+
+class Committed(NamedTuple):
+    snapshot_id: str
+    equal_at_ns: int
+    source_node_id: str
+
+
+class TrashEntry(NamedTuple):
+    name: str
+    rows: Rows
+    is_permanent: bool
+
+
+@dataclass
+class FakeStandbys:
+    """`in_use` tells whether a container has a volume; `on_volume` hears that one was made or removed."""
+
+    new_id: Callable[[], str]
+    in_use: Callable[[str], bool]
+    on_volume: Callable[[str], None]
+    volumes: dict[str, FakeVolume] = field(default_factory=dict)
+    snapshots: dict[str, dict[str, Snapshot]] = field(default_factory=dict)  # by volume and id
+    standbys: dict[str, Committed] = field(default_factory=dict)
+    trash: list[TrashEntry] = field(default_factory=list)
+    images: set[str] = field(default_factory=set)
+
+    def mount(self, name: str, *, has_standby: bool) -> FakeVolume:
+        """A container is about to get a volume."""
+        volume = self.volumes.setdefault(name, FakeVolume(self.new_id()))
+        volume.is_promoted = False
+        volume.is_subvolume |= (has_standby or volume.wants_subvolume) and not self.in_use(name)
+        return volume
+
+    def standby_rows(self, name: str) -> Rows | None:
+        found = self.standbys.get(name)
+        return found and self.snapshots[name][found.snapshot_id].rows
+
+    def answer(self, request: NodeCallRequest) -> NodeCallResponse:
+        kind = request.WhichOneof("kind")
+        return getattr(self, f"_{kind}")(getattr(request, kind)) or NodeCallResponse()
+
+    def send(self, volume: pb.SnapshotVolume) -> Rows:
+        """Return the rows that the snapshot has, and its parent lacks."""
+        held = self.snapshots.get(volume.name, {})
+        if not {volume.snapshot_id, volume.parent_id or volume.snapshot_id} <= held.keys():
+            raise NotFound("the snapshot or its parent is gone")
+        return held[volume.snapshot_id].rows - (
+            held[volume.parent_id].rows if volume.parent_id else frozenset()
+        )
+
+    def receive(self, volume: pb.SnapshotVolume, stream: Rows) -> None:
+        held = self.snapshots.setdefault(volume.name, {})
+        if volume.parent_id and volume.parent_id not in held:
+            raise Corrupt("the parent is missing")
+        base = held[volume.parent_id].rows if volume.parent_id else frozenset()
+        held.setdefault(volume.snapshot_id, Snapshot(volume.data_id, base | stream))
+
+    def _read_standbys(self, request: pb.ReadStandbys) -> NodeCallResponse:
+        found = pb.StandbyList(missing_images=[each for each in request.images if each not in self.images])
+        for name in sorted(request.names or (name for name, held in self.snapshots.items() if held)):
+            held = found.standbys.add(name=name, held_ids=self.snapshots.get(name, {}))
+            if standby := self.standbys.get(name):
+                held.snapshot_id, held.equal_at_ns, held.source_node_id = standby
+        return NodeCallResponse(standbys=found)
+
+    def _pull_image(self, request: object) -> None:
+        self.images.add(request.reference)
+
+    def _take_snapshot(self, request: pb.TakeSnapshot) -> NodeCallResponse:
+        if not set(request.names) <= self.volumes.keys():
+            raise NotFound("there is no such volume")
+        volumes, theirs = (
+            {name: self.volumes[name] for name in request.names},
+            {e.name: e for e in request.standbys},
+        )
+        for name, volume in volumes.items():
+            volume.is_subvolume, volume.wants_subvolume = volume.is_subvolume or not self.in_use(name), True
+        if folders := [name for name, volume in volumes.items() if not volume.is_subvolume]:
+            return NodeCallResponse(taken_snapshot=pb.TakenSnapshot(needs_restart=folders))
+        now = {name: Snapshot(volume.data_id, volume.rows) for name, volume in volumes.items()}
+        ids = {each.snapshot_id for each in theirs.values()}
+        if len(ids) == 1 and all(self.snapshots.get(name, {}).get(*ids) == now[name] for name in now):
+            return NodeCallResponse(taken_snapshot=pb.TakenSnapshot(id=ids.pop(), unchanged=True))
+        taken = pb.TakenSnapshot(id=self.new_id())
+        for name, snapshot in now.items():
+            self._keep_only(name, *theirs[name].held_ids)
+            common = (e for e in self.snapshots[name].items() if e[0] in theirs[name].held_ids)
+            parent_id = next((id for id, each in common if each.data_id == snapshot.data_id), "")
+            self.snapshots[name][taken.id] = snapshot
+            taken.volumes.add(name=name, snapshot_id=taken.id, parent_id=parent_id, data_id=snapshot.data_id)
+        return NodeCallResponse(taken_snapshot=taken)
+
+    def _keep_only(self, name: str, *ids: str) -> None:
+        kept = {*ids, self.standbys[name].snapshot_id if name in self.standbys else ""}
+        self.snapshots[name] = {id: e for id, e in self.snapshots.get(name, {}).items() if id in kept}
+
+    def _commit_standbys(self, request: pb.CommitStandbys) -> None:
+        id = request.snapshot_id
+        for name, expected in sorted(request.expected.items()):
+            if (self.standbys[name].snapshot_id if name in self.standbys else "") not in (expected, id):
+                raise Conflict("the standby has changed")
+            if id not in self.snapshots.get(name, {}):
+                raise NotFound("the snapshot was not received")
+            if name in self.volumes and not self.volumes[name].is_promoted:
+                raise AlreadyExists("the node has a volume of that name")
+        for name in sorted(request.expected):
+            old, equal_at_ns = self.standbys.get(name), request.equal_at_ns
+            if (
+                old
+                and (replaced := self.snapshots[name][old.snapshot_id]).data_id
+                != self.snapshots[name][id].data_id
+            ):
+                self.trash.append(TrashEntry(name, replaced.rows, is_permanent=False))
+            if old and old.snapshot_id == id:
+                equal_at_ns = max(equal_at_ns, old.equal_at_ns)
+            self.standbys[name] = Committed(id, equal_at_ns, request.source_node_id)
+            self._keep_only(name)
+
+    def _release_snapshots(self, request: pb.ReleaseSnapshots) -> None:
+        for name in request.names:
+            if name in self.volumes and not self.volumes[name].is_promoted:
+                self.standbys.pop(name, None)
+            self._keep_only(name, request.keep_id)
+
+    def _promote_standbys(self, request: pb.PromoteStandbys) -> None:
+        if not set(request.names) <= self.standbys.keys():
+            raise NotFound("there is no standby")
+        found = [self.standbys[name] for name in request.names]
+        id = request.snapshot_id or found[0].snapshot_id
+        if any(each.snapshot_id != id or each.equal_at_ns < request.not_before_ns for each in found):
+            raise Conflict("the standby is not of the expected moment")
+        if any(name in self.volumes and not self.volumes[name].is_promoted for name in request.names):
+            raise AlreadyExists("the node has a volume of that name")
+        for name in request.names:
+            self.volumes[name] = FakeVolume(*self.snapshots[name][id], is_subvolume=True, is_promoted=True)
+            self.on_volume(name)
+
+    def _demote_volume(self, request: pb.DemoteVolume) -> None:
+        if (volume := self.volumes.get(request.name)) is None:
+            return
+        if self.in_use(request.name):
+            raise FailedPrecondition("a task uses the volume")
+        if request.only_promoted and not volume.is_promoted:
+            raise AlreadyExists("the volume has data of its own")
+        if not volume.is_promoted:
+            self.trash.append(TrashEntry(request.name, volume.rows, request.unsent))
+        del self.volumes[request.name]
+        self.on_volume(request.name)
+
+    def _remove_standbys(self, request: pb.RemoveStandbys) -> None:
+        for name in request.names:
+            if request.keep and (rows := self.standby_rows(name)) is not None:
+                self.trash.append(TrashEntry(name, rows, is_permanent=False))
+            self.standbys.pop(name, None)
+            self.snapshots.pop(name, None)

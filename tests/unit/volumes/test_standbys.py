@@ -1,0 +1,370 @@
+"""The leader keeps a standby on a node that could run the tasks, says how far behind it is, and never costs data."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey import limits
+from covey.errors import Corrupt, FailedPrecondition, InvalidArgument, ResourceExhausted, Unavailable
+from covey.model.conditions import EFFECT_EXCLUDE
+from covey.model.missing_data import left_data, waits_for_ever
+from covey.model.objects import NodeCondition
+from covey.model.specs import Mount
+from covey.model.states import Availability, MountKind, NodeState
+from covey.parse.labelled_options import STANDBY
+from covey.validation.validate import check_service, doubts_about
+from manager.control.nodes import remove_node
+from manager.control.services.standby_notes import standby_warnings
+from manager.control.volumes.empty_start import start_empty
+from manager.metrics.manager_metrics import ManagerFacts, manager_families
+from tests.fakes.fake_standbys import Committed, FakeVolume, Snapshot
+from tests.support.planners.data_cluster import mount, with_constraints, with_mounts
+from tests.support.planners.problems import problems_of
+from tests.support.planners.scenario import FRESH, spec_with
+from tests.support.planners.standby_cluster import INTERVAL_NS, StandbyCluster
+from tests.unit.volumes.test_data_after_a_restore import backup_of, restore
+
+HOUR_S = limits.standby_node_down_ms // 1000
+COVERED = replace(with_mounts(FRESH, mount("data")), name="db", standby_ns=INTERVAL_NS)
+
+
+def troubles(cluster: StandbyCluster) -> list[str]:
+    return [f"{e.kind}: {e.cause}: {e.detail}" for e in problems_of(cluster) if e.kind.startswith("standby")]
+
+
+# --- the option ---
+
+
+@pytest.mark.parametrize(
+    ("text", "seconds"), [("on", 10), (" True", 10), ("1s", 1), ("1h", 3600), ("off", 0)]
+)
+def test_the_option_takes_a_word_or_an_interval(text: str, seconds: int) -> None:
+    assert STANDBY.parse(text) == seconds * 10**9
+
+
+@pytest.mark.parametrize("text", ["", "db", "10", "0s", "500ms", "61m", "-5s"])
+def test_other_values_are_refused(text: str) -> None:
+    with pytest.raises(InvalidArgument, match="write on, a duration from 1s to 1h, or off"):
+        STANDBY.parse(text)
+
+
+def test_a_service_that_could_never_have_a_standby_is_refused() -> None:
+    for mounts in ((), (mount("data", read_only=True),), (mount("{{.Node.ID}}"),)):
+        with pytest.raises(InvalidArgument, match="needs a writable named local volume"):
+            check_service(with_mounts(COVERED, *mounts))
+    with pytest.raises(InvalidArgument, match="only for replicated services"):
+        check_service(spec_with(COVERED, ["mode=global"]))
+
+
+def test_what_is_not_covered_and_members_get_warnings() -> None:
+    assert doubts_about(COVERED) == []
+    ((_, text),) = doubts_about(with_mounts(COVERED, mount("data"), Mount(MountKind.BIND, "/srv", "/files")))
+    assert "does not cover the bind mount at /files" in text
+    ((_, text),) = doubts_about(with_mounts(COVERED, mount("data-{{.Task.Slot}}")))
+    assert "member of clustered software" in text
+
+
+@pytest.mark.parametrize(
+    ("btrfs", "text"),
+    [("ab", "until node c, which has its data"), ("c", "until two nodes"), ("bc", "restart once")],
+)
+def test_a_new_option_says_what_will_happen(btrfs: str, text: str) -> None:
+    cluster = StandbyCluster(btrfs)
+    before = cluster.revision(cluster.add(standby=False)).spec
+    (warning,) = standby_warnings(cluster.tables, replace(before, standby_ns=INTERVAL_NS), before)
+    assert text in warning
+
+
+# --- passes ---
+
+
+def test_passes_send_differences_and_commit_nothing_and_an_idle_volume_is_not_late() -> None:
+    cluster = StandbyCluster()
+    cluster.add()
+    index, node = cluster.tables.index, cluster.nodes[cluster.status().node_id]
+    cluster.add_row("new")
+    cluster.keep(200)
+    assert (node.standby_rows("data"), len(node.images)) == ({"new"}, 1)
+    assert (cluster.calls["whole"], cluster.calls["difference"], cluster.calls["take_snapshot"]) == (1, 1, 21)
+    assert cluster.status().lag_ns <= INTERVAL_NS
+    assert (cluster.tables.index, troubles(cluster)) == (index, [])
+
+
+def test_services_that_share_volumes_have_one_node_and_one_snapshot() -> None:
+    cluster = StandbyCluster()
+    cluster.add("db", "", mount("rows"), mount("uploads"))
+    cluster.add("web", "", mount("uploads"), mount("cache"))
+    cluster.add("proxy", "", mount("cache", read_only=True), mount("logs"), standby=False)
+    cluster.keep(10)
+    assert [each.volume for each in cluster.statuses()] == ["cache", "rows", "uploads"]
+    assert len({(each.node_id, each.snapshot_id) for each in cluster.statuses()}) == 1
+    assert cluster.statuses()[0].services == ("db", "proxy", "web")
+
+
+def test_a_difference_that_fails_is_followed_by_a_whole_copy() -> None:
+    cluster = StandbyCluster()
+    cluster.add()
+    cluster.add_row("new")
+    cluster.errors["difference"] = Corrupt("no parent")
+    cluster.keep(10)
+    assert (cluster.nodes[cluster.status().node_id].standby_rows("data"), cluster.calls["whole"]) == (
+        {"new"},
+        2,
+    )
+
+
+def test_a_late_standby_is_a_problem_also_under_a_new_leader_until_it_has_caught_up() -> None:
+    cluster = StandbyCluster()
+    cluster.add()
+    cluster.errors["take_snapshot"] = ResourceExhausted("the disk is full")
+    cluster.keep(50)
+    assert troubles(cluster) == []
+    cluster.keep(20)
+    cluster.new_leader()
+    cluster.keep(2)
+    (text,) = troubles(cluster)
+    assert text.startswith("standby-late")
+    assert text.endswith("the disk is full")
+    families = {each.name: each for each in manager_families(ManagerFacts(standbys=cluster.statuses()))}
+    assert list(families["covey_standby_lag_seconds"].values.values()) == [pytest.approx(75, abs=5)]
+    assert list(families["covey_standby_up_to_date"].values.values()) == [0]
+    cluster.errors.clear()
+    cluster.keep(10)
+    assert troubles(cluster) == []
+
+
+def test_a_new_leader_raises_no_alarm_and_knows_the_lag_while_the_source_is_down() -> None:
+    cluster = StandbyCluster()
+    cluster.add()
+    cluster.keep(300, step_s=10)
+    before = cluster.status()
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.new_leader()
+    cluster.keep(2)
+    assert (cluster.status().equal_at_ns, troubles(cluster)) == (before.equal_at_ns, [])
+
+
+# --- the choice of the node ---
+
+
+def test_the_node_can_run_the_tasks_and_has_no_volume_of_that_name() -> None:
+    cluster = StandbyCluster()
+    cluster.add(standby=False, words="constraint=node.hostname!=a")
+    cluster.nodes["c"].volumes["data"].is_subvolume = True
+    cluster.volume("b", "data", used=True)
+    cluster.set_standby("svc-db", INTERVAL_NS)
+    cluster.keep(2)
+    (text,) = troubles(cluster)
+    assert "node a cannot run db.1" in text
+    assert "covey volume rm --force --node b data" in text
+    cluster.remove_volume("b", "data")
+    cluster.keep(12)
+    assert (cluster.status().node_id, troubles(cluster)) == ("b", [])
+
+
+@pytest.mark.parametrize("btrfs", ["ab", "c"])
+def test_without_btrfs_the_service_runs_on_and_has_a_problem(btrfs: str) -> None:
+    cluster = StandbyCluster(btrfs)
+    id = cluster.add()
+    (text,) = troubles(cluster)
+    assert text.startswith("standby-missing")
+    assert "needs Btrfs" in text
+    assert (len(cluster.tasks(id)), cluster.where(id)) == (1, ["c"])
+
+
+def test_data_on_several_nodes_has_no_standby() -> None:
+    cluster = StandbyCluster()
+    cluster.set_standby(cluster.deploy("db", "replicas=2", mount("data-{{.Task.Slot}}")), INTERVAL_NS)
+    cluster.keep(2)
+    (text,) = troubles(cluster)
+    assert "has its data on several nodes" in text
+
+
+def test_lack_of_room_and_of_images_is_a_problem_but_the_node_stays() -> None:
+    cluster = StandbyCluster("bc")
+    id = cluster.add()
+    cluster.describe("a", takes_snapshots=True)
+    cluster.set_node("b", availability=Availability.DRAIN)
+    cluster.keep(6)
+    assert [text.partition(":")[0] for text in troubles(cluster)] == ["standby-no-room"]
+    cluster.set_node("b", availability=Availability.ACTIVE)
+    cluster.errors["pull_image"] = Unavailable("the registry is down")
+    cluster.change(id, "image=db:2")
+    cluster.keep(20)
+    assert troubles(cluster)[0].endswith("node b cannot pull db:2: the registry is down")
+    cluster.errors.clear()
+    cluster.keep(60)
+    assert (cluster.status().node_id, troubles(cluster), "db:2" in cluster.nodes["b"].images) == (
+        "b",
+        [],
+        True,
+    )
+
+
+def test_another_node_is_chosen_after_an_hour_and_the_first_one_is_cleaned_up() -> None:
+    cluster = StandbyCluster()
+    cluster.add()
+    first, second = cluster.status().node_id, cluster.spare_node()
+    cluster.set_node(first, NodeState.DOWN)
+    cluster.keep(HOUR_S - 60, step_s=60)
+    assert cluster.status().node_id == first
+    cluster.keep(240, step_s=60)
+    assert (cluster.status().node_id, troubles(cluster)) == (second, [])
+    cluster.set_node(first, NodeState.READY)
+    cluster.keep(3)
+    assert (cluster.nodes[first].standbys, len(cluster.nodes[first].trash)) == ({}, 1)
+
+
+def test_another_node_is_chosen_when_the_first_is_removed() -> None:
+    cluster = StandbyCluster()
+    cluster.add()
+    first, second = cluster.status().node_id, cluster.spare_node()
+    cluster.write(lambda draft: remove_node(draft, first, force=True))
+    cluster.keep(3)
+    assert (cluster.status().node_id, cluster.status().equal_at_ns > 0) == (second, True)
+
+
+def test_the_standby_follows_a_move_to_a_third_node() -> None:
+    cluster = StandbyCluster()
+    cluster.add()
+    cluster.add_row("old")
+    cluster.keep(10)
+    node_id, third = cluster.status().node_id, cluster.spare_node()
+    cluster.move(third)
+    cluster.nodes[third].volumes["data"] = FakeVolume("copied", frozenset(("old", "new")), is_subvolume=True)
+    cluster.errors["whole"] = Unavailable("cut off")
+    cluster.keep(5)
+    assert (cluster.status().source_node_id, cluster.nodes[node_id].standby_rows("data")) == (third, {"old"})
+    cluster.errors.clear()
+    cluster.keep(10)
+    assert (cluster.nodes[node_id].standby_rows("data"), cluster.nodes["c"].snapshots) == ({"old", "new"}, {})
+
+
+# --- the one restart ---
+
+
+def test_all_tasks_of_an_existing_volume_restart_once() -> None:
+    cluster = StandbyCluster()
+    ids = [
+        cluster.add(name, words, standby=False)
+        for name, words in (("db", "restart=none"), ("web", "replicas=2"))
+    ]
+    cluster.set_standby(ids[0], INTERVAL_NS)
+    cluster.keep(2)
+    assert [cluster.where(id) for id in ids] == [[], []]
+    cluster.nodes["c"].mount("data", has_standby=True)
+    cluster.keep(60)
+    assert [(cluster.where(id), len(cluster.tasks(id))) for id in ids] == [(["c"], 2), (["c", "c"], 4)]
+    assert (cluster.status().equal_at_ns > 0, troubles(cluster)) == (True, [])
+
+
+def test_a_restart_that_has_not_helped_is_not_repeated() -> None:
+    cluster = StandbyCluster()
+    id = cluster.add(standby=False)
+    cluster.set_standby(id, INTERVAL_NS)
+    cluster.keep(60)
+    cluster.new_leader()
+    cluster.keep(60)
+    assert len(cluster.tasks(id)) == 2
+    assert "has stayed in use" in troubles(cluster)[0]
+
+
+@pytest.mark.parametrize(
+    ("obstacle", "text"), [("global", "global service agent"), ("condition", "could not start again")]
+)
+def test_no_task_is_stopped_in_vain(obstacle: str, text: str) -> None:
+    cluster = StandbyCluster()
+    id = cluster.add(standby=False)
+    if obstacle == "global":
+        cluster.deploy("agent", "mode=global constraint=node.hostname==c")
+    else:
+        cluster.describe("c", conditions=(NodeCondition("full", "it is full", "", effect=EFFECT_EXCLUDE),))
+    (task,) = cluster.running(id)
+    cluster.set_standby(id, INTERVAL_NS)
+    cluster.keep(20)
+    assert [each.id for each in cluster.running(id)] == [task.id]
+    assert text in troubles(cluster)[0]
+
+
+# --- it never costs data ---
+
+
+@pytest.mark.parametrize("loss", ["down", "drain", "vanished", "constraint"])
+def test_a_slot_with_a_standby_starts_empty_only_on_request(loss: str) -> None:
+    cluster = StandbyCluster()
+    id = cluster.add(words="data-wait=1s")
+    cluster.add_row("row")
+    cluster.keep(10)
+    node = cluster.nodes[cluster.status().node_id]
+    if loss == "down":
+        cluster.set_node("c", NodeState.DOWN)
+    elif loss == "drain":
+        cluster.set_node("c", availability=Availability.DRAIN, deadline_s=0.2)
+    elif loss == "vanished":
+        cluster.volume("c", "data", used=True, lost=True)
+        cluster.nodes["c"].volumes["data"].rows = frozenset()
+        cluster.crash(id)
+    else:
+        before = cluster.revision(id).spec
+        after = with_constraints(before, "node.hostname!=c")
+        assert "covey volume move data --to NODE" in standby_warnings(cluster.tables, after, before)[0]
+        cluster.update(id, lambda _: after)
+    cluster.keep(120, step_s=5)
+    assert ([waits_for_ever(each) for each in cluster.waiting(id)], node.standby_rows("data")) == (
+        [True],
+        {"row"},
+    )
+    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.run(2)
+    assert [left_data(each) is not None for each in cluster.running(id)] == [True]
+
+
+@pytest.mark.parametrize(
+    ("state", "remedy"), [(NodeState.DOWN, "node recover c"), (NodeState.READY, "move-volumes c")]
+)
+def test_the_source_cannot_be_removed(state: NodeState, remedy: str) -> None:
+    cluster = StandbyCluster()
+    cluster.add()
+    cluster.set_node("c", state)
+    with pytest.raises(FailedPrecondition, match=remedy):
+        cluster.write(lambda draft: remove_node(draft, "c", force=True))
+
+
+@pytest.mark.parametrize("how", ["off", "removed"])
+def test_an_unwanted_standby_goes_to_the_trash_once_its_source_is_safe(how: str) -> None:
+    cluster = StandbyCluster()
+    id = cluster.add()
+    node = cluster.nodes[cluster.status().node_id]
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.set_standby(id, 0) if how == "off" else cluster.remove(id)
+    cluster.keep(2 * HOUR_S, step_s=600)
+    assert (cluster.status().equal_at_ns > 0, [*node.standbys]) == (True, ["data"])
+    cluster.set_node("c", NodeState.READY)
+    cluster.keep(5)
+    assert (cluster.statuses(), node.standbys, len(node.trash), cluster.nodes["c"].snapshots) == (
+        [],
+        {},
+        1,
+        {},
+    )
+
+
+def test_a_restored_cluster_sends_and_removes_nothing_until_the_current_copy_is_confirmed() -> None:
+    cluster = StandbyCluster("ac")
+    cluster.add()
+    backup, node = backup_of(cluster), cluster.nodes["a"]
+    # After the backup the volume went to b, which has sent newer rows. Another service has got a standby, too.
+    cluster.volume("b", "data", used=True)
+    for name in ("data", "later"):
+        node.snapshots[name] = {"newer": Snapshot("data of c", frozenset(("newer",)))}
+        node.standbys[name] = Committed("newer", cluster.now_ns() + 60 * 10**9, "b")
+    cluster.calls.clear()
+    restore(cluster, backup, heard="ac", on=("a", "a"))
+    cluster.keep(30)
+    assert set(cluster.calls) == {"read_standbys"}
+    cluster.report_volumes("b")
+    cluster.keep(130)
+    assert (node.standby_rows("data"), "is not confirmed" in troubles(cluster)[0]) == ({"newer"}, True)
+    cluster.use("c")
+    cluster.keep(10)
+    assert (node.standby_rows("data"), troubles(cluster)) == (frozenset(), [])
+    assert sorted((each.name, *each.rows) for each in node.trash) == [("data", "newer"), ("later", "newer")]
