@@ -41,6 +41,7 @@ from agent.metrics.agent_metrics import agent_families, read_agent, usage_reader
 from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
 from agent.proxy.route_watcher import RouteWatcher
+from agent.runtime.oci.standbys import Standbys
 from agent.runtime.runtime import Runtime
 from agent.session.events import RouteFaultsChanged, RoutesAnswered
 from agent.session.manager_session import ManagerSession, SessionPhase
@@ -112,6 +113,7 @@ class Parts:
     blobs: BlobStore | None = None
     registries: RegistrySettings = DEFAULTS
     proxy: Proxy | None = None
+    standbys: Standbys | None = None
 
 
 _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {
@@ -167,7 +169,7 @@ class Agent:
         self._calls = CallAnswerer(self._connect_for_call, self._spawn, parts.local.calls)
         known = self._known_tasks
         self.auditor = Auditor(parts.runtime, parts.images, parts.networks, parts.names, known, parts.proxy)
-        self.collector = ImageCollector(parts.images, parts.collection, lambda: known().images)
+        self.collector = ImageCollector(parts.images, parts.collection, self._needed_images)
         parts.images.make_room = self._make_room
         self._events = NodeEvents()
         parts.runtime.trash.on_evicted = self._events.trash_evicted
@@ -196,6 +198,8 @@ class Agent:
             volumes, trash = self._parts.runtime.volumes, self._parts.runtime.trash
             self._spawn(self.collector.run(self.session.rng, trash.collect), "collection of images")
             self._spawn(trash.run(), "trash")
+            if self._parts.standbys:
+                self._spawn(self._parts.standbys.run(), "space of snapshots")
             if self._cluster_blobs:
                 self._spawn(self._cluster_blobs.run(self._is_connected), "blobs of the cluster's images")
             self._spawn(self._report_remarks(), "remarks")
@@ -258,6 +262,7 @@ class Agent:
             cluster_blobs=self._cluster_blobs,
             registries=parts.registries,
             proxy=parts.proxy,
+            standbys=parts.standbys,
             start_holds=self._action_runner.start_holds,
         )
 
@@ -271,6 +276,9 @@ class Agent:
 
     def _known_tasks(self) -> KnownTasks:
         return known_tasks(self.tasks.records.values(), self.tasks.assignments.revisions)
+
+    def _needed_images(self) -> set[str]:
+        return {*self._known_tasks().images, *(self._parts.standbys.images() if self._parts.standbys else ())}
 
     def _is_connected(self) -> bool:
         return self.session.phase is SessionPhase.OPEN
@@ -437,7 +445,9 @@ class Agent:
         while True:
             remarks = networks.remarks() + self._health_ports.remarks() + self._parts.names.remarks()
             remarks += self._parts.runtime.remarks()
-            current = session_events.RemarksChanged(remarks, networks.interfaces(), networks.last_repair())
+            snapshots = (standbys := self._parts.standbys) is not None and not standbys.fault()
+            facts = networks.interfaces(), networks.last_repair(), snapshots
+            current = session_events.RemarksChanged(remarks, *facts)
             if current != reported:
                 reported = current
                 self._inbox.put_nowait(current)

@@ -15,6 +15,7 @@ from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.server import serve_unix
 from covey.wire.services import NodeAgentService
+from covey.wire.standby_calls import refuse_standby_call
 
 AnswerAudit = Callable[[AuditQuestion], Awaitable[AuditAnswer]]
 
@@ -45,7 +46,13 @@ class LocalServer:
         self, requests: AsyncIterable[NodeCallRequest], caller: Caller
     ) -> AsyncGenerator[NodeCallResponse, None]:
         """Do something on this node."""
-        return self.calls.answer(aiter(requests))
+
+        async def checked() -> AsyncIterator[NodeCallRequest]:
+            async for each in requests:
+                refuse_standby_call(each)
+                yield each
+
+        return self.calls.answer(checked())
 
     @asynccontextmanager
     async def serving(self, path: Path) -> AsyncIterator[None]:

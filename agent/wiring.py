@@ -169,6 +169,7 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
                 blobs=BlobStore(config.state / "blobs"),
                 registries=config.registries,
                 proxy=_proxy(config, networking),
+                standbys=runtime.standbys,
             )
             session = _session(config, networking, stored, rng)
             agent = Agent(parts, session, NodeTasks(_node_facts(config)), stored)

@@ -11,6 +11,7 @@ from agent.images.image_collector import ImageCollector
 from agent.images.images import Images
 from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
+from agent.runtime.oci.standbys import Standbys
 from agent.runtime.runtime import Runtime
 from agent.tasks.events import PauseChanged, StopPlanned
 from agent.tasks.io.start_holds import StartHolds
@@ -49,6 +50,7 @@ class NodeParts:
     cluster_blobs: ClusterBlobs | None = None
     registries: RegistrySettings = DEFAULTS
     proxy: Proxy | None = None
+    standbys: Standbys | None = None
     start_holds: StartHolds = field(default_factory=StartHolds)
 
     def owner_of(self, task_id: str) -> str:

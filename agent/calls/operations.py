@@ -27,6 +27,7 @@ from .layer_operations import LayerOperations
 from .node_parts import NodeParts
 from .port_operations import PortOperations
 from .received_call import Operations, ReceivedCall
+from .standby_operations import StandbyOperations
 from .start_operations import StartOperations
 from .trash_operations import TrashOperations
 from .usage_operations import UsageOperations
@@ -97,6 +98,7 @@ def all_operations(node: NodeParts) -> Operations:
         **PathOperations().operations(),
         **PortOperations(node).operations(),
         **(RouteOperations(node.proxy).operations() if node.proxy else {}),
+        **(StandbyOperations(node, node.standbys).operations() if node.standbys else {}),
         **StartOperations(node.start_holds, service_of).operations(),
         **TrashOperations(node).operations(),
         **UsageOperations(node).operations(),

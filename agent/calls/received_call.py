@@ -1,8 +1,11 @@
 """One call of this node, as the operations see it."""
 
+# shell: reads the input of a call
+
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from dataclasses import dataclass
 
+from covey.errors import Unavailable
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 
 
@@ -20,6 +23,14 @@ class ReceivedCall:
     def task_id(self) -> str:
         """The task that is meant."""
         return self.request.task_id
+
+    async def data(self, if_cut_off: str) -> AsyncIterator[bytes]:
+        """Yield the data of the input. Raises `Unavailable` with that text if the caller hangs up before its end."""
+        async for request in self.requests:
+            if request.HasField("end_of_input"):
+                return
+            yield request.data
+        raise Unavailable(if_cut_off)
 
 
 Operation = Callable[[ReceivedCall], AsyncGenerator[NodeCallResponse, None]]

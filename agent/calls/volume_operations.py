@@ -11,7 +11,7 @@ from uuid import uuid4
 from agent.images.selection import has_labels
 from agent.runtime.node_trash import Disposal, Eviction
 from agent.runtime.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeLost, VolumeRecord, check_receives
-from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound
 from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
 from covey.model.quantity import plural
@@ -343,10 +343,5 @@ def _named(users: Sequence[VolumeUser]) -> str:
     return f"{plural(len(names), 'task')} {listed(names)}"
 
 
-async def _archive(call: ReceivedCall) -> AsyncIterator[bytes]:
-    """Yield the data of a call. Raises `Unavailable` if the caller hangs up before its end."""
-    async for request in call.requests:
-        if request.HasField("end_of_input"):
-            return
-        yield request.data
-    raise Unavailable("the archive is incomplete; the volume was not changed")
+def _archive(call: ReceivedCall) -> AsyncIterator[bytes]:
+    return call.data("the archive is incomplete; the volume was not changed")

@@ -80,6 +80,7 @@ class Container(Struct, frozen=True, kw_only=True):
     - `owner`: set if its files and log outlive it (`KeptFiles`).
     - `made_sources`: sources of bind mounts that are created as directories if they are missing.
     - `starts_empty`: volumes whose files have vanished are created anew. Otherwise they raise `VolumeLost`.
+    - `has_standby`: the volumes to which it can write become subvolumes, if they are on Btrfs.
     - `strict_confinement`: the default profiles of seccomp and AppArmor refuse what Docker's refuse.
     """
 
@@ -114,6 +115,7 @@ class Container(Struct, frozen=True, kw_only=True):
     owner: Owner | None = None
     made_sources: tuple[str, ...] = ()
     starts_empty: bool = False
+    has_standby: bool = False
     strict_confinement: bool = False
 
 

@@ -35,7 +35,7 @@ def description_after(
             return description
         case ResourcesChanged(resources):
             return replace(before, resources=resources)
-        case RemarksChanged(remarks, interfaces, last_repair):
+        case RemarksChanged(remarks, interfaces, last_repair, takes_snapshots):
             every = (*probed.remarks, *remarks)[: limits.node_remarks_max]
             networking = replace(
                 before.networking,
@@ -43,7 +43,7 @@ def description_after(
                 interfaces=interfaces[: limits.node_interfaces_max],
                 last_repair=last_repair if last_repair.at_ns else None,
             )
-            return replace(before, networking=networking)
+            return replace(before, networking=networking, takes_snapshots=takes_snapshots)
         case ConditionsChanged(conditions):
             return replace(before, conditions=conditions)
         case RouteFaultsChanged(faults):

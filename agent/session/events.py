@@ -110,11 +110,12 @@ class ResourcesChanged(Struct, frozen=True):
 
 
 class RemarksChanged(Struct, frozen=True):
-    """The problems that this host has with networks, and its interfaces, are these now."""
+    """The problems that this host has with networks, its interfaces, and whether it takes snapshots, are these now."""
 
     remarks: tuple[str, ...]
     interfaces: tuple[str, ...] = ()
     last_repair: NetworkRepair = NetworkRepair()
+    takes_snapshots: bool = False
 
 
 class ConditionsChanged(Struct, frozen=True):

@@ -91,6 +91,7 @@ def build_container(
         entrypoint=_entrypoint(spec, image.config),
         starts_empty=gave_up_lost_data(task),
         service=revision.spec.name,
+        has_standby=revision.spec.standby_ns > 0,
         strict_confinement=task.strict_confinement,
     )
     origin = _log_origin(container, log, task, revision, node)

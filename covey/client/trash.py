@@ -13,7 +13,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation
 from covey.model.quantity import ago, first_few
 from covey.model.volumes import is_volume_name
-from covey.trash.entries import OLD_COPY_CAUSE, TrashKind
+from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, TrashKind
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.trash_pb2 import ListTrash, RemoveTrash, RestoreTrash, TrashEntry
 from covey.version_gate import node_refusal, require_nodes
@@ -156,7 +156,7 @@ async def restore_trash(
 
 def _copy_warnings(item: TrashItem, name: str, before: Sequence[VolumeLocation]) -> list[str]:
     """Warn if a service could start on the wrong copy of a restored volume."""
-    if item.cause == OLD_COPY_CAUSE and name == item.name:
+    if item.cause in (OLD_COPY_CAUSE, UNSENT_CAUSE) and name == item.name:
         problem = f"volume {name} on {item.node} was an old copy, and a new service may now start on it"
     elif any(e.node_id != item.node_id and copy_state(e) is CopyState.CURRENT for e in before):
         problem = f"volume {name} also has data on another node, and a new service may start on that copy"

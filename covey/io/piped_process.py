@@ -66,6 +66,10 @@ class PipedProcess:
         if self._child.stdin is not None:
             self._child.stdin.close()
 
+    def kill(self) -> None:
+        """Kill it, if it still runs."""
+        self._child.kill()
+
     async def wait(self) -> int:
         """Wait until it ends, and return its exit code."""
         return await wait_ended(self._child)

@@ -13,6 +13,7 @@ from typing import Any
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434  # on every architecture
 _MFD_CLOEXEC = 1
 _FALLOC_FL_KEEP_SIZE = 1
+_RENAME_EXCHANGE = 2
 _PR_SET_PDEATHSIG, _PR_SET_DUMPABLE = 1, 4
 _AT_FDCWD, _STATX_INO, _STATX_BTIME = -100, 0x100, 0x800
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -49,6 +50,21 @@ def file_identity(path: os.PathLike[str]) -> str:
     _checked(_libc.statx(_AT_FDCWD, os.fsencode(path), 0, wanted, status))
     mask, inode, seconds, nanoseconds = struct.unpack_from("=I28xQ40xqI", status.raw)
     return f"{inode}@{seconds}.{nanoseconds:09}" if mask & wanted == wanted and seconds else ""
+
+
+def ioctl(descriptor: int, request: int, buffer: "ctypes.Array[ctypes.c_char]") -> None:
+    """Make a request whose argument is a buffer of any size. Other threads run meanwhile."""
+    _checked(_libc.ioctl(descriptor, ctypes.c_ulong(request), buffer))
+
+
+def syncfs(descriptor: int) -> None:
+    """Write all data of a file system to its disk."""
+    _checked(_libc.syncfs(descriptor))
+
+
+def swap_paths(first: os.PathLike[str], second: os.PathLike[str]) -> None:
+    """Give each of two files or directories the name of the other, atomically."""
+    _checked(_libc.renameat2(_AT_FDCWD, os.fsencode(first), _AT_FDCWD, os.fsencode(second), _RENAME_EXCHANGE))
 
 
 def forbid_core_dumps() -> None:

@@ -8,6 +8,8 @@ from msgspec import Struct
 
 OLD_COPY_CAUSE = "remove-old-copy"
 """The cause of a volume that was removed after its service had switched to a copy on another node."""
+UNSENT_CAUSE = "unsent-writes"
+"""The cause of a volume whose service was switched to an older standby. Only the user deletes its files."""
 
 
 class TrashKind(StrEnum):

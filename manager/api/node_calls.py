@@ -46,6 +46,7 @@ from covey.version_gate import require
 from covey.wire.codec import to_message
 from covey.wire.method import RESTRICTED, Binding, Caller, Role, bind
 from covey.wire.services import NodeCallBrokerService, NodeCallsService
+from covey.wire.standby_calls import refuse_standby_call
 from manager.api.forwarding import Forwarding
 from manager.api.registries.logins import find_login
 from manager.dispatcher.agent_session import SendToNode
@@ -112,9 +113,9 @@ class NodeCallServer:
     # --- people ---
 
     async def call_node(
-        self, requests: AsyncIterable[NodeCallRequest], caller: Caller
+        self, requests: AsyncIterable[NodeCallRequest], caller: Caller, *, is_own: bool = False
     ) -> AsyncGenerator[NodeCallResponse, None]:
-        """Have a node answer a call, and pass on requests and responses until it ends."""
+        """Have a node answer a call, and pass on requests and responses until it ends. `is_own`: this manager calls."""
         if len(self._held) >= limits.manager_calls_max:
             raise ResourceExhausted(
                 f"this manager is handling {len(self._held)} calls to nodes, which is the limit; try another manager"
@@ -123,6 +124,8 @@ class NodeCallServer:
         first = await _within(anext(source, None), NODE_CALL_FIRST_S)
         if first is None or first.WhichOneof("kind") is None:
             raise InvalidArgument("the call does not say what to do; the caller may run a newer release")
+        if not is_own:
+            refuse_standby_call(first)
         await self._store.barrier()
         self._address(first)
         if first.HasField("pull_image"):
@@ -263,7 +266,7 @@ class NodeCallServer:
         self, requests: AsyncIterable[NodeCallRequest]
     ) -> AsyncGenerator[NodeCallResponse, None]:
         """Make a call for this manager itself."""
-        return self.call_node(requests, Caller(Role.MANAGER, self._node_id))
+        return self.call_node(requests, Caller(Role.MANAGER, self._node_id), is_own=True)
 
     def is_pulling(self, node_id: str, digest: str) -> bool:
         """Tell whether this manager holds a call that has a node pull the cluster's image with this digest."""

@@ -278,10 +278,15 @@ def _freezer(trees: Sequence[CgroupHierarchy]) -> CgroupHierarchy:
 
 def set_frozen(trees: Sequence[CgroupHierarchy], path: str, *, frozen: bool) -> None:
     """Begin to freeze the processes in cgroup `path` and below, or let them go on."""
+    file, word = freeze_switch(trees, path, frozen=frozen)
+    file.write_text(word)
+
+
+def freeze_switch(trees: Sequence[CgroupHierarchy], path: str, *, frozen: bool) -> tuple[Path, str]:
+    """The file to which `set_frozen` writes, and what."""
     if (tree := _freezer(trees)).v2:
-        (_place(tree, path) / "cgroup.freeze").write_text("1" if frozen else "0")
-    else:
-        (_place(tree, path) / "freezer.state").write_text("FROZEN" if frozen else "THAWED")
+        return _place(tree, path) / "cgroup.freeze", "1" if frozen else "0"
+    return _place(tree, path) / "freezer.state", "FROZEN" if frozen else "THAWED"
 
 
 def is_frozen(trees: Sequence[CgroupHierarchy], path: str) -> bool:

@@ -40,7 +40,6 @@ from covey.trash.folders import TRASH
 from . import cgroups
 from .bundle import Bundle, ContainerRecord, RecordedPhase
 from .container_handle import ContainerHandle
-from .copying_volumes import CopyingVolumes
 from .docker_socket import GatewaySockets
 from .garbage import ContainerPaths, LiveContainer, Rootfs, audit_garbage, find_garbage
 from .host_info import HostInfo, probe_host
@@ -60,12 +59,15 @@ from .io.programs import OciPrograms
 from .io.shutdown_order import ShutdownOrder
 from .io.trace_remover import TraceRemover
 from .io.trash import Trash
+from .io.volume_holders import VolumeHolders
 from .io.volume_mounts import VolumeMounts
 from .memory_files import MemoryFiles
 from .mounts import unmount
 from .preparation import Preparation, check_id
 from .runtime_errors import has_ended_before_start
 from .secret_variables import withdraw_values
+from .snapshot_volumes import SnapshotVolumes
+from .standbys import Standbys
 from .volume_records import VolumeRecords, volumes_of
 from .volumes import Volumes
 
@@ -114,7 +116,10 @@ class OciRuntime:
         volumes = Volumes(self._volumes_dir)
         self.trash = Trash(state_dir, trash_policy)
         records = VolumeRecords(volumes, self._volumes_dir)
-        self.volumes = CopyingVolumes(volumes, records, self._volume_mounts, self.trash)
+        self._handles: dict[str, ContainerHandle] = {}
+        holders = VolumeHolders(self._handles, self._host)
+        self.volumes = SnapshotVolumes(volumes, records, self._volume_mounts, self.trash, holders)
+        self.standbys = Standbys(self.volumes, self.trash)
         self._preparation = Preparation(
             self._host,
             volumes,
@@ -124,7 +129,6 @@ class OciRuntime:
             gateway or GatewaySockets(),
             cdi_dirs,
         )
-        self._handles: dict[str, ContainerHandle] = {}
         self._slots = asyncio.Semaphore(CONTAINER_STARTS_AT_ONCE)
         self._log_keeper: asyncio.Task[None] | None = None
         self._conmon_moves = False
@@ -164,6 +168,7 @@ class OciRuntime:
         with logged_cleanup("the mounts of removed containers"):
             await asyncio.to_thread(self._volume_mounts.release_others, self._handles)
         await self.volumes.open({name for _, record in self._running() for name in record.volumes or ()})
+        await self.standbys.open()
         await self._shutdown_order.update()
         self._log_keeper = asyncio.create_task(rotate_logs(self._running, reopen_log))
 
@@ -204,7 +209,7 @@ class OciRuntime:
             raise
 
     async def _create(self, container: Container, bundle: Bundle) -> int:
-        async with self.kept.lending(container) as kept:
+        async with self.volumes.starting(container), self.kept.lending(container) as kept:
             return await self._create_with(container, bundle, kept)
 
     async def _create_with(self, container: Container, bundle: Bundle, kept: Bundle | None) -> int:
@@ -276,6 +281,7 @@ class OciRuntime:
                 f"container {container_id} is {handle.record.phase}: it cannot be started"
             )
         async with self._slots:
+            await self.volumes.holders.wait_thawed(handle)
             self._record_phase(handle, RecordedPhase.STARTING)
             await self.kept.note_started(handle)
             fifo = None if handle.record.has_hooks else await self._programs.start_fifo(container_id)
@@ -389,6 +395,7 @@ class OciRuntime:
             raise FailedPrecondition(f"container {container_id} is paused; unpause it first")
         # The command gets the same profile, so it must be loaded.
         await asyncio.to_thread(self._preparation.apparmor.profile)
+        await self.volumes.holders.wait_thawed(handle)
         return handle
 
     async def _check_running(self, handle: ContainerHandle) -> None:

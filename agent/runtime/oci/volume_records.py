@@ -20,8 +20,8 @@ import shutil
 import threading
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from uuid import uuid4
 
@@ -36,7 +36,7 @@ from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArg
 from covey.io import files
 from covey.io.files import sync_directory, write_atomic
 from covey.io.host_mounts import HostMounts, NotMounted, file_system_of, mounted_types
-from covey.io.syscalls import file_identity
+from covey.io.syscalls import file_identity, swap_paths
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.specs import Mount
@@ -268,6 +268,16 @@ class VolumeRecords:
                 self._remember(name, volume, mounted_types())
                 self.changes += 1
 
+    def swap_directory(self, name: str, copy: Path) -> None:
+        """Swap a volume's directory with a complete copy of it. After a crash, it counts as moved to another disk."""
+        with self._lock:
+            if (volume := self.read(name)) is not None:
+                self._refuse_lost(name, volume)
+                swap_paths(copy, self._volumes.named(name))
+                sync_directory(self._directory_of(name))
+                if self._used.read(name) is not None:
+                    self._remember(name, volume, mounted_types())
+
     def accept_files(self, name: str) -> None:
         """See `NodeVolumes.accept_files`."""
         with self._lock:
@@ -403,13 +413,21 @@ class VolumeRecords:
         with self._lock:
             found = self.read(volume.name)
             if found is None:
-                return self._make(replace(volume, used=False), with_data=not volume.options)
+                return self._make(replace(volume, used=False), None if volume.options else _make_empty)
         if volume.options and found.options != volume.options:
             raise AlreadyExists(
                 f"volume {volume.name} already exists, with {_described(found.options)}; "
                 "choose another name, or remove it"
             )
         return found
+
+    def create_filled(self, volume: VolumeRecord, fill: Callable[[Path], None]) -> None:
+        """Create a volume whose directory `fill` makes. Raises `AlreadyExists`."""
+        with self._lock:
+            if self.read(volume.name) is not None:
+                raise AlreadyExists(f"volume {volume.name} has just been created on this node; try again")
+            made = self._make(replace(volume, used=False), fill)
+            self._remember(made.name, made, mounted_types())
 
     def use(self, container: Container) -> Container:
         """Create the volumes that a container needs; returns it with their options.
@@ -446,7 +464,7 @@ class VolumeRecords:
             # `Volumes.fill` creates `data` later, so that the files from the image appear there atomically.
             made_for = f"{service}:{mount.target}" if service and ANONYMOUS_LABEL in mount.labels else ""
             new = VolumeRecord(name, mount.labels, options, used=not mount.read_only, made_for=made_for)
-            made = self._make(new, with_data=False)
+            made = self._make(new, None)
             if made.used:
                 self._remember(name, made, mounted_types())
             return mount
@@ -478,6 +496,14 @@ class VolumeRecords:
             if uses not in (None, self._uses[name]):
                 raise Conflict(f"a task has just begun to use volume {name}; try again")
             self._closed.add(name)
+
+    @contextmanager
+    def while_open(self, name: str) -> Iterator[None]:
+        """Let no removal or exchange of files begin during the block. Raises `Unavailable` if one has."""
+        with self._lock:
+            if name in self._closed:
+                raise Unavailable(f"volume {name} is being restored or removed")
+            yield
 
     def reopen(self, name: str) -> None:
         """Undo `close`."""
@@ -514,13 +540,12 @@ class VolumeRecords:
     def _directory_of(self, name: str) -> Path:
         return self._volumes.named(name).parent
 
-    def _make(self, volume: VolumeRecord, *, with_data: bool) -> VolumeRecord:
+    def _make(self, volume: VolumeRecord, fill: Callable[[Path], None] | None) -> VolumeRecord:
         made = replace(volume, created_ns=volume.created_ns or time.time_ns())
         fresh = self.directory / f".new-{uuid4().hex}"
         fresh.mkdir(mode=0o711, parents=True)
-        if with_data:
-            (fresh / "data").mkdir()
-            (fresh / "data").chmod(0o755)
+        if fill is not None:
+            fill(fresh / "data")
         elif not volume.options:
             (fresh / UNFILLED).touch()
         self._write(fresh, made)
@@ -534,6 +559,11 @@ class VolumeRecords:
         # The file must keep the private mode that `write_atomic` gives it, because options may have passwords.
         write_atomic(directory / _FILE, msgspec.json.encode(volume))
         self.changes += 1
+
+
+def _make_empty(data: Path) -> None:
+    data.mkdir()
+    data.chmod(0o755)
 
 
 class _MountSource(msgspec.Struct):

@@ -22,19 +22,22 @@ from covey.io.files import write_atomic
 from covey.io.trees import remove_tree, walk_tree
 from covey.model.volumes import is_volume_name
 
+from .io import subvolumes
 from .open_in_root import directory_in_root
 
 UNFILLED = "unfilled"
 UNWRITTEN = "unwritten"  # exists from a restore until a container gets write access
+DATA_ID = "data-id.json"  # see `snapshot_volumes.py`
 _FILLED = "filled.json"
 
 
 class Volumes:
-    """The volumes of one node. Safe to use from several threads."""
+    """The volumes of one node. Safe to use from several threads. New directories of `as_subvolumes` are such."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._locks: dict[str, threading.Lock] = defaultdict(threading.Lock)
+        self.as_subvolumes = set[str]()
 
     def named(self, name: str) -> Path:
         """Where the data of volume `name` is."""
@@ -119,12 +122,22 @@ class Volumes:
         with directory_in_root(rootfs, target) as source:
             if source is None and data.exists():
                 return
-            fresh.mkdir(mode=0o755)
+            if name in self.as_subvolumes and not data.exists() and subvolumes.is_on_btrfs(data):
+                subvolumes.create(fresh)
+            else:
+                fresh.mkdir(mode=0o755)
             if copy and source is not None:
                 _copy_tree(source, fresh)
         self._note_filled(name, fresh)
         if not data.exists():
             fresh.rename(data)
+            return
+        if subvolumes.is_subvolume(
+            data
+        ):  # nothing can be renamed into it, so a crash may leave it half-filled
+            _copy_tree(fresh, data)
+            self._note_filled(name, data)
+            remove_tree(fresh)
             return
         _copy_owner(fresh.stat(), fresh, data)
         for each in list(fresh.iterdir()):

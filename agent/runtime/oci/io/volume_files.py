@@ -13,17 +13,20 @@ says why on stderr. What it says there before it exits with 0 is a warning.
 * `confirm DIRECTORY STAGE` completes an exchange that was interrupted, and fails unless the directory has the new files.
   The old ones are in `STAGE/away` then. After an exchange that has failed, the new ones are in `STAGE/refused`.
 * `tidy DIRECTORY STAGE` completes an exchange that was interrupted, if there was one, and deletes the stage.
+* `copy DIRECTORY TARGET` copies files into an empty directory, by reflinks if it can, and writes them to the disk.
 * `delete DIRECTORY` deletes a directory.
 """
 
-import ctypes
 import errno
 import os
 import resource
 import shutil
+import signal
+import subprocess
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
+from functools import partial
 from typing import BinaryIO, TextIO
 
 if __name__ == "__main__":  # with -I and -S, Python finds only the standard library
@@ -35,6 +38,7 @@ from covey.archives.entry import shown
 from covey.archives.packing import Packing
 from covey.archives.unpacking import Unpacking, UnpackRules
 from covey.errors import CoveyError
+from covey.io.syscalls import signal_when_parent_ends, syncfs
 from covey.io.trees import remove_tree
 
 STAGE = ".covey-restore"
@@ -43,6 +47,7 @@ _PIECE_BYTES = 256 * 1024
 _PROGRESS_BYTES = 4 * 1024 * 1024  # between two lines of `digest`
 _RECORD_BYTES = 10_240  # tar reads and writes so much at a time
 _ATTRIBUTES_NAMED = 5  # in a warning
+_SUBVOLUME_INODE = 256
 _PATH_CHARS = 300  # of a path in an error, whose end would be cut off otherwise
 _REMEDIES = {
     **dict.fromkeys((errno.ENOSPC, errno.EDQUOT), "; free some space there"),
@@ -84,7 +89,7 @@ def unpack(stage: str, source: BinaryIO) -> str:
             while piece := source.read(_PIECE_BYTES):
                 unpacking.add(piece)
             unpacking.finish()
-        _sync(new)
+        syncfs(new)
     if not (refused := unpacking.refused_attributes):
         return ""
     named = [
@@ -125,6 +130,9 @@ def resume(directory: str, stage: str) -> None:
     ready, old, away = (f"{stage}/{name}" for name in ("ready", "old", "away"))
     if not os.path.isdir(ready) or any(map(_is_foreign, (stage, ready, old, away))):
         return
+    if needs_copy(directory, ready):
+        _resume_by_copying(directory, stage)
+        return
     try:
         if not os.path.isdir(away):
             os.makedirs(old, exist_ok=True)
@@ -144,6 +152,63 @@ def resume(directory: str, stage: str) -> None:
     _sync_directory(directory)
     os.rename(ready, f"{stage}/done")
     _sync_directory(stage)
+
+
+def needs_copy(directory: str, new: str) -> bool:
+    """Whether one of two directories is a subvolume of Btrfs, whose files cannot be renamed to the other."""
+    first, second = os.stat(directory), os.stat(new)
+    return first.st_dev != second.st_dev and _SUBVOLUME_INODE in (first.st_ino, second.st_ino)
+
+
+def _resume_by_copying(directory: str, stage: str) -> None:
+    """Do as `resume`. `ready` and `away` stay complete, so each step can begin again."""
+    ready, old, away = (f"{stage}/{name}" for name in ("ready", "old", "away"))
+    try:
+        if not os.path.isdir(away):
+            remove_tree(old)
+            os.mkdir(old)
+            copy(directory, old)
+            os.rename(old, away)
+            _sync_directory(stage)
+        _clear(directory)
+        copy(ready, directory)
+    except OSError:
+        if os.path.isdir(away):
+            with suppress(OSError):  # what cannot be deleted is old, and `copy` leaves it
+                _clear(directory)
+            copy(away, directory)
+        os.rename(ready, f"{stage}/refused")
+        raise
+    os.rename(ready, f"{stage}/done")
+    _sync_directory(stage)
+
+
+def _clear(directory: str) -> None:
+    """Delete all that can be deleted in a directory, and then raise the first error."""
+    failures = list[OSError]()
+    for name in os.listdir(directory):
+        try:
+            remove_tree(f"{directory}/{name}")
+        except OSError as error:
+            failures.append(error)
+    if failures:
+        raise failures[0]
+
+
+def copy(source: str, target: str) -> None:
+    """Copy the files that a directory lacks, and the owner, mode and attributes of the top. No task may write there."""
+    for name in set(attributes.names(target)) - set(attributes.names(source)):
+        os.removexattr(target, name)
+    argv = ["cp", "--archive", "--preserve=xattr", "--update", "--reflink=auto", "--", f"{source}/.", target]
+    # A copy that outlived this process could go on while the next one deletes.
+    dies_with_us = partial(signal_when_parent_ends, signal.SIGKILL)
+    done = subprocess.run(argv, stderr=subprocess.PIPE, preexec_fn=dies_with_us, check=False)
+    if done.returncode:
+        raise OSError(
+            done.stderr.decode(errors="replace").partition("\n")[0][-_PATH_CHARS:] or "cp was killed"
+        )
+    with _opened(target) as fd:
+        syncfs(fd)
 
 
 def _is_foreign(path: str) -> bool:
@@ -180,13 +245,6 @@ def _keeping_time(directory: str) -> Iterator[None]:
     os.utime(directory, ns=(status.st_atime_ns, status.st_mtime_ns))
 
 
-def _sync(fd: int) -> None:
-    """Write all data of a file system to its disk."""
-    if ctypes.CDLL(None, use_errno=True).syncfs(fd) != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, os.strerror(number))
-
-
 def _sync_directory(path: str) -> None:
     with _opened(path) as fd:
         os.fsync(fd)
@@ -209,6 +267,8 @@ def main(work: str, *paths: str) -> int:
                 os.stat(f"{paths[1]}/done")
             case "tidy":
                 tidy(*paths)
+            case "copy":
+                copy(*paths)
             case "delete":
                 remove_tree(paths[0])
             case _:

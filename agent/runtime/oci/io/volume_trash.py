@@ -3,9 +3,9 @@
 from msgspec.structs import replace
 
 from agent.runtime.node_volumes import VolumeRecord
-from agent.runtime.oci.volumes import UNWRITTEN, Volumes
+from agent.runtime.oci.volumes import DATA_ID, UNWRITTEN, Volumes
 from covey.io import files
-from covey.trash.entries import TrashKind, TrashNote
+from covey.trash.entries import UNSENT_CAUSE, TrashKind, TrashNote
 from covey.trash.folders import names_in
 
 from .trash import TURNED_OFF, Trash
@@ -23,6 +23,7 @@ def removal_note(volumes: Volumes, volume: VolumeRecord, cause: str) -> TrashNot
     if data.is_symlink() or data.parent.is_symlink() or not names_in(data):
         return None
     note = replaced_note(volume, cause, unwritten=data.with_name(UNWRITTEN).exists())
+    note = replace(note, pinned=cause == UNSENT_CAUSE)
     if not volume.anonymous:
         return replace(note, kind=TrashKind.VOLUME)
     service = volume.made_for.partition(":")[0]
@@ -34,6 +35,7 @@ def plan_exchange(trash: Trash, volumes: Volumes, volume: VolumeRecord, cause: s
     name, data = volume.name, volumes.named(volume.name)
     unwritten = data.with_name(UNWRITTEN).exists()
     files.remove(data.with_name(UNWRITTEN))
+    files.remove(data.with_name(DATA_ID))
     if cause is None or volume.options:
         return ""
     note = replaced_note(volume, cause, unwritten=unwritten)

@@ -1,0 +1,135 @@
+"""The snapshots and standbys of a node on disk, in `STATE/volumes/.standby`. All of it blocks, and raises `OSError`.
+
+* `NAME/ID/data` is a read-only snapshot of volume NAME, taken or received, with `snapshot.json` beside it. It is made in
+  a folder `.new-*`, and gets its name when it is complete.
+* `.committed.json` says which snapshots are the standbys. It is one file, so that several volumes change at once.
+
+No volume's name begins with a dot, so no release takes these for volumes. Only root can enter, as streams carry devices
+and setuid programs.
+"""
+
+# shell: gives folders that are renamed later random names
+
+import errno
+import os
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from uuid import uuid4
+
+import msgspec
+
+from covey.errors import Unavailable
+from covey.io import files
+from covey.io.trees import remove_tree
+from covey.model.volumes import is_volume_name
+from covey.trash.folders import names_in
+
+from . import subvolumes
+
+DATA = "data"
+_NOTE = "snapshot.json"
+
+
+class SnapshotNote(msgspec.Struct, frozen=True):
+    """What a snapshot has of its volume besides the files. See `SnapshotVolume` in standbys.proto."""
+
+    data_id: str
+    labels: dict[str, str] = {}
+
+
+class Standby(msgspec.Struct, frozen=True):
+    """See `CommitStandbys` in standbys.proto. `is_promoted`: the node's volume of this name was made from it."""
+
+    snapshot_id: str
+    note: SnapshotNote
+    equal_at_ns: int = 0
+    source_node_id: str = ""
+    images: tuple[str, ...] = ()
+    is_promoted: bool = False
+
+
+class SnapshotFolders:
+    """The snapshots below the directory of the volumes. One thread at a time may change them."""
+
+    def __init__(self, volumes: Path) -> None:
+        self.root = volumes / ".standby"
+        self._committed = self.root / ".committed.json"
+
+    def names(self) -> Sequence[str]:
+        """The volumes that have snapshots."""
+        return sorted(filter(is_volume_name, names_in(self.root)))
+
+    def data(self, name: str, id: str) -> Path:
+        """Where the files of a snapshot are."""
+        return self.root / name / id / DATA
+
+    def held(self, name: str) -> Mapping[str, SnapshotNote]:
+        """The complete snapshots of a volume by their ids, the oldest first."""
+        found = dict[str, SnapshotNote]()
+        for id in sorted(names_in(self.root / name)):
+            with suppress(
+                FileNotFoundError, msgspec.DecodeError
+            ):  # a power loss or a deletion has cut it off
+                note = msgspec.json.decode((self.root / name / id / _NOTE).read_bytes(), type=SnapshotNote)
+                if subvolumes.is_subvolume(self.data(name, id)):
+                    found[id] = note
+        return found
+
+    def standbys(self) -> dict[str, Standby]:
+        """The standbys, by the names of their volumes."""
+        try:
+            return msgspec.json.decode(self._committed.read_bytes(), type=dict[str, Standby])
+        except FileNotFoundError:
+            return {}
+        except msgspec.DecodeError as error:
+            raise Unavailable(
+                f"{self._committed} is damaged ({error}); delete it to have the standbys copied again"
+            ) from error
+
+    def commit(self, standbys: Mapping[str, Standby]) -> None:
+        """Replace all standbys, durably."""
+        files.write_atomic(self._committed, msgspec.json.encode(standbys))
+
+    def new_folder(self) -> Path:
+        """Make a folder in which `DATA` can be made."""
+        if not self.root.exists():
+            files.make_private_directory(self.root)
+        (folder := self.root / f".new-{uuid4().hex}").mkdir()
+        return folder
+
+    def add(self, folder: Path, name: str, id: str, note: SnapshotNote) -> None:
+        """Give a new folder its place. Its files must be on the disk."""
+        (folder / _NOTE).write_bytes(msgspec.json.encode(note))
+        (self.root / name).mkdir(exist_ok=True)
+        delete_folder(self.root / name / id)
+        folder.rename(self.root / name / id)
+
+    def prune(self, name: str, keep: Collection[str], busy: Collection[Path]) -> bool:
+        """Delete a volume's snapshots, except its standby, `keep` and `busy`. Tells whether there were any."""
+        standby = self.standbys().get(name)
+        ids = set(names_in(self.root / name)) - {*keep, standby.snapshot_id if standby else ""}
+        doomed = {self.root / name / id for id in ids} - {*busy}
+        for each in doomed:
+            delete_folder(each)
+        if (self.root / name).exists() and not names_in(self.root / name):
+            (self.root / name).rmdir()
+        return bool(doomed)
+
+    def delete_leftovers(self) -> None:
+        """Delete what an earlier agent has left unfinished."""
+        for each in self.root.glob(".new-*"):
+            delete_folder(each)
+        files.remove_leftovers(self.root)
+
+
+def delete_folder(folder: Path) -> None:
+    """Delete a folder with the subvolumes at its top. It may be missing."""
+    for each in filter(subvolumes.is_subvolume, (folder / name for name in names_in(folder))):
+        try:
+            subvolumes.destroy(each)
+        except OSError as error:
+            if error.errno != errno.ENOTEMPTY:  # those with others inside are deleted file by file
+                raise
+    if os.path.lexists(folder):
+        remove_tree(folder)

@@ -1,0 +1,106 @@
+"""Subvolumes of Btrfs, by the ioctls of `linux/btrfs.h` (Linux 4.18). All of it blocks, and raises `OSError`."""
+
+import ctypes
+import errno
+import os
+import struct
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import NamedTuple
+from uuid import UUID
+
+from covey.io.host_mounts import file_system_of, mounted_types
+from covey.io.syscalls import ioctl, syncfs
+
+_CREATE, _DESTROY, _SNAPSHOT = 0x5000940E, 0x5000940F, 0x50009417
+_FS_INFO, _INFO, _CHILDREN = 0x8400941F, 0x81F8943C, 0xD000943D
+_READ_ONLY = 2
+_TOP_INODE = 256
+
+
+class Subvolume(NamedTuple):
+    """`origin` is the `uuid` of what it is a snapshot of. `changed` is the last transaction that changed a file."""
+
+    uuid: str
+    origin: str
+    is_received: bool
+    changed: int
+
+
+def is_on_btrfs(path: Path) -> bool:
+    """Tell whether a path, which need not exist, is on Btrfs."""
+    return file_system_of(str(path), mounted_types()) == "btrfs"
+
+
+def is_subvolume(path: Path) -> bool:
+    """Tell whether a path is the top of a subvolume."""
+    with suppress(FileNotFoundError):
+        status = path.lstat()
+        return status.st_ino == _TOP_INODE and status.st_dev != path.parent.stat().st_dev
+    return False
+
+
+def describe(path: Path) -> Subvolume:
+    """Describe a subvolume. Writes that are only in memory do not count yet."""
+    uuid, origin, received, changed = struct.unpack_from("=296x16s16s16sQ", _call(path, _INFO))
+    return Subvolume(uuid.hex(), origin.hex(), any(received), changed)
+
+
+def has_subvolumes(path: Path) -> bool:
+    """Tell whether a subvolume has others inside."""
+    try:
+        return _call(path, _CHILDREN)[4088] > 0
+    except OSError as error:
+        if error.errno != errno.EOVERFLOW:
+            raise
+        return True
+
+
+def create(path: Path) -> None:
+    """Make an empty subvolume."""
+    _call(path.parent, _CREATE, bytes(8) + os.fsencode(path.name))
+    path.chmod(0o755)
+
+
+def snapshot(source: Path, target: Path, *, writable: bool) -> None:
+    """Make a snapshot, with all that was written before. It is durable."""
+    with _opened(source) as fd:
+        arguments = struct.pack("=qQQ32x", fd, 0, 0 if writable else _READ_ONLY)
+        _call(target.parent, _SNAPSHOT, arguments + os.fsencode(target.name))
+
+
+def destroy(path: Path) -> None:
+    """Delete a subvolume, even a read-only one. The kernel frees its space after the next `flush`."""
+    _call(path.parent, _DESTROY, bytes(8) + os.fsencode(path.name))
+
+
+def flush(path: Path) -> None:
+    """Write all changes of a file system to its disk."""
+    with _opened(path) as fd:
+        syncfs(fd)
+
+
+def total_and_free(path: Path) -> tuple[int, int]:
+    """Measure a Btrfs in bytes. `statvfs` alone takes for free what is written, but only in memory so far."""
+    disk, unwritten = os.statvfs(path), 0
+    with suppress(FileNotFoundError):  # a host in a container may have no sysfs
+        uuid = UUID(bytes=_call(path, _FS_INFO)[16:32])
+        unwritten = int(Path(f"/sys/fs/btrfs/{uuid}/allocation/data/bytes_may_use").read_text())
+    return disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize - unwritten
+
+
+def _call(directory: Path, request: int, arguments: bytes = b"") -> bytes:
+    buffer = ctypes.create_string_buffer(arguments, 4096)
+    with _opened(directory) as fd:
+        ioctl(fd, request, buffer)
+    return buffer.raw
+
+
+@contextmanager
+def _opened(directory: Path) -> Iterator[int]:
+    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        yield fd
+    finally:
+        os.close(fd)

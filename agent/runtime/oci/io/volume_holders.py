@@ -1,0 +1,118 @@
+"""Knows which containers have a volume now, and freezes them for a moment.
+
+This is no pause: nobody is told, and starts and commands wait for its end. A child process thaws the containers when the
+time is up or the agent dies. If that is killed too, the next agent does it (`Bundle.temporary_pause`).
+"""
+
+import asyncio
+import subprocess
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+
+from agent.runtime.oci import cgroups
+from agent.runtime.oci.bundle import RecordedPhase
+from agent.runtime.oci.container_handle import ContainerHandle
+from agent.runtime.oci.host_info import HostInfo
+from covey import limits
+from covey.errors import Unavailable
+from covey.io.piped_process import PipedProcess
+from covey.io.process import require_program
+from covey.io.waiting import Poll
+
+from .container_facts import read_facts
+
+_CHECK_S = 0.002
+_THAW_LATER = 'timeout "$1" cat; shift; while [ $# -gt 0 ]; do echo "$2" >"$1"; shift 2; done'
+
+
+class VolumeHolders:
+    """`starting` counts, by volume, the containers that are being created."""
+
+    def __init__(self, handles: Mapping[str, ContainerHandle], host: HostInfo) -> None:
+        self._handles, self._host = handles, host
+        self._freezes = dict[asyncio.Event, Callable[[ContainerHandle], bool]]()  # each with whom it concerns
+        self.starting = Counter[str]()
+
+    async def is_held(self, name: str, data: Path) -> bool:
+        """Tell whether a container that has not ended has a volume, by its name or by a bind mount of its files."""
+        living = [each for each in self._handles.values() if each.pidfd >= 0]
+        if self.starting[name] or any(name in (each.record.volumes or ()) for each in living):
+            return True
+
+        def is_bound() -> bool:
+            facts, real = read_facts([each.bundle for each in living], sizes=False).values(), data.resolve()
+            return any(Path(m.source).resolve().is_relative_to(real) for each in facts for m in each.mounts)
+
+        return await asyncio.to_thread(is_bound)
+
+    async def wait_thawed(self, handle: ContainerHandle) -> None:
+        """Wait until `frozen` no longer concerns a container."""
+        while over := next((end for end, concerns in self._freezes.items() if concerns(handle)), None):
+            await over.wait()
+
+    @asynccontextmanager
+    async def frozen(self, names: Collection[str], least: int, most_s: float) -> AsyncIterator[None]:
+        """Freeze the containers that have at `least` so many of these volumes.
+
+        Raises `Unavailable` after the block if they did not stay frozen, as it took more than `most_s`.
+        """
+
+        def concerns(handle: ContainerHandle) -> bool:
+            return handle.pidfd >= 0 and len({*names} & {*(handle.record.volumes or ())}) >= least
+
+        def in_phase(phase: RecordedPhase) -> list[ContainerHandle]:
+            return [each for each in self._handles.values() if concerns(each) and each.record.phase is phase]
+
+        over, poll = asyncio.Event(), Poll(_CHECK_S, limits.one_off_pause_s)
+        self._freezes[over] = concerns
+        try:
+            while in_phase(RecordedPhase.STARTING):
+                if not await poll.again():
+                    raise Unavailable("a task of the volumes is just starting; try again")
+            async with self._freezing(in_phase(RecordedPhase.RUNNING), most_s):
+                yield
+        finally:
+            del self._freezes[over]
+            over.set()
+
+    @asynccontextmanager
+    async def _freezing(self, handles: Sequence[ContainerHandle], most_s: float) -> AsyncIterator[None]:
+        if not handles:
+            yield
+            return
+        running = [each for each in handles if not each.is_paused]
+        switches = [cgroups.freeze_switch(self._host.trees, _cgroup(each), frozen=False) for each in running]
+        argv = [require_program("sh", "dash"), "-c", _THAW_LATER, "thaw", f"{most_s:g}"]
+        argv += [str(word) for each in switches for word in each]
+        guard = PipedProcess(argv, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
+        try:
+            for each in running:
+                each.bundle.temporary_pause.touch()
+                self._set_frozen(each, frozen=True)
+            poll = Poll(_CHECK_S, min(most_s, limits.one_off_pause_s))
+            while (id := self._not_frozen(handles)) is not None:
+                if not await poll.again():
+                    raise Unavailable(f"task {id} cannot be frozen: it may be waiting for a disk")
+            yield
+            if (id := self._not_frozen(handles)) is not None:
+                raise Unavailable(
+                    f"task {id} may be frozen for only {most_s:g} s; check the load of the disk"
+                )
+        finally:
+            for each in handles:
+                self._set_frozen(each, frozen=each.is_paused)
+            await guard.end(limits.volume_unmount_timeout_s)
+
+    def _not_frozen(self, handles: Sequence[ContainerHandle]) -> str | None:
+        thawed = (each for each in handles if not cgroups.is_frozen(self._host.trees, _cgroup(each)))
+        return next((each.record.id for each in thawed if not each.has_ended), None)
+
+    def _set_frozen(self, handle: ContainerHandle, *, frozen: bool) -> None:
+        with suppress(FileNotFoundError):  # it has just ended
+            cgroups.set_frozen(self._host.trees, _cgroup(handle), frozen=frozen)
+
+
+def _cgroup(handle: ContainerHandle) -> str:
+    return cgroups.location(handle.record.cgroup)

@@ -1,0 +1,204 @@
+"""Adds to `CopyingVolumes` what snapshots need of volumes: to be subvolumes, and an identity of their data.
+
+Only `NAME/data` becomes a subvolume, so that snapshots have neither the record nor the stage of a restore.
+"""
+
+# shell: copies the files of volumes, and gives their data random ids
+
+import asyncio
+import logging
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager, nullcontext, suppress
+from functools import partial
+from pathlib import Path
+from uuid import uuid4
+
+import msgspec
+
+from agent.runtime.node_volumes import VolumeLost, VolumeRecord, is_named, volume_names
+from agent.runtime.runtime import Container
+from covey import limits
+from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
+from covey.io.call_errors import uncancelled
+from covey.io.files import write_atomic
+from covey.trash.folders import is_same_mount
+
+from .copying_volumes import CopyingVolumes
+from .io import subvolumes
+from .io.snapshot_folders import SnapshotNote
+from .io.trash import Trash
+from .io.volume_files import needs_copy
+from .io.volume_holders import VolumeHolders
+from .io.volume_mounts import VolumeMounts
+from .io.volume_program import work_on_files
+from .mounts import mount_table
+from .volume_records import VolumeRecords
+from .volumes import DATA_ID, Volumes
+
+_log = logging.getLogger(__name__)
+
+
+class _DataId(msgspec.Struct, frozen=True):
+    """The file `DATA_ID`. It counts only for the subvolume `uuid`, and is deleted before files are exchanged."""
+
+    id: str
+    uuid: str
+    is_promoted: bool = False
+
+
+class SnapshotVolumes(CopyingVolumes):
+    """See `NodeVolumes`. The methods that are not coroutines block."""
+
+    def __init__(
+        self,
+        volumes: Volumes,
+        records: VolumeRecords,
+        mounts: VolumeMounts,
+        trash: Trash,
+        holders: VolumeHolders,
+    ) -> None:
+        super().__init__(volumes, records, mounts, trash)
+        self.holders = holders
+        self.directory = records.directory
+        self._converting = defaultdict[str, asyncio.Lock](asyncio.Lock)
+
+    # --- becoming a subvolume ---
+
+    @asynccontextmanager
+    async def starting(self, container: Container) -> AsyncIterator[None]:
+        """Create a container in this block. Before it, its volumes become subvolumes if they should and can."""
+        names, counted = volume_names(container.mounts), Counter[str]()
+        written = {
+            m.source for m in container.mounts if is_named(m) and not (m.read_only or m.volume_options)
+        }
+        if container.has_standby and await asyncio.to_thread(subvolumes.is_on_btrfs, self.directory):
+            self._volumes.as_subvolumes.update(written)
+        for name in sorted(self._volumes.as_subvolumes.intersection(names)):
+            try:
+                with suppress(
+                    NotFound, VolumeLost
+                ):  # its directory is yet to be made, or the start is refused
+                    await self.make_subvolume(name)
+            except (CoveyError, OSError) as error:  # the task runs without a standby, and the leader says so
+                _log.warning("volume %s cannot have snapshots: %s", name, error)
+        try:
+            for name in names:
+                async with self._converting.get(name) or nullcontext():
+                    counted[name] += 1
+                    self.holders.starting[name] += 1
+            yield
+        finally:
+            self.holders.starting -= counted
+
+    async def make_subvolume(self, name: str) -> bool:
+        """Make a volume a subvolume. Returns False if containers have it: then the next start tries again."""
+        await self._resume(name)
+        async with self._converting[name]:
+            await self._change(partial(self._require_plain, name))
+            data = self._volumes.named(name)
+            if await asyncio.to_thread(subvolumes.is_subvolume, data):
+                return True
+            self._volumes.as_subvolumes.add(name)
+            if await self.holders.is_held(name, data):
+                return False
+            with self._as_busy(name, "prepared for snapshots"):
+                await uncancelled(self._convert(name, data))
+            return True
+
+    async def _convert(self, name: str, data: Path) -> None:
+        """Copy the files by reflinks, and swap the two directories. After a crash, the spare one is a leftover."""
+        spare = self.directory / f".new-{uuid4().hex}"
+        try:
+            await asyncio.to_thread(subvolumes.create, spare)
+            await work_on_files("copy", data, spare)
+            await self._change(partial(self._records.swap_directory, name, spare))
+        finally:
+            self._trash.delete_hidden(spare)
+        _log.info("volume %s is a subvolume now", name)
+
+    def _require_plain(self, name: str) -> VolumeRecord:
+        """Refuse a volume whose snapshot would not have its data."""
+        self._records.require_data(name)
+        volume, data = self._records.read(name), self._volumes.named(name)
+        if volume is not None and volume.options:
+            raise FailedPrecondition(f"volume {name} has mount options; only plain local ones have standbys")
+        if volume is None or not data.exists():
+            raise NotFound(f"volume {name} has no files on this node yet")
+        top = self.directory.resolve() / name
+        mounts = [point for point, _ in mount_table() if Path(point).is_relative_to(top)]
+        if mounts or data.resolve() != top / data.name or not is_same_mount(self.directory, data.parent):
+            raise FailedPrecondition(
+                f"volume {name} has files on another file system, at {(*mounts, data.resolve())[0]}; move them to "
+                f"that of {self.directory}"
+            )
+        if subvolumes.is_subvolume(data) and subvolumes.has_subvolumes(data):
+            raise FailedPrecondition(
+                f"volume {name} has subvolumes inside, which a snapshot would omit; replace them by directories "
+                f"(`btrfs subvolume list -o {data}` lists them)"
+            )
+        return volume
+
+    async def _exchange(
+        self, name: str, directory: Path, stage: Path, labels: Mapping[str, str] | None, *, unwritten: bool
+    ) -> None:
+        """Files are copied into a subvolume by their paths, so no container may put links in their way."""
+        copies = await asyncio.to_thread(needs_copy, str(directory), f"{stage}/new")
+        async with self.holders.frozen([name], 1, limits.volume_work_timeout_s) if copies else nullcontext():
+            await super()._exchange(name, directory, stage, labels, unwritten=unwritten)
+
+    # --- the identity of the data ---
+
+    def data(self, name: str) -> Path:
+        """Where the files of a volume are."""
+        return self._volumes.named(name)
+
+    async def identify(self, name: str) -> SnapshotNote:
+        """Describe a subvolume's data. If the result is the same after a snapshot, no restore came between."""
+
+        def identify() -> SnapshotNote:
+            volume = self._require_plain(name)
+            with self._records.while_open(name):
+                if (self._volumes.stage(name) / "ready").exists():
+                    raise Unavailable(f"volume {name} is only partly restored; restore it again")
+                if (found := self._read_id(name)) is None:
+                    found = _write_id(self.data(name), uuid4().hex, is_promoted=False)
+            return SnapshotNote(found.id, volume.labels)
+
+        return await self._change(identify)
+
+    def _read_id(self, name: str) -> _DataId | None:
+        data = self.data(name)
+        with suppress(FileNotFoundError, msgspec.DecodeError):
+            found = msgspec.json.decode(data.with_name(DATA_ID).read_bytes(), type=_DataId)
+            if subvolumes.is_subvolume(data) and found.uuid == subvolumes.describe(data).uuid:
+                return found
+        return None
+
+    # --- promotion ---
+
+    def record(self, name: str) -> VolumeRecord | None:
+        """See `VolumeRecords.read`."""
+        return self._records.read(name)
+
+    def is_promoted(self, name: str, data_id: str) -> bool:
+        """Tell whether `promote` has made a volume of this data, and nothing could write to it since."""
+        volume, found = self.record(name), self._read_id(name)
+        return bool(volume and not volume.used and found and found.is_promoted and found.id == data_id)
+
+    async def promote(self, name: str, snapshot: Path, note: SnapshotNote) -> None:
+        """Create a volume with the files of a snapshot, all or nothing. Like the target of a move, it is not `used`."""
+
+        def fill(data: Path) -> None:
+            subvolumes.snapshot(snapshot, data, writable=True)
+            _write_id(data, note.data_id, is_promoted=True)
+
+        await self._resume(name)
+        with self._as_busy(name, "promoted"):
+            await self._change(partial(self._records.create_filled, VolumeRecord(name, note.labels), fill))
+
+
+def _write_id(data: Path, id: str, *, is_promoted: bool) -> _DataId:
+    made = _DataId(id, subvolumes.describe(data).uuid, is_promoted)
+    write_atomic(data.with_name(DATA_ID), msgspec.json.encode(made))
+    return made

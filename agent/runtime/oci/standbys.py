@@ -1,0 +1,445 @@
+"""The snapshots and standby copies of this node. `proto/covey/v1/standbys.proto` says what each call does.
+
+A standby is only replaced by a snapshot that is complete and on the disk, and only `commit`, `release` and `remove` end
+one. All other snapshots can be made again, so they are given up as soon as the disk has too little room.
+"""
+
+# shell: takes, sends and deletes snapshots, and watches the free space
+
+import asyncio
+import logging
+import re
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import aclosing, contextmanager
+from functools import partial
+from pathlib import Path
+from typing import TypeVar
+from uuid import uuid4
+
+from msgspec.structs import replace
+
+from agent.runtime.node_trash import Disposal
+from agent.runtime.node_volumes import check_receives
+from covey import limits
+from covey.errors import (
+    AlreadyExists,
+    Conflict,
+    CoveyError,
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    ResourceExhausted,
+    Unavailable,
+)
+from covey.io.call_errors import uncancelled
+from covey.io.host_mounts import HostMounts
+from covey.io.logs import RepeatFilter
+from covey.io.process import find_program
+from covey.io.waiting import aligned_s
+from covey.model.names import listed
+from covey.model.quantity import data_size
+from covey.model.volumes import is_volume_name
+from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, TrashKind, TrashNote
+from covey.trash.folders import FILES, is_disk_full
+from covey.v1 import standbys_pb2 as pb
+
+from .io import subvolumes
+from .io.snapshot_folders import DATA, SnapshotFolders, SnapshotNote, Standby, delete_folder
+from .io.snapshot_streams import SnapshotStreams
+from .io.trash import Trash
+from .snapshot_volumes import SnapshotVolumes
+
+_SPACE_CHECK_S = 1.0
+_ID = re.compile("[0-9a-f]{24}")  # the time, so that ids sort by age, and a random part
+_log = logging.getLogger(__name__)
+T = TypeVar("T")
+
+
+class Standbys:
+    """The standbys that this node holds, and the snapshots that it takes for those on others."""
+
+    def __init__(self, volumes: SnapshotVolumes, trash: Trash) -> None:
+        self._volumes, self._trash = volumes, trash
+        self._folders = SnapshotFolders(volumes.directory)
+        self._streams = SnapshotStreams()
+        self._changing = asyncio.Lock()  # held for no stream
+        self._busy = list[Path]()  # the folders that streams read
+        self._was_used = asyncio.Event()
+        self._is_open = False
+        self._images = frozenset[str]()
+        self._failures = RepeatFilter()
+
+    def images(self) -> frozenset[str]:
+        """The references of the images that the standbys need."""
+        return self._images
+
+    def fault(self) -> str:
+        """Say why this node takes no snapshots; empty if it does. It blocks."""
+        directory = self._volumes.directory
+        if missing := HostMounts().find_missing(directory):
+            return missing[1]
+        if not subvolumes.is_on_btrfs(directory):
+            return f"{directory} is not on Btrfs, which standby copies need; mount one there"
+        return "" if find_program("btrfs") else "standby copies need the package btrfs-progs; install it"
+
+    async def read(self, names: Collection[str]) -> Sequence[pb.HeldStandby]:
+        """See `ReadStandbys`."""
+
+        def read() -> Iterator[pb.HeldStandby]:
+            standbys = self._standbys()
+            for name in sorted({*names} or {*self._folders.names(), *standbys}):
+                found = pb.HeldStandby(name=name, held_ids=self._folders.held(name))
+                found.has_volume = self._volumes.record(name) is not None
+                if (standby := standbys.get(name)) is not None:
+                    found.snapshot_id, found.equal_at_ns = standby.snapshot_id, standby.equal_at_ns
+                    found.source_node_id = standby.source_node_id
+                    found.promoted = self._volumes.is_promoted(name, standby.note.data_id)
+                yield found
+
+        await self._check(names)
+        return await self._locked(lambda: list(read()))
+
+    # --- on the source ---
+
+    async def take(self, request: pb.TakeSnapshot) -> pb.TakenSnapshot:
+        """See `TakeSnapshot`."""
+        names = _some(request.names)
+        await self._check(names)
+        await self._require_room()
+        with _disk_errors():
+            if in_use := [name for name in names if not await self._volumes.make_subvolume(name)]:
+                return pb.TakenSnapshot(needs_restart=in_use)
+            # This shows whether anything has changed, and leaves little to write while tasks are frozen.
+            await asyncio.to_thread(subvolumes.flush, self._volumes.directory)
+            async with self._changing:
+                return await uncancelled(self._take(names, {each.name: each for each in request.standbys}))
+
+    async def _take(self, names: Sequence[str], there: Mapping[str, pb.HeldStandby]) -> pb.TakenSnapshot:
+        notes = {name: await self._volumes.identify(name) for name in names}
+        held = {name: there.get(name, pb.HeldStandby()) for name in names}
+        parents = await asyncio.to_thread(
+            lambda: {n: self._choose_parent(n, notes[n], held[n]) for n in names}
+        )
+        id = parents[names[0]]
+        is_same = bool(id) and all(parents[name] == held[name].snapshot_id == id for name in names)
+        if is_same and await asyncio.to_thread(lambda: all(self._equals(n, id, notes[n]) for n in names)):
+            return pb.TakenSnapshot(id=id, unchanged=True)
+        self._was_used.set()
+        id, folders = f"{time.time_ns():016x}{uuid4().hex[:8]}", dict[str, Path]()
+        try:
+            for name in names:
+                folders[name] = await asyncio.to_thread(self._folders.new_folder)
+            async with self._volumes.holders.frozen(names, 2, limits.standby_freeze_s):
+                for name, folder in folders.items():
+                    data = self._volumes.data(name)
+                    await asyncio.to_thread(subvolumes.snapshot, data, folder / DATA, writable=False)
+            for name, folder in folders.items():
+                if await self._volumes.identify(name) != notes[name]:
+                    raise Unavailable(f"volume {name} is being restored")
+                await asyncio.to_thread(self._folders.add, folder, name, id, notes[name])
+        finally:
+            for folder in folders.values():
+                await asyncio.to_thread(delete_folder, folder)
+        volumes = (
+            pb.SnapshotVolume(
+                name=n, snapshot_id=id, parent_id=parents[n], data_id=e.data_id, labels=e.labels
+            )
+            for n, e in notes.items()
+        )
+        return pb.TakenSnapshot(id=id, volumes=volumes)
+
+    def _choose_parent(self, name: str, note: SnapshotNote, there: pb.HeldStandby) -> str:
+        """Find the newest snapshot of this data that both nodes hold, and delete those that are of no use."""
+        same = [id for id, each in self._folders.held(name).items() if each.data_id == note.data_id]
+        common = [id for id in same if id in there.held_ids][-1:]
+        self._folders.prune(name, [*common, there.snapshot_id], self._busy)
+        return "".join(common)
+
+    def _equals(self, name: str, id: str, note: SnapshotNote) -> bool:
+        now, then = map(subvolumes.describe, (self._volumes.data(name), self._folders.data(name, id)))
+        return (then.origin, then.changed) == (now.uuid, now.changed) and self._folders.held(name)[id] == note
+
+    async def send(self, volume: pb.SnapshotVolume) -> AsyncGenerator[bytes, None]:
+        """See `SendSnapshot`."""
+        await self._check([volume.name], volume.snapshot_id, volume.parent_id or volume.snapshot_id)
+        data = self._folders.data(volume.name, volume.snapshot_id)
+        parent = self._folders.data(volume.name, volume.parent_id) if volume.parent_id else None
+        with self._using(*(each.parent for each in (data, parent) if each)), _disk_errors():
+            await self._locked(partial(self._require_held, volume.name, volume.snapshot_id, volume.parent_id))
+            async with aclosing(self._streams.send(data, parent)) as pieces:
+                async for piece in pieces:
+                    yield piece
+
+    async def release(self, names: Collection[str], keep_id: str) -> None:
+        """See `ReleaseSnapshots`."""
+        await self._check(names)
+        await self._locked(partial(self._release, names, keep_id, self._busy))
+
+    def _release(self, names: Collection[str], keep_id: str, busy: Collection[Path]) -> bool:
+        def is_outdated(name: str, standby: Standby) -> bool:
+            volume = self._volumes.record(name) if name in names and standby.is_promoted else None
+            return volume is not None and bool(volume.used) and standby.snapshot_id != keep_id
+
+        standbys = self._standbys()
+        if (
+            left := {name: each for name, each in standbys.items() if not is_outdated(name, each)}
+        ) != standbys:
+            self._save(left)
+        return sum(self._folders.prune(name, [keep_id], busy) for name in names) > 0
+
+    # --- on the standby's node ---
+
+    async def receive(self, volume: pb.SnapshotVolume, pieces: AsyncIterator[bytes]) -> None:
+        """See `ReceiveSnapshot`."""
+        name, id = volume.name, volume.snapshot_id
+        await self._check([name], id, volume.parent_id or id)
+
+        def begin() -> None:
+            self._require_held(name, volume.parent_id)
+            if self._folders.prune(name, [volume.parent_id, id], self._busy):
+                subvolumes.flush(self._folders.root)
+            folders.append(self._folders.new_folder())
+
+        def add() -> None:
+            if id not in self._folders.held(name):  # a repeated call must not touch the standby
+                self._folders.add(folders[0], name, id, SnapshotNote(volume.data_id, dict(volume.labels)))
+
+        def end() -> None:
+            for each in folders:
+                delete_folder(each)
+
+        folders = list[Path]()
+        try:
+            with self._using(self._folders.data(name, volume.parent_id or id).parent), _disk_errors():
+                await self._locked(begin)
+                await self._require_room()
+                await self._streams.receive(folders[0], pieces, self._require_room)
+                await self._locked(add)
+        finally:
+            await uncancelled(self._locked(end))
+
+    async def commit(self, request: pb.CommitStandbys) -> None:
+        """See `CommitStandbys`."""
+        await self._check(_some(request.expected), request.snapshot_id)
+        await self._locked(partial(self._commit, request))
+
+    def _commit(self, request: pb.CommitStandbys) -> None:
+        standbys, id, new = self._standbys(), request.snapshot_id, dict[str, Standby]()
+        for name, expected in request.expected.items():
+            old = standbys.get(name)
+            if (old.snapshot_id if old else "") not in (expected, id):
+                raise Conflict(f"the standby of volume {name} has changed meanwhile; begin a new pass")
+            note = self._require_held(name, id)[id]
+            is_promoted = self._volumes.is_promoted(name, note.data_id)
+            facts = request.equal_at_ns, request.source_node_id, tuple(request.images)
+            new[name] = Standby(id, note, *facts, is_promoted)
+        changed = [name for name in new if name not in standbys or standbys[name].snapshot_id != id]
+        for name in changed:
+            if name in standbys and standbys[name].note.data_id != new[name].note.data_id:
+                self._offer(name, standbys[name], TrashKind.REPLACED, "replace-standby")
+        if changed:
+            subvolumes.flush(self._folders.root)
+        self._save({**standbys, **new})
+        for name in changed:
+            self._folders.prune(name, (), self._busy)
+
+    async def remove(self, names: Collection[str], *, keep: bool) -> Sequence[Disposal]:
+        """See `RemoveStandbys`."""
+
+        def remove() -> Sequence[Disposal]:
+            standbys = self._standbys()
+            gone = {name: standbys.pop(name) for name in sorted({*names} & {*standbys})}
+            kept = [
+                self._offer(n, each, TrashKind.VOLUME, "remove-standby") for n, each in gone.items() if keep
+            ]
+            if gone:
+                self._save(standbys)
+            for name in names:
+                self._folders.prune(name, (), self._busy)
+            return kept
+
+        await self._check(names)
+        return await self._locked(remove)
+
+    def _offer(self, name: str, standby: Standby, kind: TrashKind, cause: str) -> Disposal:
+        """Give the trash a copy of a standby, which is writable, so that it can be deleted like other files."""
+        folder = self._folders.new_folder()
+        try:
+            subvolumes.snapshot(self._folders.data(name, standby.snapshot_id), folder / DATA, writable=True)
+            return self._trash.offer(
+                folder / DATA, FILES, TrashNote(kind, name, cause, name, standby.note.labels)
+            )
+        finally:
+            delete_folder(folder)
+
+    # --- switches ---
+
+    async def promote(self, request: pb.PromoteStandbys, uses: Mapping[str, int]) -> Sequence[pb.HeldStandby]:
+        """See `PromoteStandbys`. `uses` are those of the volumes when no task had them."""
+        names = _some(request.names)
+        await self._check(names)
+        async with self._changing:
+            with _disk_errors():
+                await uncancelled(self._promote(names, request, uses))
+        return await self.read(names)
+
+    async def _promote(
+        self, names: Sequence[str], request: pb.PromoteStandbys, uses: Mapping[str, int]
+    ) -> None:
+        standbys = await asyncio.to_thread(self._standbys)
+        if missing := [name for name in names if name not in standbys]:
+            raise NotFound(f"this node has no complete standby of volume {listed(missing)}")
+        id = request.snapshot_id or standbys[names[0]].snapshot_id
+        least_ns = 0 if request.snapshot_id else request.not_before_ns
+        if any(standbys[name].snapshot_id != id or standbys[name].equal_at_ns < least_ns for name in names):
+            raise Conflict(f"the standby of volume {listed(names)} is not of the expected moment; try again")
+        found = await asyncio.to_thread(lambda: list(filter(None, map(self._volumes.record, names))))
+        for name in [check_receives(each.name, each).name for each in found]:
+            is_spare = await asyncio.to_thread(self._volumes.is_promoted, name, standbys[name].note.data_id)
+            await self._volumes.remove(name, uses[name], "move", keep=not is_spare)
+        for name in names:
+            await self._volumes.promote(name, self._folders.data(name, id), standbys[name].note)
+        promoted = {name: replace(standbys[name], is_promoted=True) for name in names}
+        await asyncio.to_thread(self._save, {**standbys, **promoted})
+
+    async def demote(self, request: pb.DemoteVolume, uses: int) -> Disposal | None:
+        """See `DemoteVolume`. `uses` is that of the volume when no task had it."""
+        (held,) = await self.read([request.name])
+        if not held.has_volume:
+            return None
+        if request.only_promoted and not held.promoted:
+            raise AlreadyExists(f"volume {request.name} has data of its own on this node, so it stays")
+        cause = UNSENT_CAUSE if request.unsent else OLD_COPY_CAUSE
+        return await self._volumes.remove(request.name, uses, cause, keep=not held.promoted)
+
+    # --- space ---
+
+    async def open(self) -> None:
+        """Learn which images the standbys need, and delete what an earlier agent has left unfinished."""
+        with self._logged():
+            if not await asyncio.to_thread(self.fault):
+                await self._check(())
+
+    async def run(self) -> None:
+        """Keep snapshots from filling the disk, until cancelled. They hold each block that was overwritten since."""
+        while True:
+            self._was_used.clear()
+            has_any = True
+            with self._logged():
+                if has_any := await asyncio.to_thread(self._has_snapshots):
+                    await self._free_space()
+            if has_any:
+                await asyncio.sleep(aligned_s(_SPACE_CHECK_S))
+            else:
+                await self._was_used.wait()
+
+    def _has_snapshots(self) -> bool:
+        return self._is_open and bool(self._busy or self._folders.names() or self._changing.locked())
+
+    async def _free_space(self) -> None:
+        def give_up() -> None:
+            if self._release(self._folders.names(), "", ()):
+                _log.warning("snapshots were deleted: %s", lack)
+                subvolumes.flush(self._folders.root)
+
+        if (lack := await asyncio.to_thread(self._lack)) is not None:
+            await self._streams.abort(lack)
+            await self._locked(give_up)
+
+    def _lack(self) -> ResourceExhausted | None:
+        total, free = subvolumes.total_and_free(self._volumes.directory)
+        reserve = min(total * limits.standby_free_percent // 100, limits.standby_free_bytes_max)
+        if free >= reserve:
+            return None
+        return ResourceExhausted(
+            f"the disk of {self._volumes.directory} has less than {data_size(reserve)} free, which snapshots leave to "
+            "tasks; free some space, or enlarge it"
+        )
+
+    async def _require_room(self) -> None:
+        with _disk_errors():
+            if await asyncio.to_thread(self._lack) is not None:
+                await self._trash.collect()
+                if (lack := await asyncio.to_thread(self._lack)) is not None:
+                    raise lack
+
+    # --- all calls ---
+
+    async def _check(self, names: Collection[str], *ids: str) -> None:
+        """Names and ids become paths."""
+        if bad := [
+            *(each for each in names if not is_volume_name(each)),
+            *(e for e in ids if not _ID.fullmatch(e)),
+        ]:
+            raise InvalidArgument(f"{bad[0]!r} is not the name of a volume or the id of a snapshot")
+        if fault := await asyncio.to_thread(self.fault):
+            raise FailedPrecondition(fault)
+        if not self._is_open:  # the disk may come after the agent has started
+            await self._locked(self._open)
+            self._was_used.set()
+
+    def _open(self) -> None:
+        if not self._is_open:
+            self._folders.delete_leftovers()
+            self._is_open = True
+            self._standbys()
+
+    async def _locked(self, work: Callable[[], T]) -> T:
+        async with self._changing:
+            with _disk_errors():
+                return await uncancelled(asyncio.to_thread(work))
+
+    def _standbys(self) -> dict[str, Standby]:
+        """The standbys whose files are there. Somebody may have deleted some."""
+        found = self._folders.standbys()
+        self._images = frozenset(image for each in found.values() for image in each.images)
+        return {
+            n: e for n, e in found.items() if subvolumes.is_subvolume(self._folders.data(n, e.snapshot_id))
+        }
+
+    def _save(self, standbys: Mapping[str, Standby]) -> None:
+        self._folders.commit(standbys)
+        self._images = frozenset(image for each in standbys.values() for image in each.images)
+
+    def _require_held(self, name: str, *ids: str) -> Mapping[str, SnapshotNote]:
+        held = self._folders.held(name)
+        if missing := [id for id in ids if id and id not in held]:
+            raise NotFound(f"this node has no snapshot {missing[0]} of volume {name}; begin a new pass")
+        return held
+
+    @contextmanager
+    def _using(self, *folders: Path) -> Iterator[None]:
+        self._busy.extend(folders)
+        self._was_used.set()
+        try:
+            yield
+        finally:
+            for each in folders:
+                self._busy.remove(each)
+
+    @contextmanager
+    def _logged(self) -> Iterator[None]:
+        try:
+            yield
+        except (CoveyError, OSError) as error:
+            if self._failures.is_new(str(error)):
+                _log.warning("snapshots cannot be cleaned up: %s", error)
+
+
+def _some(names: Collection[str]) -> Sequence[str]:
+    if not names:
+        raise InvalidArgument("the call names no volume")
+    return sorted({*names})
+
+
+@contextmanager
+def _disk_errors() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        if is_disk_full(error):
+            raise ResourceExhausted(
+                "the disk of the volumes is full; free some space, or enlarge it"
+            ) from error
+        raise Unavailable(f"snapshots cannot be used: {error}; check the disk of the node") from error

@@ -1,0 +1,483 @@
+"""Standby copies between two runtimes, on real Btrfs."""
+
+import asyncio
+import functools
+import os
+import struct
+import subprocess
+import sys
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import aclosing
+from pathlib import Path
+
+import pytest
+
+from agent.runtime.node_volumes import VolumeLost, VolumeRecord
+from agent.runtime.oci import cgroups
+from agent.runtime.oci.io import subvolumes
+from covey import limits
+from covey.errors import (
+    AlreadyExists,
+    Conflict,
+    Corrupt,
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    ResourceExhausted,
+    Unavailable,
+)
+from covey.model.specs import Mount
+from covey.model.states import MountKind
+from covey.v1 import standbys_pb2 as pb
+from devcluster.images.oci_layout import LayerEntry
+from tests.support.agents.container_bed import ContainerBed
+from tests.support.data.standby_bed import (
+    btrfs_bed,
+    data_of,
+    demote,
+    files_in,
+    make_pass,
+    pieces,
+    promote,
+    snapshots_of,
+    standby_files,
+    start,
+    stream_of,
+    take,
+    task,
+    volumes_of,
+)
+from tests.support.faults.small_disk import immutable, mounted, run
+from tests.support.runs.leftovers import prefix
+from tests.support.waiting import wait_until_async
+
+pytestmark = pytest.mark.root
+MB = 1 << 20
+BOTH = ("db", "files")
+
+
+@pytest.fixture
+def a(tmp_path: Path) -> Iterator[ContainerBed]:
+    with btrfs_bed(tmp_path / "a", f"{prefix()}sa", tmp_path / "a.img") as bed:
+        yield bed
+
+
+@pytest.fixture
+def b(tmp_path: Path) -> Iterator[ContainerBed]:
+    with btrfs_bed(tmp_path / "b", f"{prefix()}sb", tmp_path / "b.img") as bed:
+        yield bed
+
+
+def with_agents(test: Callable[..., Awaitable[None]]) -> Callable[..., None]:
+    @functools.wraps(test)
+    def wrapped(**fixtures: object) -> None:
+        beds = [each for each in fixtures.values() if isinstance(each, ContainerBed)]
+
+        async def main() -> None:
+            for each in beds:
+                await each.runtime.open()
+            try:
+                await test(**fixtures)
+            finally:
+                for each in beds:
+                    await each.runtime.close()
+
+        asyncio.run(main())
+
+    return wrapped
+
+
+def write(path: Path, megabytes: int) -> None:
+    with path.open("r+b" if path.exists() else "wb") as file:
+        for _ in range(megabytes):
+            file.write(os.urandom(MB))
+
+
+async def trashed(bed: ContainerBed) -> list[tuple[str, dict[str, str]]]:
+    return [(each.note.cause, files_in(each.files)) for each in await bed.runtime.trash.list()]
+
+
+async def archive_of(bed: ContainerBed, name: str = "db") -> bytes:
+    return b"".join([piece async for piece in bed.runtime.volumes.back_up(name)])
+
+
+def is_frozen(bed: ContainerBed, id: str) -> bool:
+    return cgroups.is_frozen(bed.host.trees, f"{bed.cgroup}/{id}")
+
+
+@with_agents
+async def test_passes_send_only_what_has_changed(a: ContainerBed, b: ContainerBed) -> None:
+    await task(a, "echo one > /db/f")
+    write(data_of(a) / "large", 8)
+    assert await make_pass(a, b) > 8 * MB
+    (first,) = await b.runtime.standbys.read([])
+    assert [await make_pass(a, b) for _ in range(2)] == [0, 0]
+    (idle,) = await b.runtime.standbys.read([])
+    assert (idle.snapshot_id, idle.equal_at_ns > first.equal_at_ns) == (first.snapshot_id, True)
+    with (data_of(a) / "large").open("r+b") as file:  # in place, and not yet on the disk
+        file.write(b"changed")
+    assert 0 < await make_pass(a, b) < MB
+    assert await standby_files(b) == files_in(data_of(a))
+    assert snapshots_of(a) == snapshots_of(b) == [(await b.runtime.standbys.read([]))[0].snapshot_id]
+    assert not (await b.runtime.volumes.report()).volumes
+    await a.runtime.standbys.release(["db"], "")
+    await b.runtime.standbys.release(["db"], "")  # as an old leader might
+    assert (snapshots_of(a), await standby_files(b)) == ([], files_in(data_of(a)))
+    await b.runtime.standbys.remove(["db"], keep=True)
+    assert (snapshots_of(b), await trashed(b)) == ([], [("remove-standby", files_in(data_of(a)))])
+
+
+@with_agents
+async def test_switches_go_back_and_forth_by_differences(a: ContainerBed, b: ContainerBed) -> None:
+    await a.runtime.volumes.create(VolumeRecord("db", {"tier": "db"}))
+    write(data_of(a) / "large", 8)
+    await task(a, "true")
+    await make_pass(a, b)
+    for number, (old, new) in enumerate([(a, b), (b, a), (a, b)]):
+        before = files_in(data_of(old))
+        await promote(new)
+        await promote(new)
+        assert (files_in(data_of(new)), await standby_files(new)) == (before, before)
+        assert [each.labels for each in await new.runtime.volumes.list()] == [{"tier": "db"}]
+        await task(new, f"echo {number} > /db/f")
+        run("cp", "--reflink=always", data_of(new) / "large", data_of(new) / f"clone{number}")
+        await demote(old)
+        assert (await old.runtime.volumes.list(), (await trashed(old))[-1]) == (
+            [],
+            ("remove-old-copy", before),
+        )
+        assert await make_pass(new, old) < MB
+        assert await standby_files(old) == files_in(data_of(new))
+        assert snapshots_of(new) == snapshots_of(old)
+
+
+@with_agents
+async def test_no_call_loses_what_a_task_has_written(a: ContainerBed, b: ContainerBed) -> None:
+    await task(a, "echo sent > /db/f")
+    with pytest.raises(NotFound):
+        await promote(b)
+    await make_pass(a, b)
+    for wanted in ({"snapshot_id": "0" * 24}, {"not_before_ns": 2**62}):
+        with pytest.raises(Conflict):
+            await promote(b, **wanted)
+    await promote(b)
+    await demote(b, only_promoted=True)
+    assert (await b.runtime.volumes.list(), await trashed(b), await standby_files(b)) == (
+        [],
+        [],
+        {"f": "sent"},
+    )
+
+    await task(a, "echo unsent > /db/f")
+    await promote(b)
+    await task(b, "echo new > /db/f")
+    for call in (promote(b), demote(b, only_promoted=True)):
+        with pytest.raises(AlreadyExists):
+            await call
+    await make_pass(a, b)  # of a leader that has missed the switch
+    assert files_in(data_of(b)) == {"f": "new"}
+
+    await demote(a, unsent=True)
+    (entry,) = await a.runtime.trash.list()
+    assert entry.note.pinned
+    await a.runtime.volumes.restore_trashed("other", entry.number, 0)
+    assert (files_in(data_of(a, "other")), await trashed(a)) == ({"f": "unsent"}, [])
+
+
+@with_agents
+async def test_volumes_are_committed_together_and_only_over_what_was_read(
+    a: ContainerBed, b: ContainerBed
+) -> None:
+    await task(a, "echo 1 | tee /db/f /files/f", BOTH)
+    await make_pass(a, b, BOTH)
+    expected = {each.name: each.snapshot_id for each in await b.runtime.standbys.read(BOTH)}
+    await task(a, "echo 2 | tee /db/f /files/f", BOTH)
+    taken = await take(a, b, BOTH)
+    commit = pb.CommitStandbys(snapshot_id=taken.id, expected=expected, images=["app:1"])
+    for volume in taken.volumes:
+        with pytest.raises(NotFound):
+            await b.runtime.standbys.commit(commit)
+        await b.runtime.standbys.receive(volume, pieces(await stream_of(a, volume)))
+    with pytest.raises(Conflict):
+        await b.runtime.standbys.commit(
+            pb.CommitStandbys(snapshot_id=taken.id, expected={**expected, "files": ""})
+        )
+    assert [await standby_files(b, each) for each in BOTH] == [{"f": "1"}] * 2
+    for _ in range(2):
+        await b.runtime.standbys.commit(commit)
+    await b.restart()
+    assert b.runtime.standbys.images() == {"app:1"}
+    assert [await standby_files(b, each) for each in BOTH] == [{"f": "2"}] * 2
+
+
+@with_agents
+async def test_a_task_with_several_volumes_is_copied_as_of_one_moment(
+    a: ContainerBed, b: ContainerBed
+) -> None:
+    id = await start(a, "while true; do echo x >> /db/f; echo x >> /files/f; done", BOTH)
+    await wait_until_async("the first writes", (data_of(a, "files") / "f").exists)
+    for is_paused in (False, False, True):
+        await a.runtime.set_paused(id, paused=is_paused)
+        taken = await take(a, b, BOTH)
+        first, second = ((volumes_of(a) / ".standby" / n / taken.id / "data/f").stat().st_size for n in BOTH)
+        assert (first - second in (0, 2), is_frozen(a, id)) == (True, is_paused)
+    await a.restart()
+    assert is_frozen(a, id)
+    await a.runtime.remove(id)
+
+
+_KILLED_WHILE_FROZEN = """
+import asyncio, os, sys
+from pathlib import Path
+from agent.runtime.oci.oci_runtime import OciRuntime
+async def main():
+    runtime = OciRuntime(Path(sys.argv[1], "state"), Path(sys.argv[1], "run"), sys.argv[2])
+    await runtime.open()
+    async with runtime.volumes.holders.frozen(["db", "files"], 2, 600):
+        os.kill(os.getpid(), 9)
+asyncio.run(main())
+"""
+
+
+@with_agents
+async def test_a_frozen_task_goes_on_if_the_agent_hangs_or_dies(a: ContainerBed) -> None:
+    async def hang() -> None:
+        async with a.runtime.volumes.holders.frozen(BOTH, 2, 2):
+            commands.append(asyncio.create_task(a.runtime.exec(id, ["true"], 30)))
+            await wait_until_async("the task to be thawed", lambda: not is_frozen(a, id))
+
+    id, commands = await start(a, "sleep 600", BOTH), []
+    with pytest.raises(Unavailable, match="frozen for only 2 s"):
+        await hang()
+    assert (await commands[0]).code == 0
+    await a.stop_agent()
+    argv = [sys.executable, "-c", _KILLED_WHILE_FROZEN, a.directory, a.cgroup]
+    assert (await asyncio.to_thread(subprocess.run, argv, timeout=120)).returncode == -9
+    await wait_until_async("the task to be thawed", lambda: not is_frozen(a, id))
+    await a.start_agent()
+    await a.runtime.remove(id)
+
+
+@with_agents
+async def test_a_volume_becomes_a_subvolume_only_while_no_task_has_it(
+    a: ContainerBed, b: ContainerBed
+) -> None:
+    script = "cd /db; echo 1 > f; ln f g; ln -s f l; mkfifo p; chown 7:8 . f; chmod 2750 .; chmod 4711 f"
+    await task(a, script, has_standby=False)
+    os.setxattr(data_of(a) / "f", "user.a", b"b")
+    before, id = await archive_of(a), await start(a, "sleep 600", has_standby=False)
+    await task(a, "true")
+    assert (await take(a, b)).needs_restart == ["db"]
+    await a.runtime.remove(id)
+    bind = (Mount(MountKind.BIND, str(data_of(a)), "/bound"),)
+    await a.runtime.create(a.container("binds", "true", mounts=bind))
+    assert (await take(a, b)).needs_restart == ["db"]
+    await a.runtime.remove("binds")
+    assert not subvolumes.is_subvolume(data_of(a))
+    await asyncio.gather(*(task(a, "true", has_standby=False) for _ in range(2)))
+    assert subvolumes.is_subvolume(data_of(a))
+    await wait_until_async("the old directory to go", lambda: not list(volumes_of(a).glob(".new-*")))
+    await a.restart()
+    assert (await a.runtime.volumes.faults(["db"]), await archive_of(a)) == ({}, before)
+    await make_pass(a, b)
+    await promote(b)
+    assert await archive_of(b) == before
+
+
+@with_agents
+async def test_subvolumes_get_the_files_of_the_image(a: ContainerBed) -> None:
+    a.add_layer(*(LayerEntry(f"{each}/f", data=b"image") for each in BOTH))
+    await a.runtime.volumes.create(VolumeRecord("db"))
+    await task(a, "true", BOTH)
+    for name in BOTH:
+        assert (subvolumes.is_subvolume(data_of(a, name)), files_in(data_of(a, name))) == (
+            True,
+            {"f": "image"},
+        )
+
+
+@with_agents
+async def test_restores_reverts_and_the_trash_work_on_subvolumes(a: ContainerBed, b: ContainerBed) -> None:
+    volumes = a.runtime.volumes
+    await task(a, "echo old > /db/old")
+    backup = await archive_of(a)
+    await task(a, "rm /db/old; echo new > /db/new")
+    await make_pass(a, b)
+    id = await start(a, "sleep 600")
+    await volumes.restore("db", pieces(backup), None)
+    assert (await a.runtime.exec(id, ["test", "-e", "/db/old", "-a", "!", "-e", "/db/new"], 30)).code == 0
+    await a.runtime.remove(id)
+    assert not (await take(a, b)).volumes[0].parent_id
+    assert await standby_files(b) == {"new": "new"}
+    await make_pass(a, b)
+    assert (await standby_files(b), await trashed(b)) == (
+        {"old": "old"},
+        [("replace-standby", {"new": "new"})],
+    )
+
+    with immutable(data_of(a) / "old"), pytest.raises(InvalidArgument, match="was not changed"):
+        await volumes.revert("db", (await volumes.set_aside(["db"]))[0].id, None)
+    assert files_in(data_of(a)) == {"old": "old"}
+    await volumes.revert("db", (await volumes.set_aside(["db"]))[0].id, None)
+    assert (files_in(data_of(a)), await trashed(a)) == ({"new": "new"}, [("revert", {"old": "old"})])
+    assert (await volumes.sizes(["db"]))["db"] > 0
+    removed = await volumes.remove("db", volumes.uses("db"))
+    await volumes.restore_trashed("db", removed.entry.number, volumes.uses("db"))
+    await make_pass(a, b)
+    assert await standby_files(b) == {"new": "new"}
+    for entry in await b.runtime.trash.list():
+        assert await b.runtime.trash.remove(entry)
+    assert not os.listdir(volumes_of(b) / ".trash")
+
+
+@with_agents
+async def test_no_snapshot_is_taken_that_would_lack_data(
+    a: ContainerBed, b: ContainerBed, bed: ContainerBed
+) -> None:
+    with pytest.raises(FailedPrecondition, match="not on Btrfs"):
+        await take(bed, b)
+    await task(bed, "touch /db/f")
+    with pytest.raises(NotFound):
+        await take(a, b)
+    with pytest.raises(InvalidArgument):
+        await stream_of(a, pb.SnapshotVolume(name="db", snapshot_id="../../db"))
+    await task(a, "echo 1 > /db/f")
+    await make_pass(a, b)
+    subvolumes.create(inner := data_of(a) / "inner")
+    with pytest.raises(FailedPrecondition, match="subvolumes inside"):
+        await take(a, b)
+    inner.rmdir()
+    with mounted(inner, "1m"), pytest.raises(FailedPrecondition, match="another file system"):
+        await take(a, b)
+    subvolumes.destroy(data_of(a))
+    with pytest.raises(VolumeLost):
+        await take(a, b)
+    assert await standby_files(b) == {"f": "1"}
+    await task(a, "true", starts_empty=True)
+    await make_pass(a, b)
+    assert (await standby_files(b), await trashed(b)) == ({}, [("replace-standby", {"f": "1"})])
+
+
+def commands_of(stream: bytes) -> list[int]:
+    """Where each command of a stream begins."""
+    found = [17]
+    while (end := found[-1] + 10 + struct.unpack_from("<I", stream, found[-1])[0]) < len(stream):
+        found.append(end)
+    return found
+
+
+@with_agents
+async def test_a_bad_stream_leaves_the_standby_as_it_is(a: ContainerBed, b: ContainerBed) -> None:
+    async def cut_off() -> AsyncIterator[bytes]:
+        yield stream
+        raise Unavailable("the caller has hung up")
+
+    async def killed() -> AsyncIterator[bytes]:
+        yield stream[:MB]
+        (process,) = b.runtime.standbys._streams._running
+        os.kill(process.pid, 9)
+        yield stream[MB:]
+
+    await task(a, "echo 1 > /db/f")
+    await make_pass(a, b)
+    before = snapshots_of(b)
+    write(data_of(a) / "large", 2)
+    (volume,) = (await take(a, b)).volumes
+    stream = await stream_of(a, volume)
+    starts = commands_of(stream)
+    cut = [stream[:at] for at in (0, 17, starts[1], starts[9], starts[9] + 3, starts[-1])]
+    for bad in (*cut, stream[:MB] + bytes(9) + stream[MB + 9 :], os.urandom(MB), stream * 2):
+        with pytest.raises(Corrupt):
+            await b.runtime.standbys.receive(volume, pieces(bad))
+    for failing in (cut_off, killed):
+        with pytest.raises(Unavailable):
+            await b.runtime.standbys.receive(volume, failing())
+    assert (snapshots_of(b), await standby_files(b)) == (before, {"f": "1"})
+    await make_pass(a, b)
+    assert await standby_files(b) == files_in(data_of(a))
+
+
+@with_agents
+async def test_snapshots_fill_neither_disk(
+    a: ContainerBed, b: ContainerBed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def leave(bed: ContainerBed, megabytes: int) -> None:
+        subvolumes.flush(volumes_of(bed))
+        free = subvolumes.total_and_free(volumes_of(bed))[1]
+        monkeypatch.setattr(limits, "standby_free_bytes_max", free - megabytes * MB)
+
+    monkeypatch.setattr(limits, "standby_free_percent", 100)
+    leave(a, 100)
+    await task(a, "echo 1 > /db/f")
+    await make_pass(a, b)
+    write(data_of(a) / "large", 30)
+    (volume,) = (await take(a, b)).volumes
+    leave(b, 10)
+    with pytest.raises(ResourceExhausted, match="leave to tasks"):
+        await b.runtime.standbys.receive(volume, a.runtime.standbys.send(volume))
+    assert (len(snapshots_of(b)), await standby_files(b)) == (1, {"f": "1"})
+
+    leave(a, 15)
+    watching = asyncio.create_task(a.runtime.standbys.run())
+    async with aclosing(a.runtime.standbys.send(volume)) as stalled:
+        await anext(stalled)
+        write(data_of(a) / "large", 30)  # the snapshot keeps the old blocks
+        await wait_until_async("the snapshots to go", lambda: not snapshots_of(a))
+        with pytest.raises(ResourceExhausted):
+            _ = [each async for each in stalled]
+    watching.cancel()
+    monkeypatch.undo()
+    await make_pass(a, b)
+    assert await standby_files(b) == files_in(data_of(a))
+
+
+@pytest.mark.campaign
+def test_a_power_loss_at_any_step_leaves_a_complete_standby(a: ContainerBed, tmp_path: Path) -> None:
+    """The standby's disk is a file on a file system that is frozen for each copy, so the copies lack what is cached."""
+
+    def cut_power(*allowed: dict[str, str]) -> None:
+        image = tmp_path / f"cut{len(cuts)}.img"
+        run("fsfreeze", "--freeze", below)
+        try:
+            run("cp", "--sparse=always", below / "b.img", image)
+        finally:
+            run("fsfreeze", "--unfreeze", below)
+        cuts.append((image, allowed))
+
+    async def interrupted(stream: bytes, old: dict[str, str]) -> AsyncIterator[bytes]:
+        for number in range(3):
+            yield stream[len(stream) * number // 3 : len(stream) * (number + 1) // 3]
+            if number == 1:
+                subvolumes.flush(volumes_of(b))  # as the kernel does by itself
+            cut_power(old)
+
+    async def copy() -> None:
+        await task(a, "echo 1 > /db/f")
+        write(data_of(a) / "large", 10)
+        await make_pass(a, b)
+        cut_power(old := files_in(data_of(a)))
+        write(data_of(a) / "large", 20)
+        (volume,) = (await take(a, b)).volumes
+        await b.runtime.standbys.receive(volume, interrupted(await stream_of(a, volume), old))
+        cut_power(old)
+        commit = pb.CommitStandbys(snapshot_id=volume.snapshot_id, expected={"db": volume.parent_id})
+        await b.runtime.standbys.commit(commit)
+        cut_power(files_in(data_of(a)))
+
+    async def check(booted: ContainerBed, allowed: tuple[dict[str, str], ...]) -> None:
+        await promote(booted)
+        assert files_in(data_of(booted)) in allowed
+        await make_pass(a, booted)
+        assert (await standby_files(booted), len(snapshots_of(booted))) == (files_in(data_of(a)), 1)
+
+    cuts = list[tuple[Path, tuple[dict[str, str], ...]]]()
+    with (
+        mounted(tmp_path / "below", "500M", "ext4") as below,
+        btrfs_bed(tmp_path / "b", f"{prefix()}sb", below / "b.img") as b,
+    ):
+        with_agents(lambda **_: copy())(a=a, b=b)
+    # Each copy has the UUID of the original, so only one is mounted at a time. The first has the newest snapshot.
+    for image, allowed in [cuts[-2], *cuts[:-2], cuts[-1]]:
+        with btrfs_bed(tmp_path / "c", f"{prefix()}sc", image) as booted:
+            a.runtime = a.new_runtime()
+            with_agents(lambda a, b, allowed: check(b, allowed))(a=a, b=booted, allowed=allowed)
