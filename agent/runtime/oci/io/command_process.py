@@ -52,7 +52,7 @@ class CommandProcess:
 
     def spawn(self, runtime: Sequence[str], process: bytes, streams: tuple[int, int, int]) -> None:
         """Make the cgroup, and start the OCI runtime with the specification `process`. `streams` stay open here."""
-        self._spawn(runtime, process, streams)
+        self._spawn([*runtime, "exec"], process, streams)
 
     def spawn_direct(
         self, runtime: Sequence[str], process: bytes, streams: tuple[int, int, int], *, terminal: bool
@@ -60,7 +60,7 @@ class CommandProcess:
         """Like `spawn`, but the command itself gets `streams`, or a terminal whose other end is sent to `console`."""
         reaper = [sys.executable, "-I", "-S", command_reaper.__file__, str(self._pid_file)]
         console = ("--console-socket", self.console.name) if terminal else ()
-        self._spawn([*reaper, *runtime, "--detach", *console], process, streams)
+        self._spawn([*reaper, *runtime, "exec", "--detach", *console], process, streams)
 
     def _spawn(self, argv: Sequence[str], process: bytes, streams: tuple[int, int, int]) -> None:
         # In memory, as the environment may have secrets. The runtime opens it by our pid: nobody inherits it.

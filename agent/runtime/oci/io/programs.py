@@ -50,16 +50,14 @@ class OciPrograms:
         return self._by_systemd or (await self._choose()).is_crun
 
     async def runtime_for_exec(self) -> Sequence[str]:
-        """Like `runtime`, with `exec`. Raises `FailedPrecondition` if a command can get no cgroup of its own."""
+        """Like `runtime`. Raises `FailedPrecondition` if it cannot put a command into a cgroup of its own."""
         program = await self._choose()
         if not program.can_exec(self._layout):
             raise FailedPrecondition(
                 f"{program.path} is too old to run health checks (it has no `exec --cgroup`): install runc 1.1 or newer"
                 + (", or crun 1.4 or newer" if self._layout is CgroupLayout.V2 else "")
             )
-        # A snapshot may freeze the container just now, which must not fail a health check.
-        waits = ("--ignore-paused",) if "--ignore-paused" in program.exec_help else ()
-        return (program.path, *self._options, "exec", *waits)
+        return (program.path, *self._options)
 
     async def _choose(self) -> OciProgram:
         """The OCI runtime. It is chosen again if its file has moved or was replaced."""
