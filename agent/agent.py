@@ -29,7 +29,7 @@ from agent.dns.names import Names
 from agent.health.health_checks import Probe
 from agent.health_ports.active_tasks import ActiveTasks
 from agent.health_ports.health_port_server import HealthPortServer
-from agent.host_changes import report_resources
+from agent.host_changes import report_reboot_need, report_resources
 from agent.images.blobs import BlobStore
 from agent.images.cluster_blobs import ClusterBlobs
 from agent.images.image_collector import CollectorSettings, ImageCollector
@@ -108,6 +108,7 @@ class Parts:
     collection: CollectorSettings = field(default_factory=CollectorSettings)
     condition_sources: Sequence[ConditionSource] = ()
     read_resources: Callable[[], Resources] | None = None
+    needs_reboot: Callable[[], bool] | None = None
     note_clone: Callable[[str], None] = lambda _reason: None
     disks: DiskWatcher | None = None
     blobs: BlobStore | None = None
@@ -220,6 +221,8 @@ class Agent:
             if (read := self._parts.read_resources) is not None:
                 told = self.session.description.resources
                 self._spawn(report_resources(told, read, self._inbox.put_nowait), "resources")
+            if self._parts.needs_reboot is not None:
+                self._spawn(report_reboot_need(self._parts.needs_reboot, post), "need of a reboot")
             self._spawn(self._report_tunnel_keys(), "keys of tunnels")
             self._spawn(
                 report_volumes(volumes, self._inbox.put_nowait, lambda: self.session.epoch), "volumes"

@@ -1,4 +1,4 @@
-"""Watches what a node has told of its host: its addresses, its processors and its memory.
+"""Watches what a node has told of its host: its addresses, processors and memory, and whether it needs a reboot.
 
 coveyd follows the addresses that it may follow (`node/host_addresses.py`), and restarts the agent then. Any other
 address that the host has lost is a condition.
@@ -10,9 +10,11 @@ import asyncio
 import os
 import time
 from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
 
 from agent.session.description import resources_of
-from agent.session.events import ResourcesChanged
+from agent.session.events import RebootNeedChanged, ResourcesChanged
 from covey.io.interfaces import is_local
 from covey.io.waiting import aligned_s
 from covey.model.address_conditions import address_conditions
@@ -23,6 +25,7 @@ from covey.model.specs import Resources
 ADDRESS_CHECK_S = 0.5
 ADDRESS_GRACE_S = 4.0  # for a DHCP client to put an address back, and for coveyd to follow another one
 RESOURCES_CHECK_S = 5.0
+REBOOT_CHECK_S = 30.0
 # A hypervisor's balloon changes the memory all the time, and each report is a write to the log.
 MEMORY_CHANGE_MIN = 0.02
 
@@ -79,3 +82,26 @@ async def report_resources(
         if resized or now.nano_cpus != told.nano_cpus:
             told = now
             post(ResourcesChanged(now))
+
+
+def needs_reboot(root: Path) -> bool:
+    """Tell whether a package has asked for a reboot, or a kernel was installed since the boot. Debian's do not ask.
+
+    `covey.cli.hosts.system_updates` has the same rule as a script.
+    """
+    booted_s = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
+    for kernel in root.glob("boot/vmlinu[xz]-*"):
+        with suppress(FileNotFoundError):  # apt has just removed it
+            if kernel.lstat().st_ctime > booted_s:
+                return True
+    return (root / "run/reboot-required").exists()
+
+
+async def report_reboot_need(read: Callable[[], bool], post: Callable[[RebootNeedChanged], None]) -> None:
+    """Post whether the host needs a reboot, whenever that changes."""
+    told = False
+    while True:
+        if read() != told:
+            told = not told
+            post(RebootNeedChanged(told))
+        await asyncio.sleep(aligned_s(REBOOT_CHECK_S))

@@ -19,7 +19,7 @@ from agent.condition_reporter import KnownConditions
 from agent.device_watcher import DeviceWatcher
 from agent.disk_watcher import DiskWatcher
 from agent.dns.feed_client import DnsFeed
-from agent.host_changes import AddressWatch, read_capacity, read_resources
+from agent.host_changes import AddressWatch, needs_reboot, read_capacity, read_resources
 from agent.images.blobs import BlobStore
 from agent.images.collection import CollectionPolicy
 from agent.images.image_collector import CollectorSettings
@@ -165,14 +165,14 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
                 disks=DiskWatcher(config.state, config.run, lambda: database.error, mount_watcher.mounts),
                 condition_sources=(AddressWatch(config), stale_names, *watchers, policy, prober),
                 read_resources=partial(read_resources, config),
+                needs_reboot=partial(needs_reboot, config.run.parent.parent),  # a dev node is not its machine
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),
                 blobs=BlobStore(config.state / "blobs"),
                 registries=config.registries,
                 proxy=_proxy(config, networking),
                 standbys=runtime.standbys,
             )
-            session = _session(config, networking, stored, rng)
-            agent = Agent(parts, session, NodeTasks(_node_facts(config)), stored)
+            agent = Agent(parts, _session(config, networking, stored, rng), _node_tasks(config), stored)
             try:
                 async with serving_metrics(config.metrics_socket("agent"), agent.read_metrics):
                     await _run_until_signal(agent)
@@ -258,6 +258,10 @@ def _boot_id(config: NodeConfig, rng: SystemRandom) -> str:
     if not file.exists():
         write_atomic(file, new_id(rng).encode())
     return f"{Path('/proc/sys/kernel/random/boot_id').read_text().strip()} {file.read_text()}"
+
+
+def _node_tasks(config: NodeConfig) -> NodeTasks:
+    return NodeTasks(_node_facts(config))
 
 
 def _node_facts(config: NodeConfig) -> NodeFacts:

@@ -155,6 +155,7 @@ EXCLUSIVE_VOLUMES = Feature(7, "volume-sharing exclusive")  # agents act only on
 CHECKED_LOADS = Feature(7, "loads that wait for a first start, and check passwords", FeatureScope.NODE)
 NODE_RECOVERY = Feature(7, "covey node recover", instead="restore each service: covey backup restore SERVICE")
 STANDBYS = _feature(ServiceSpec, "standby_ns", "standby", FeatureScope.ALL_NODES)
+REBOOTS = _feature(Node, "reboot", "covey cluster patch")
 FOLDER_COPIES = _feature(VolumeLocation, "copied_from", "copies of folders", FeatureScope.NODE)
 RISKY_CHANGES = _feature(ClusterSpec, "refuse_risky_changes", "--risky-changes")
 CLUSTER_IMAGES = Feature(

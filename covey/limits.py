@@ -572,11 +572,14 @@ conflict_retries_max = 10  # how often a command reads, changes and writes again
 conflict_retry_ms = 50
 ssh_connect_timeout_s = 10
 ssh_login_timeout_s = 120.0  # ssh may ask for a password
-ssh_idle_timeout_s = 3_600  # how long `migrate`, `node add` and `cluster upgrade` keep an unused connection
+ssh_idle_timeout_s = 3_600  # how long commands that log in to several hosts keep an unused connection
 ssh_retry_pause_s = 10.0  # before they try again to log in to a host
 host_apt_lock_timeout_s = 600  # for another apt to end, as at the first boot of a cloud's host
 folder_listing_timeout_s = 120.0  # for a node to list the folders that an imported service binds
-host_install_timeout_s = 1_800.0  # to copy the package to a host and install it
+host_install_timeout_s = 1_800.0  # to copy the package to a host and install it, or to install its updates
+host_reboot_timeout_s = (
+    900.0  # for each wait of `cluster patch`, as for a host's return; `--timeout` changes it
+)
 host_return_timeout_s = 300.0  # until a host that was added or upgraded is ready; `--timeout` changes it
 volume_disk_bytes_min = 1024 * 1024 * 1024  # of the file that `node add --btrfs` makes
 text_file_bytes_max = 1024 * 1024  # of env files and coveyd.toml

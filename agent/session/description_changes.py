@@ -9,6 +9,7 @@ from .events import (
     ConditionsChanged,
     DescriptionChanged,
     KeysChanged,
+    RebootNeedChanged,
     RemarksChanged,
     ResourcesChanged,
     RouteFaultsChanged,
@@ -18,6 +19,7 @@ from .events import (
 DescriptionEvent = (
     DescriptionChanged
     | ResourcesChanged
+    | RebootNeedChanged
     | RemarksChanged
     | ConditionsChanged
     | RouteFaultsChanged
@@ -35,6 +37,8 @@ def description_after(
             return description
         case ResourcesChanged(resources):
             return replace(before, resources=resources)
+        case RebootNeedChanged(is_needed):
+            return replace(before, needs_reboot=is_needed)
         case RemarksChanged(remarks, interfaces, last_repair, takes_snapshots):
             every = (*probed.remarks, *remarks)[: limits.node_remarks_max]
             networking = replace(

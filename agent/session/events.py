@@ -109,6 +109,12 @@ class ResourcesChanged(Struct, frozen=True):
     resources: Resources
 
 
+class RebootNeedChanged(Struct, frozen=True):
+    """The host needs a reboot, or does not any more."""
+
+    is_needed: bool
+
+
 class RemarksChanged(Struct, frozen=True):
     """The problems that this host has with networks, its interfaces, and whether it takes snapshots, are these now."""
 
@@ -184,6 +190,7 @@ Event = (
     | TableInForce
     | DescriptionChanged
     | ResourcesChanged
+    | RebootNeedChanged
     | RemarksChanged
     | ConditionsChanged
     | RouteFaultsChanged

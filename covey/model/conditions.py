@@ -128,6 +128,7 @@ def for_planners(description: NodeDescription) -> NodeDescription:
         description,
         conditions=tuple(filter(_has_effect, description.conditions)),
         route_faults=(),
+        needs_reboot=False,
         audit=AuditSummary(),
         trust=NodeTrust(),
         networking=replace(description.networking, tunnel_keys=(), remarks=(), last_repair=None),

@@ -65,8 +65,8 @@ def waits_out_condition(node: Node | None) -> bool:
 def data_wait_ns(
     cluster: ClusterSpec, spec: ServiceSpec, node: Node | None = None, *, has_own_data: bool = True
 ) -> int:
-    """Return how long a task of a service waits for the node that has its data."""
-    if waits_out_condition(node):
+    """Return how long a task of a service waits for the node that has its data. A `NodeReboot` is always waited for."""
+    if waits_out_condition(node) or (node is not None and node.reboot is not None):
         return FOREVER_NS
     if spec.task.placement.data_wait_ns is not None:
         return spec.task.placement.data_wait_ns

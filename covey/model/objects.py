@@ -23,6 +23,7 @@ from covey.model.specs import (
     StoredFileSpec,
 )
 from covey.model.states import (
+    Availability,
     CertificateIssuer,
     ClientRole,
     DataState,
@@ -315,6 +316,7 @@ class NodeDescription(Part, frozen=True):
     allowed: Annotated[tuple[str, ...], Option(since=3)] = ()
     route_faults: Annotated[tuple[RouteFault, ...], Option(since=4)] = ()
     takes_snapshots: Annotated[bool, Option(since=7)] = False
+    needs_reboot: Annotated[bool, Option(since=7)] = False
 
 
 class NodeHost(Part, frozen=True):
@@ -341,6 +343,19 @@ class NodeStatus(Part, frozen=True):
     reason: Annotated[str, Option(since=4)] = ""
 
 
+class NodeReboot(Part, frozen=True):
+    """A reboot that `covey cluster patch` has begun. Until it ends, all tasks with data on the node wait for it.
+
+    The rest is what a second run must know: the node's `availability` and the kernel's `boot_id` from before, how many
+    tasks were `serving`, by the ids of their services, and whether a reboot `of_all_hosts` was asked for.
+    """
+
+    availability: Availability = Availability.ACTIVE
+    boot_id: str = ""
+    serving: dict[str, int] = {}
+    of_all_hosts: bool = False
+
+
 class Node(Part, frozen=True):
     """A node. `role` is the one in its certificate, `spec.role` the one that people want.
 
@@ -358,6 +373,7 @@ class Node(Part, frozen=True):
     certificate_begins_at_ns: Annotated[int, Option(since=3)] = 0
     troubles_began_ns: Annotated[dict[str, int], Option(since=4)] = {}
     """By the leader's clock; see `covey.model.node_troubles`."""
+    reboot: Annotated[NodeReboot | None, Option(since=7)] = None
 
 
 class VirtualIp(Part, frozen=True):

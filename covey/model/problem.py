@@ -64,6 +64,8 @@ class ProblemKind(StrEnum):
     STANDBY_NO_ROOM = "standby-no-room"
     ROOT_EXPIRING = "root-expiring"
     IMAGE_COPIES = "image-copies"
+    REBOOT_UNFINISHED = "reboot-unfinished"
+    REBOOT_PENDING = "reboot-pending"
     AUDIT = "audit"
     MANAGER_CHANGING = "manager-changing"
     MANAGERS_EVEN = "managers-even"

@@ -42,6 +42,7 @@ FINDERS: tuple[Finder, ...] = (
     notifications.managers_without_apprise,
     nodes.down,
     nodes.invalid_certificates,
+    nodes.reboots,
     nodes.audits,
     service_data.left_copies,  # before the services, whose problem with the same key names the task
     services.of_services,

@@ -16,7 +16,7 @@ from covey.model.reasons import NodeReason
 from covey.model.refused_nodes import CLONE_REMEDY, LOSS_REMEDIES, clone_cause, nodes_ahead
 from covey.model.released_texts import node_reason
 from covey.model.states import Availability, NodeState
-from covey.wording.nodes import JOIN_AGAIN, expired_causes
+from covey.wording.nodes import JOIN_AGAIN, end_reboot_command, expired_causes
 
 from .facts import ProblemFacts, down_key
 
@@ -161,6 +161,33 @@ def invalid_certificates(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 caused_by=facts.outage_of([node.id]),
                 node_id=node.id,
             )
+
+
+def reboots(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Name the node that `covey cluster patch` is rebooting, and those that need a reboot."""
+    pending = list[str]()
+    for node in facts.nodes:
+        if node.reboot is not None:
+            yield ClusterProblem(
+                f"{ProblemKind.REBOOT_UNFINISHED}:{node.id}",
+                ProblemKind.REBOOT_UNFINISHED,
+                ProblemSeverity.ADVICE,
+                f"Node {node_name(node)} is being rebooted",
+                f"`covey cluster patch` has begun to reboot {node_name(node)}, and all tasks with data there wait for it",
+                f"If that command has ended, run it again, or give the reboot up: `{end_reboot_command(node)}`",
+                node_id=node.id,
+            )
+        elif node.description.needs_reboot and node.id not in facts.down:
+            pending.append(node_name(node))
+    if pending:
+        yield ClusterProblem(
+            ProblemKind.REBOOT_PENDING,
+            ProblemKind.REBOOT_PENDING,
+            ProblemSeverity.ADVICE,
+            "Hosts need a reboot",
+            f"updates on {listed(sorted(pending))} take effect only after a reboot",
+            "`covey cluster patch` reboots one host at a time",
+        )
 
 
 def audits(facts: ProblemFacts) -> Iterator[ClusterProblem]:

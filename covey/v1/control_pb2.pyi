@@ -567,14 +567,18 @@ class GetNodeResponse(_message.Message):
     def __init__(self, node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ...) -> None: ...
 
 class UpdateNodeRequest(_message.Message):
-    __slots__ = ("node_id", "version", "spec")
+    __slots__ = ("node_id", "version", "spec", "reboot", "ends_reboot")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
+    REBOOT_FIELD_NUMBER: _ClassVar[int]
+    ENDS_REBOOT_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     version: int
     spec: _specs_pb2.NodeSpec
-    def __init__(self, node_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ...) -> None: ...
+    reboot: _objects_pb2.NodeReboot
+    ends_reboot: bool
+    def __init__(self, node_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ..., reboot: _Optional[_Union[_objects_pb2.NodeReboot, _Mapping]] = ..., ends_reboot: _Optional[bool] = ...) -> None: ...
 
 class UpdateNodeResponse(_message.Message):
     __slots__ = ("node", "warnings")

@@ -277,7 +277,7 @@ class AuditSummary(_message.Message):
     def __init__(self, at_ns: _Optional[int] = ..., compared: _Optional[int] = ..., counts: _Optional[_Iterable[_Union[AuditCount, _Mapping]]] = ..., unused_images: _Optional[int] = ..., unused_image_bytes: _Optional[int] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "data_address", "networking", "audit", "feature_level", "boot_id", "trust", "conditions", "allowed", "route_faults", "takes_snapshots")
+    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "data_address", "networking", "audit", "feature_level", "boot_id", "trust", "conditions", "allowed", "route_faults", "takes_snapshots", "needs_reboot")
     class EngineLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -300,6 +300,7 @@ class NodeDescription(_message.Message):
     ALLOWED_FIELD_NUMBER: _ClassVar[int]
     ROUTE_FAULTS_FIELD_NUMBER: _ClassVar[int]
     TAKES_SNAPSHOTS_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_REBOOT_FIELD_NUMBER: _ClassVar[int]
     hostname: str
     platform: _specs_pb2.Platform
     resources: _specs_pb2.Resources
@@ -315,7 +316,8 @@ class NodeDescription(_message.Message):
     allowed: _containers.RepeatedScalarFieldContainer[str]
     route_faults: _containers.RepeatedCompositeFieldContainer[RouteFault]
     takes_snapshots: bool
-    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., resources: _Optional[_Union[_specs_pb2.Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., data_address: _Optional[str] = ..., networking: _Optional[_Union[NodeNetworking, _Mapping]] = ..., audit: _Optional[_Union[AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., boot_id: _Optional[str] = ..., trust: _Optional[_Union[NodeTrust, _Mapping]] = ..., conditions: _Optional[_Iterable[_Union[NodeCondition, _Mapping]]] = ..., allowed: _Optional[_Iterable[str]] = ..., route_faults: _Optional[_Iterable[_Union[RouteFault, _Mapping]]] = ..., takes_snapshots: _Optional[bool] = ...) -> None: ...
+    needs_reboot: bool
+    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., resources: _Optional[_Union[_specs_pb2.Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., data_address: _Optional[str] = ..., networking: _Optional[_Union[NodeNetworking, _Mapping]] = ..., audit: _Optional[_Union[AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., boot_id: _Optional[str] = ..., trust: _Optional[_Union[NodeTrust, _Mapping]] = ..., conditions: _Optional[_Iterable[_Union[NodeCondition, _Mapping]]] = ..., allowed: _Optional[_Iterable[str]] = ..., route_faults: _Optional[_Iterable[_Union[RouteFault, _Mapping]]] = ..., takes_snapshots: _Optional[bool] = ..., needs_reboot: _Optional[bool] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
     __slots__ = ("state", "message", "address", "keeps_tasks", "lost_after", "clones", "reason")
@@ -344,7 +346,7 @@ class NodeHost(_message.Message):
     def __init__(self, address: _Optional[str] = ..., boot_id: _Optional[str] = ...) -> None: ...
 
 class Node(_message.Message):
-    __slots__ = ("id", "meta", "spec", "description", "status", "role", "certificate_expires_at_ns", "certificate_begins_at_ns", "troubles_began_ns")
+    __slots__ = ("id", "meta", "spec", "description", "status", "role", "certificate_expires_at_ns", "certificate_begins_at_ns", "troubles_began_ns", "reboot")
     class TroublesBeganNsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -361,6 +363,7 @@ class Node(_message.Message):
     CERTIFICATE_EXPIRES_AT_NS_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_BEGINS_AT_NS_FIELD_NUMBER: _ClassVar[int]
     TROUBLES_BEGAN_NS_FIELD_NUMBER: _ClassVar[int]
+    REBOOT_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: _specs_pb2.NodeSpec
@@ -370,7 +373,27 @@ class Node(_message.Message):
     certificate_expires_at_ns: int
     certificate_begins_at_ns: int
     troubles_began_ns: _containers.ScalarMap[str, int]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., certificate_expires_at_ns: _Optional[int] = ..., certificate_begins_at_ns: _Optional[int] = ..., troubles_began_ns: _Optional[_Mapping[str, int]] = ...) -> None: ...
+    reboot: NodeReboot
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., certificate_expires_at_ns: _Optional[int] = ..., certificate_begins_at_ns: _Optional[int] = ..., troubles_began_ns: _Optional[_Mapping[str, int]] = ..., reboot: _Optional[_Union[NodeReboot, _Mapping]] = ...) -> None: ...
+
+class NodeReboot(_message.Message):
+    __slots__ = ("availability", "boot_id", "serving", "of_all_hosts")
+    class ServingEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
+    AVAILABILITY_FIELD_NUMBER: _ClassVar[int]
+    BOOT_ID_FIELD_NUMBER: _ClassVar[int]
+    SERVING_FIELD_NUMBER: _ClassVar[int]
+    OF_ALL_HOSTS_FIELD_NUMBER: _ClassVar[int]
+    availability: _types_pb2.Availability
+    boot_id: str
+    serving: _containers.ScalarMap[str, int]
+    of_all_hosts: bool
+    def __init__(self, availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., boot_id: _Optional[str] = ..., serving: _Optional[_Mapping[str, int]] = ..., of_all_hosts: _Optional[bool] = ...) -> None: ...
 
 class VirtualIp(_message.Message):
     __slots__ = ("network_id", "address")

@@ -12,6 +12,7 @@ from covey.feature_level import (
     FILES,
     NODE_RECOVERY,
     PIPELINES,
+    REBOOTS,
     REGISTRY_LOGINS,
     RELEASES,
     RESTORE_INTO,
@@ -70,6 +71,8 @@ def _features_in(message: Message) -> Iterator[Feature]:
         yield _FEATURES_OF_REQUESTS[type(message)]
     if isinstance(message, pb.CreateServiceRequest) and message.stopped:
         yield CREATED_STOPPED
+    if isinstance(message, pb.UpdateNodeRequest) and message.HasField("reboot"):
+        yield REBOOTS
     if isinstance(message, pb.RollBackStackRequest) and (message.to or message.last_release):
         yield RELEASES
     if isinstance(message, backups_pb2.RestoreBackupsRequest) and message.into:

@@ -34,6 +34,20 @@ def drain_text(left: int) -> str:
     return f"draining, {counted(left, 'task')} left"
 
 
+def end_reboot_command(node: Node) -> str:
+    """Return the command that gives up a reboot of `covey cluster patch`."""
+    before = node.spec if node.reboot is None else node.reboot
+    return f"covey node update --availability {enum_text(before.availability)} {node_name(node)}"
+
+
+def unfinished_reboot_text(node: Node) -> str:
+    """Say why no other node is rebooted now."""
+    return (
+        f"the reboot of {node_name(node)} has not ended; let `covey cluster patch` finish it, with a login for that "
+        f"node, or give it up: {end_reboot_command(node)}"
+    )
+
+
 def availability_text(item: Node, left: Mapping[str, int]) -> str:
     """Return the availability, such as `Active`, or the progress of a drain."""
     availability = enum_text(item.spec.availability)

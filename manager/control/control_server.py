@@ -9,9 +9,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from random import Random
 
 from covey.errors import InvalidArgument, Unavailable
-from covey.feature_level import REBALANCING, needed_by_managers
+from covey.feature_level import REBALANCING, REBOOTS, needed_by_managers
 from covey.model.names import listed
-from covey.model.objects import Node, Task
+from covey.model.objects import Node, NodeReboot, Task
 from covey.model.specs import ClusterSpec, NodeSpec
 from covey.model.states import NodeRole
 from covey.v1 import control_pb2 as pb
@@ -163,7 +163,18 @@ class ControlServer:
         validate.check_node(spec)
         require(self._store, needed_by_managers(spec))
         group = group_state(self._group) if self._group is not None else None
-        return lambda draft: nodes.update_node(draft, request.node_id, request.version, spec, group)
+        reboot = from_message(request.reboot, NodeReboot) if request.HasField("reboot") else None
+        if reboot is not None:
+            require(self._store, REBOOTS)
+        return lambda draft: nodes.update_node(
+            draft,
+            request.node_id,
+            request.version,
+            spec,
+            group,
+            reboot=reboot,
+            ends_reboot=request.ends_reboot,
+        )
 
     async def _plan_node_update(
         self, request: pb.PlanNodeUpdateRequest, caller: Caller
@@ -180,9 +191,13 @@ class ControlServer:
 
     async def _update_node(self, request: pb.UpdateNodeRequest, caller: Caller) -> pb.UpdateNodeResponse:
         change = self._node_change(request)
-        node, risks = await self._store.update(
-            lambda draft: (change(draft), check_change(draft, accepted=caller.accepts_risk))
-        )
+
+        def write(draft: Draft) -> tuple[Node, list[str]]:
+            if request.HasField("reboot"):
+                nodes.check_one_reboot(draft, request.node_id)
+            return change(draft), check_change(draft, accepted=caller.accepts_risk)
+
+        node, risks = await self._store.update(write)
         return pb.UpdateNodeResponse(node=to_message(node, objects_pb2.Node), warnings=risks)
 
     async def _remove_node(self, request: pb.RemoveNodeRequest, caller: Caller) -> pb.RemoveNodeResponse:

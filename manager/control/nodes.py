@@ -7,9 +7,10 @@ from msgspec.structs import replace
 from covey.derived.copy_state import has_local_data
 from covey.errors import Conflict, FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
-from covey.model.objects import Cluster, Node, VolumeLocation
+from covey.model.objects import Cluster, Node, NodeReboot, VolumeLocation
 from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole, NodeState
+from covey.wording.nodes import unfinished_reboot_text
 from manager.ca.admission import check_feature_level
 from manager.group.roles import quorum
 from manager.group.roles.raft_group import GroupState
@@ -23,9 +24,19 @@ from manager.volumes.standbys import has_standby
 
 
 def update_node(
-    draft: Draft, node_id: str, version: int, spec: NodeSpec, group: GroupState | None = None
+    draft: Draft,
+    node_id: str,
+    version: int,
+    spec: NodeSpec,
+    group: GroupState | None = None,
+    *,
+    reboot: NodeReboot | None = None,
+    ends_reboot: bool = False,
 ) -> Node:
-    """Change a node's spec. `group` is the state of the Raft group; None if the state is in etcd."""
+    """Change a node's spec. `group` is the state of the Raft group; None if the state is in etcd.
+
+    Whoever changes the availability without a `reboot` takes the node over, which ends the stored one.
+    """
     node = _get_node(draft, node_id)
     if node.meta.version != version:
         raise Conflict(f"node {node_id} changed since it was read; repeat the command")
@@ -37,8 +48,18 @@ def update_node(
     is_denied = node.spec.routes_denied if spec.routes_denied is None else spec.routes_denied
     # None is from a client that does not know the setting.
     spec = replace(spec, routes_denied=is_denied or None)
-    draft.touch(replace(node, spec=spec))  # also an update without changes raises the version, as with Docker
-    return replace(node, spec=spec)
+    if reboot is None and not ends_reboot and spec.availability is node.spec.availability:
+        reboot = node.reboot
+    changed = replace(node, spec=spec, reboot=reboot)
+    draft.touch(changed)  # also an update without changes raises the version, as with Docker
+    return changed
+
+
+def check_one_reboot(draft: Draft, node_id: str) -> None:
+    """Refuse to begin the reboot of a node while that of another one has not ended."""
+    for other in draft.all(Node):
+        if other.reboot is not None and other.id != node_id:
+            raise FailedPrecondition(unfinished_reboot_text(other))
 
 
 def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]:

@@ -11,7 +11,7 @@ cannot take it.
 If the files have vanished from a node that is up, its agent creates no container, and the task waits there. This also
 applies to global services. Once it is released, the agent gives it an empty volume.
 
-The timer pauses in a mass silence. It restarts under a new leader, and after a condition of the node has ended.
+The timer pauses in a mass silence. It restarts under a new leader, and after a condition or a reboot of the node.
 In a restored cluster, a slot that has backups waits without a timer (`manager.volumes.awaited_backups`).
 So does any slot whose volume has a standby.
 
@@ -196,7 +196,8 @@ def _data_on_silent_node(ctx: ServiceContext, task: Task) -> MissingData | None:
 def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:
     """Run the timer of a slot's data wait, and release the waiting tasks when it expires."""
     waiting = [(task, missing) for task in slot.live if (missing := awaited_data(task)) is not None]
-    if not waiting or waits_out_condition(ctx.plan.node(waiting[0][1].node_id)):
+    node = ctx.plan.node(waiting[0][1].node_id) if waiting else None
+    if not waiting or waits_out_condition(node) or (node is not None and node.reboot is not None):
         ctx.tracker.data_awaited_since_ms.pop(slot.key, None)
         return
     clock = ctx.plan.data_clock

@@ -1,6 +1,6 @@
 """Keeps a slot on the node whose folder it has written to, for as long as that node can take it.
 
-Unlike a claim, this never makes a task wait for a node that is down, drained or full.
+Unlike a claim, this makes no task wait for a node that is down, drained or full, except during a `NodeReboot`.
 """
 
 from collections.abc import Callable, Iterable
@@ -10,13 +10,15 @@ from msgspec.structs import replace
 
 from covey.derived.database_servers import database_server
 from covey.derived.slot_key import SlotKey
-from covey.model.missing_data import data_wait_ns
+from covey.model.missing_data import awaited_data, data_wait_ns, waiting_text
 from covey.model.names import node_name
 from covey.model.objects import MissingData, Node, Task
+from covey.model.reasons import TaskReason
 from covey.model.specs import FOREVER_NS
 from covey.model.states import DataState, MountKind, ServiceModeKind, UpdateOrder
 from covey.model.storage import may_hold_data, storage_of
 from covey.model.volume_sharing import SEPARATE
+from covey.model.volumes import is_folder
 from manager.store.lookup import get_cluster
 from manager.volumes.held_files import HeldFiles, SlotHistory, nodes_of_database
 
@@ -48,8 +50,10 @@ class FolderAffinity:
         return None if info is None or reject(self._group, (info,)) else info
 
     def waits(self, task: Task) -> bool:
-        """Keep a task pending if only its predecessor, which stops first, is in its way on that node."""
+        """Keep a task pending while that node is rebooted, or only its predecessor, which stops first, is in its way."""
         info, group = self._last_node(task), self._group
+        if info is not None and self._waits_for_reboot(task, info):
+            return True
         if info is None or group.revision.spec.update.order is UpdateOrder.START_FIRST:
             return False
         if waits := fits_once_stopped(group, task, info.node):
@@ -57,6 +61,24 @@ class FolderAffinity:
                 task, f"needs the resources of a task that is still stopping on node {info.name}"
             )
         return waits
+
+    def _waits_for_reboot(self, task: Task, info: NodeInfo) -> bool:
+        is_released = task.missing_data is not None and task.missing_data.state is DataState.RELEASED
+        if info.node.reboot is None or is_released or (missing := self._folder(task)) is None:
+            return False
+        name, remedy = self._group.service.name, "let `covey cluster patch` finish"
+        text = waiting_text(name, missing, "being rebooted", remedy, FOREVER_NS, node_is_up=True)
+        self._writer.explain(task, text, TaskReason.AWAITS_DATA_FOREVER, missing)
+        return True
+
+    def _folder(self, task: Task) -> MissingData | None:
+        """Describe the folder of a task's slot. One that waits remembers it, since its predecessor may be deleted."""
+        held = self._held(task)
+        node = held and self._group.view.get(Node, held.node_id)
+        if held and node:
+            return MissingData(held.storage.path, node.id, node_name(node), DataState.AWAITED)
+        awaited = awaited_data(task) if self.applies else None
+        return awaited if awaited and is_folder(awaited.volume) else None
 
     def place(self, tasks: Iterable[Task], on_placed: Callable[[Task], None]) -> list[Task]:
         """Assign tasks to the nodes with their folders. Returns those that neither got one nor wait for it."""
@@ -71,19 +93,14 @@ class FolderAffinity:
 
     def _leaving(self, task: Task) -> Task:
         """Return a task for another node. If it would have waited for a volume, it says which folder it leaves."""
-        held, view = self._held(task), self._group.view
-        node = held and view.get(Node, held.node_id)
-        if (
-            not (held and node)
-            or data_wait_ns(get_cluster(view).spec, self._group.revision.spec) != FOREVER_NS
-        ):
+        missing, cluster = self._folder(task), get_cluster(self._group.view)
+        if missing is None or data_wait_ns(cluster.spec, self._group.revision.spec) != FOREVER_NS:
             return task
-        missing = MissingData(held.storage.path, node.id, node_name(node), DataState.OTHER_COPY)
-        return replace(task, missing_data=missing)
+        return replace(task, missing_data=replace(missing, state=DataState.OTHER_COPY))
 
     def _last_node(self, task: Task) -> NodeInfo | None:
-        held = self._held(task)
-        return self._nodes.nodes.get(self._node_of_database if held is None else held.node_id)
+        folder = self._folder(task)
+        return self._nodes.nodes.get(self._node_of_database if folder is None else folder.node_id)
 
     @cached_property
     def _node_of_database(self) -> str:

@@ -9,11 +9,12 @@ from typing import NamedTuple
 
 from covey.derived.serving import is_given_up
 from covey.model.names import place_name
-from covey.model.objects import Revision, Service, Task
+from covey.model.objects import Node, Revision, Service, Task
 from covey.model.one_offs import newest_task
 from covey.model.specs import JoinedTask, ServiceSpec
 from covey.model.states import DataState, SilenceState, TaskState
 from manager.store.view import BY_NAME, BY_OWNER, BY_SERVICE, View
+from manager.volumes.held_files import SlotHistory
 from manager.volumes.service_volumes import volumes_of
 
 
@@ -57,10 +58,20 @@ def _read(view: View, service: Service) -> Sidecar:
         task = first  # the orchestrator has yet to make it
     volumes = volumes_of(view, service, revision)
     if volumes is None or not (data := volumes.find(task or first)).copies:
-        return Sidecar(service, revision, task, None, False)
+        rebooted = _rebooted_folder_nodes(view, service, revision.spec) if task else frozenset[str]()
+        return Sidecar(service, revision, task, rebooted or None, bool(rebooted))
     is_released = task is None or (task.missing_data and task.missing_data.state is DataState.RELEASED)
     waits = not is_released and volumes.wait_ns(data.copies[0][0].node_id, data) > 0
     return Sidecar(service, revision, task, data.nodes | data.restored_nodes, waits)
+
+
+def _rebooted_folder_nodes(view: View, service: Service, spec: ServiceSpec) -> frozenset[str]:
+    """Find the node on which a sidecar has written to a folder, if it is being rebooted. Its owner waits for it then."""
+    if not spec.task.container.mounts:
+        return frozenset()
+    history = SlotHistory(view, service.name, service)
+    nodes = (view.get(Node, held.node_id) for slot in history.last_tasks for held in history.files(slot))
+    return frozenset(each.id for each in nodes if each is not None and each.reboot is not None)
 
 
 def owner_service(view: View, spec: ServiceSpec) -> Service | None:

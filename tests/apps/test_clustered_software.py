@@ -1,8 +1,5 @@
 """The samples of etcd and Redis Cluster under writes, along docs/how-to/run-clustered-software.md."""
 
-import re
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,13 +8,11 @@ from pathlib import Path
 import pytest
 
 from devcluster import nodes
-from devcluster.paths import CHECKOUT
 from tests.apps.app_cluster import DevAppCluster
 from tests.apps.sample import traffic
 from tests.apps.stores import Etcd, Redis
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(2400)]
-GUIDE = CHECKOUT / "docs" / "how-to" / "run-clustered-software.md"
 PATCH_S = 180  # longer than other replicas wait for their data
 
 
@@ -49,36 +44,21 @@ def writes(stores: Stores, what: str, *, keeps_quorum: bool = False) -> Iterator
         each.check_data()
 
 
-def test_all_nodes_are_patched_in_turn(dev: DevAppCluster, stores: Stores) -> None:
-    (loop,) = re.findall(r"(?s)\n(set -e\n.*?)```", GUIDE.read_text())
-    script = (
-        f'PATH={Path(sys.executable).parent}:$PATH\npatch_and_reboot() {{ echo "patch $1"; read _; }}\n{loop}'
-    )
-    patched, pipe = list[str](), subprocess.PIPE
-    with (
-        writes(stores, "maintenance", keeps_quorum=True),
-        subprocess.Popen(
-            ["timeout", "1800", "sh", "-c", script],
-            env=stores[0].variables,
-            stdin=pipe,
-            stdout=pipe,
-            stderr=subprocess.STDOUT,
-            text=True,
-        ) as shell,
-    ):
-        for line in shell.stdout:
-            print(time.strftime("%X"), line, end="", flush=True)
-            assert "quorum" not in line
-            if line.startswith("patch "):
-                patched.append(node := line.split()[1])
-                dev.entry = "w1" if node == "m1" else "m1"
-                stores[0].until_written()
-                nodes.power_loss(dev.paths, node)
-                time.sleep(PATCH_S)
-                nodes.boot(dev.paths, node)
-                print(file=shell.stdin, flush=True)
-        assert shell.wait() == 0
-    assert sorted(patched) == sorted(dev.config.nodes)
+def test_all_nodes_are_drained_and_rebooted_in_turn(dev: DevAppCluster, stores: Stores) -> None:
+    """By hand, so that only their being members makes them wait. `tests/hosts` has `covey cluster patch`."""
+    etcd, update = stores[0], ("node", "update", "--availability")
+    with writes(stores, "maintenance", keeps_quorum=True):
+        for node in dev.config.nodes:
+            assert "quorum" not in etcd.covey(*update, "drain", "--drain-deadline", "10m", node)
+            dev.until("the drain to end", lambda: "Draining" not in dev.covey("node", "ls"))
+            dev.entry = "w1" if node == "m1" else "m1"
+            etcd.until_written()
+            nodes.power_loss(dev.paths, node)
+            time.sleep(PATCH_S)
+            nodes.boot(dev.paths, node)
+            dev.until("the node to be active", lambda node=node: dev.covey(*update, "active", node))
+            for each in stores:
+                dev.until_ready(each.service)
 
 
 def test_both_return_from_outages_by_themselves(dev: DevAppCluster, stores: Stores) -> None:

@@ -1,11 +1,15 @@
-"""What `covey node add` and `covey cluster upgrade` do on hosts, through the system's `ssh`.
+"""What `covey node add`, `cluster upgrade` and `cluster patch` do on hosts, through the system's `ssh`.
 
 * `package_file` reads a Debian package of Covey, without dpkg.
 * `remote_host` looks at a host, checks that a package fits it, and installs one.
 * `volume_disk` puts the volumes of a new host on Btrfs.
+* `node_logins` finds out which node each login leads to.
 * `node_return` waits until a node is ready, and unlocks it.
 * `upgrade_order` decides which host is next, and whether a manager may restart. Pure.
-* `options` has the flags of both commands.
+* `options` has the flags that the commands share.
+* `system_updates` lists and installs a host's updates, and tells it to reboot.
+* `reboot_rules` says what stands against a reboot, and what serves. Pure.
+* `node_reboot` drains a node, reboots it, and brings it back; `any_manager` answers meanwhile.
 
 Rules: scripts for hosts are constants, and all that varies is an argument. Tokens and keys are never arguments: they
 go to coveyd as calls through the tunnel of `-H ssh://`. All checks come before the first installation.

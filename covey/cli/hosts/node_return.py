@@ -54,9 +54,14 @@ async def _unlock(daemon: DaemonClient, remote: RemoteHost, key: str) -> None:
 
 
 async def wait_until_back(
-    cluster_host: Host, remote: RemoteHost, version: str, timeout_ns: int, unlock_key: str = ""
+    cluster_host: Host,
+    remote: RemoteHost,
+    version: str,
+    timeout_ns: int,
+    unlock_key: str = "",
+    old_boot_id: str = "",
 ) -> None:
-    """Wait until the managers see the node as ready, reachable and on `version`. Raises `FailedPrecondition` if not.
+    """Wait until the managers see the node as back (`why_not_back`). Raises `FailedPrecondition` if not.
 
     Each check connects anew, because the manager that is asked may be the one that has restarted.
     """
@@ -65,7 +70,7 @@ async def wait_until_back(
     async def is_back() -> bool:
         nonlocal why
         try:
-            why = await _check(cluster_host, remote, version, unlock_key)
+            why = await _check(cluster_host, remote, version, unlock_key, old_boot_id)
         except (Unavailable, FailedPrecondition, NotFound) as error:
             why = str(error)
         return not why
@@ -77,7 +82,9 @@ async def wait_until_back(
         )
 
 
-async def _check(cluster_host: Host, remote: RemoteHost, version: str, unlock_key: str) -> str:
+async def _check(
+    cluster_host: Host, remote: RemoteHost, version: str, unlock_key: str, old_boot_id: str
+) -> str:
     async with connect_daemon(remote.host) as daemon:
         info = await daemon.info()
         if info.under_way:
@@ -91,4 +98,6 @@ async def _check(cluster_host: Host, remote: RemoteHost, version: str, unlock_ke
             if not (await own.status()).has_quorum:
                 return "its manager has no quorum"
     async with connect(cluster_host) as cluster:
-        return why_not_back(await cluster.get_node(info.node_id), await cluster.status(), version)
+        return why_not_back(
+            await cluster.get_node(info.node_id), await cluster.status(), version, old_boot_id
+        )

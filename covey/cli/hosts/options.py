@@ -1,4 +1,4 @@
-"""The options that `covey node add` and `covey cluster upgrade` share."""
+"""The options that `covey node add`, `cluster upgrade` and `cluster patch` share."""
 
 import click
 
@@ -34,6 +34,14 @@ def _timeout_ns(text: str) -> int:
     return ns
 
 
+TIMEOUT = ParsedType("duration", _timeout_ns)
+
+logins_argument = click.argument(
+    "logins", type=LOGIN, nargs=-1, required=True, metavar="[USER@]HOST[:PORT]..."
+)
+skip_option = click.option(
+    "--skip", "skipped", multiple=True, metavar="NODE", help="Leave this node as it is; repeatable."
+)
 package_option = click.option(
     "--package",
     "packages",
@@ -45,7 +53,7 @@ package_option = click.option(
 return_timeout = click.option(
     "--timeout",
     "timeout_ns",
-    type=ParsedType("duration", _timeout_ns),
+    type=TIMEOUT,
     default=f"{limits.host_return_timeout_s:g}s",
     show_default=True,
     help="How long a host may take to be ready after the installation.",

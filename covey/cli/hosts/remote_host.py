@@ -32,6 +32,7 @@ exec 2>/dev/null
 echo
 echo "covey:system=$(. /etc/os-release && echo "$PRETTY_NAME")"
 echo "covey:hostname=$(uname -n)"
+echo "covey:boot_id=$(cat /proc/sys/kernel/random/boot_id)"
 echo "covey:ssh_client=${SSH_CONNECTION%% *}"
 echo "covey:ssh_address=$(echo "$SSH_CONNECTION" | cut -d' ' -f3)"
 echo "covey:architecture=$(command -v apt-get >/dev/null && dpkg --print-architecture)"
@@ -45,7 +46,7 @@ cd /var/lib/covey && [ -e identity/certificate.pem ] || exit 0
 echo "covey:stored_cluster_id=$(grep -o '"cluster_id": *"[^"]*' node.json | cut -d'"' -f4)"
 """
 # apt itself waits only for dpkg's lock, and not for those of its lists and archives.
-_PATIENTLY = f"""
+PATIENTLY = f"""
 patiently() {{
     log=$1 end=$(($(date +%s) + {limits.host_apt_lock_timeout_s}))
     shift
@@ -59,7 +60,7 @@ folder=$(mktemp -d /var/tmp/covey.XXXXXX) || exit
 trap 'rm -rf "$folder"' EXIT
 """
 # A source that fails does not matter if the others have what is needed.
-_CHECK_FIT = f"""{_PATIENTLY}
+_CHECK_FIT = f"""{PATIENTLY}
 [ -z "$3" ] || dpkg --compare-versions "$3" le "$2" || exit {_IS_NEWER}
 patiently "$folder/log" timeout 120 apt-get -qq update
 patiently "$folder/check" apt-get -q check  # in the midst of an installation, nothing can be planned
@@ -89,7 +90,7 @@ gets_crun() {
 } >/dev/null 2>&1
 """
 # apt writes to a file, so that it finishes if the connection is lost. Routes and backups need what is recommended.
-_INSTALL = f"""{_PATIENTLY}{_NEW_UNITS}{_RUNTIME}
+_INSTALL = f"""{PATIENTLY}{_NEW_UNITS}{_RUNTIME}
 cat >"$folder/covey.deb" && chmod -R a+rX "$folder" || exit
 echo "$1  $folder/covey.deb" | sha256sum --check --status || {{ echo "the copy is not complete" >&2; exit 1; }}
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
@@ -143,6 +144,7 @@ class RemoteHost:
     program: str = ""
     ssh_address: str = ""
     ssh_client: str = ""
+    boot_id: str = ""
 
     @classmethod
     async def inspect(cls, login: RemoteAddress) -> Self:
@@ -177,6 +179,11 @@ class RemoteHost:
     @property
     def _version(self) -> str:
         return "" if self.package_state in ("not-installed", "config-files") else self.package_version
+
+    @property
+    def is_half_installed(self) -> bool:
+        """Whether an installation of the package has begun, and has not ended."""
+        return bool(self._version) and self.package_state != "installed"
 
     def has(self, package: PackageFile) -> bool:
         """Return whether this package is completely installed."""

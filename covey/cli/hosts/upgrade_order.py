@@ -49,11 +49,16 @@ def blocking_managers(node: Node, nodes: Sequence[Node], status: ClusterStatus) 
     return [node_name(each) for each in unreachable_managers(nodes, status) if each.id != node.id]
 
 
-def why_not_back(node: Node, status: ClusterStatus, version: str) -> str:
-    """Return what a node lacks to be ready, on `version` and, as a manager, reachable; nothing if it is back."""
+def why_not_back(node: Node, status: ClusterStatus, version: str = "", old_boot_id: str = "") -> str:
+    """Return what a node lacks to be ready and, as a manager, reachable; nothing if it is back.
+
+    If they are given, it must also run `version`, and have booted since its kernel had `old_boot_id`.
+    """
     if node.status.state is not NodeState.READY:
         return f"it is {enum_text(node.status.state)}"
-    if node.description.engine_version != version:
+    if old_boot_id and node.description.boot_id.startswith(old_boot_id):
+        return "it has not rebooted"
+    if version and node.description.engine_version != version:
         return f"it runs {node.description.engine_version}, not {version}"
     if unreachable_managers([node], status):
         return "its manager is unreachable"

@@ -138,6 +138,8 @@ class Forecast:
         node, spec = self.view.get(Node, node_id), history.spec_of(slot)
         if node is None or node_id not in self.sharing.allowed_nodes:
             return False
+        if node.reboot is not None:
+            return True
         is_replaced = (
             node.spec.availability is Availability.DRAIN or spec is None or needs_new_tasks(spec, self.spec)
         )

@@ -63,6 +63,7 @@ _LAZY = {
         "cluster.notifications", "Send a test to each receiver of notifications."
     ),
     "upgrade": LazyCommand("cluster.upgrade", "Upgrade all hosts through ssh, one at a time."),
+    "patch": LazyCommand("cluster.patch", "Update Debian's packages on all hosts, and reboot them."),
     "set-store": LazyCommand("cluster.store", "Change how the managers connect to etcd."),
     "rebalance": LazyCommand("cluster.rebalance", "Rebalance tasks across the nodes of the cluster."),
     "ca": LazyCommand("cluster.ca", "Show the root certificate of the cluster, or rotate it."),

@@ -10,13 +10,19 @@ from click import echo
 
 from covey import limits
 from covey.cli.app import OK, REFUSED, as_usage_error, print_warnings, run
+from covey.cli.hosts.node_logins import find_hosts
 from covey.cli.hosts.node_return import unlocking, wait_until_back
-from covey.cli.hosts.options import LOGIN, PackageCommand, package_option, return_timeout
+from covey.cli.hosts.options import (
+    PackageCommand,
+    logins_argument,
+    package_option,
+    return_timeout,
+    skip_option,
+)
 from covey.cli.hosts.package_file import PackageFile, common_version
 from covey.cli.hosts.remote_host import RemoteHost
 from covey.cli.hosts.upgrade_order import blocking_managers, in_order, is_manager, why_not_back
 from covey.cli.interrupts import sigterm_interrupts
-from covey.cli.nodes import find_node
 from covey.cli.options import example
 from covey.client.cluster import connect
 from covey.client.host import Host
@@ -24,7 +30,7 @@ from covey.client.remote_address import RemoteAddress
 from covey.client.retry import retry_unavailable
 from covey.client.ssh_logins import one_login_per_host
 from covey.client.views import ClusterStatus
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
+from covey.errors import FailedPrecondition
 from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
@@ -58,11 +64,9 @@ class _HostUpgrade:
         "covey cluster upgrade --package covey.deb --skip w2 --backup-dir /root m1 w1",
     ),
 )
-@click.argument("logins", type=LOGIN, nargs=-1, required=True, metavar="[USER@]HOST[:PORT]...")
+@logins_argument
 @package_option
-@click.option(
-    "--skip", "skipped", multiple=True, metavar="NODE", help="Leave this node as it is; repeatable."
-)
+@skip_option
 @click.option(
     "--backup-dir",
     type=click.Path(file_okay=False, exists=True, path_type=Path),
@@ -94,7 +98,7 @@ def upgrade(
     version = as_usage_error(lambda: common_version(packages))
 
     async def work() -> int:
-        hosts = await _find_hosts(host, logins, skipped)
+        hosts = await find_hosts(host, logins, skipped)
         left_out = [node_name(node) for node, remote in hosts if not remote.runs_from_package]
         print_warnings(f"{name} was not installed from the package, and is skipped" for name in left_out)
         upgrades = {
@@ -118,55 +122,6 @@ def upgrade(
 async def _upgrade_of(remote: RemoteHost, packages: Sequence[PackageFile]) -> _HostUpgrade:
     package = await remote.choose(packages)
     return _HostUpgrade(remote, package, await remote.runs_other_code(package))
-
-
-async def _find_hosts(
-    host: Host, logins: Sequence[RemoteAddress], skipped: Sequence[str]
-) -> list[tuple[Node, RemoteHost]]:
-    """Return each node that is not skipped, with its host. Raises an error unless it has exactly one login."""
-    async with connect(host) as cluster:
-        cluster_id, nodes = (await cluster.cluster()).id, await cluster.nodes()
-        skipped_ids = {(await find_node(cluster, host, name)).id for name in skipped}
-    found = dict[str, RemoteHost]()
-    for login in dict.fromkeys(logins):
-        remote = await RemoteHost.inspect(login)
-        node = await _node_of(remote, cluster_id, nodes)
-        if node.id in found:
-            raise InvalidArgument(
-                f"{found[node.id].login} and {login} are both {node_name(node)}; give one of them"
-            )
-        if remote.runs_from_package and remote.unit_state == "inactive" and node.id not in skipped_ids:
-            raise FailedPrecondition(
-                f"coveyd is stopped on {login}; start it, or use --skip {node_name(node)}"
-            )
-        found[node.id] = remote
-    wanted = [node for node in nodes if node.id not in skipped_ids]
-    if missing := [node_name(node) for node in wanted if node.id not in found]:
-        raise InvalidArgument(
-            f"there is no login for {listed(missing)}; give one for each node, or use --skip NODE"
-        )
-    return [(node, found[node.id]) for node in wanted]
-
-
-async def _node_of(remote: RemoteHost, cluster_id: str, nodes: Sequence[Node]) -> Node:
-    """Ask a host which node it is. One whose coveyd cannot be asked, as after a failed upgrade, goes by its name."""
-    try:
-        info = await remote.info()
-        its_cluster, matching = info.cluster_id, [node for node in nodes if node.id == info.node_id]
-    except CoveyError:
-        if remote.runs_from_package and remote.is_active:
-            raise
-        its_cluster, matching = (
-            remote.stored_cluster_id,
-            [n for n in nodes if node_name(n) == remote.hostname],
-        )
-    if its_cluster not in ("", cluster_id):
-        raise FailedPrecondition(f"{remote.login} is a node of another cluster ({its_cluster}); leave it out")
-    if len(matching) != 1:
-        raise FailedPrecondition(
-            f"{remote.login} is not known as a node of this cluster; see `covey info` there, or leave it out"
-        )
-    return matching[0]
 
 
 async def _look(host: Host) -> tuple[list[Node], ClusterStatus]:

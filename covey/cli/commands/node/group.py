@@ -1,7 +1,7 @@
 """`covey node`: the nodes of the cluster."""
 
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 import click
@@ -41,6 +41,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.daemon import connect_daemon
 from covey.client.host import Host
 from covey.client.node_info import node_info
+from covey.client.node_reboots import end_reboot
 from covey.client.retry import retry_on_conflict
 from covey.errors import FailedPrecondition, Unavailable
 from covey.feature_level import FEATURE_LEVEL, Feature
@@ -51,6 +52,7 @@ from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Task
 from covey.model.quantity import duration_ns
 from covey.model.root_rotation import is_awaited
+from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole, TaskState
 from covey.parse.addresses import manager_address
 from covey.parse.pairs import key_value
@@ -318,8 +320,6 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
         update_node_spec,  # here, because `covey node ls` needs none of it
     )
 
-    from .members import drain_warnings
-
     chosen = given_options(options)
     drains = chosen.get("availability") is Availability.DRAIN
     if planned:
@@ -336,16 +336,9 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
 
     async def work() -> None:
         async with connect(host) as cluster:
-
-            async def act() -> Node:
-                found = await find_node(cluster, host, name)
-                spec = update_node_spec(found.spec, chosen)
-                warnings = await drain_warnings(cluster, replace(found, spec=spec)) if drains else []
-                changed = await cluster.update_node(found.id, found.meta.version, spec, warn=print_warnings)
-                print_warnings(warnings)
-                return changed
-
-            changed = await retry_on_conflict(act)
+            changed = await _change(cluster, host, name, lambda spec: update_node_spec(spec, chosen), drains)
+            if changed.reboot is not None and "availability" in chosen:  # the one that it had already
+                await end_reboot(cluster, changed.id, changed.spec.availability)
             if chosen.get("routes") == "deny":
                 print_warnings(limits_of_denial(changed, await cluster.cluster()))
             echo(name)
@@ -353,6 +346,22 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
                 await _follow_drain(cluster, changed, name, detach)
 
     run(work)
+
+
+async def _change(
+    cluster: ClusterClient, host: Host, name: str, changed_spec: Callable[[NodeSpec], NodeSpec], drains: bool
+) -> Node:
+    from .members import drain_warnings
+
+    async def act() -> Node:
+        found = await find_node(cluster, host, name)
+        spec = changed_spec(found.spec)
+        warnings = await drain_warnings(cluster, replace(found, spec=spec)) if drains else []
+        changed = await cluster.update_node(found.id, found.meta.version, spec, warn=print_warnings)
+        print_warnings(warnings)
+        return changed
+
+    return await retry_on_conflict(act)
 
 
 async def _follow_drain(cluster: ClusterClient, changed: Node, name: str, detach: bool) -> None:

@@ -1,0 +1,232 @@
+"""`covey cluster patch`: updates the system of one host after another through ssh, and reboots those that need it."""
+
+from collections.abc import Sequence
+from contextlib import aclosing
+from dataclasses import dataclass, replace
+from functools import partial
+
+import click
+from click import echo
+
+from covey import limits
+from covey.cli.app import OK, REFUSED, print_notes, print_warnings, run
+from covey.cli.hosts.any_manager import AnyManager
+from covey.cli.hosts.node_logins import find_hosts
+from covey.cli.hosts.node_reboot import POLL_S, Rebooter
+from covey.cli.hosts.options import TIMEOUT, logins_argument, skip_option
+from covey.cli.hosts.reboot_rules import ClusterState, quorum_pauses, serving
+from covey.cli.hosts.remote_host import RemoteHost
+from covey.cli.hosts.system_updates import SystemUpdates, ask_for_reboot, install_updates, list_updates
+from covey.cli.hosts.upgrade_order import in_order, why_not_back
+from covey.cli.interrupts import sigterm_interrupts
+from covey.cli.options import example
+from covey.cli.plan_option import plan_option
+from covey.client.cluster import ClusterClient
+from covey.client.host import Host
+from covey.client.node_reboots import plan_reboot
+from covey.client.remote_address import RemoteAddress
+from covey.client.ssh_logins import one_login_per_host
+from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
+from covey.feature_level import REBOOTS
+from covey.io.waiting import Poll
+from covey.model.names import listed, node_name
+from covey.model.objects import Node
+from covey.model.quantity import counted
+from covey.version_gate import older_managers, refusal
+from covey.wording.nodes import unfinished_reboot_text
+
+
+@dataclass(frozen=True, slots=True)
+class _HostPatch:
+    node: Node
+    remote: RemoteHost
+    updates: SystemUpdates
+
+
+@click.command(
+    epilog=example(
+        "covey cluster patch --plan root@m1 root@m2 root@m3 admin@w1",
+        "covey cluster patch root@m1 root@m2 root@m3 admin@w1",
+        "covey cluster patch --reboot --skip w2 m1 w1",
+    )
+)
+@logins_argument
+@skip_option
+@click.option(
+    "--reboot", "of_all_hosts", is_flag=True, help="Reboot each host, even if it does not need that."
+)
+@click.option(
+    "--accept-loss",
+    "accepted_losses",
+    multiple=True,
+    metavar="SERVICE",
+    help="Reboot even though this service loses the files of its database; repeatable.",
+)
+@click.option(
+    "--timeout",
+    "timeout_ns",
+    type=TIMEOUT,
+    default=f"{limits.host_reboot_timeout_s:g}s",
+    show_default=True,
+    help="How long a host may take to return, and services to serve again.",
+)
+@plan_option
+@click.pass_obj
+def patch(
+    host: Host,
+    logins: Sequence[RemoteAddress],
+    skipped: Sequence[str],
+    of_all_hosts: bool,
+    accepted_losses: Sequence[str],
+    timeout_ns: int,
+    planned: bool,
+) -> int:
+    """Update Debian's packages on all hosts through ssh, one at a time, and reboot those that need it.
+
+    Give a login for each node, as for `covey cluster upgrade`. The leader comes last. Covey's package and Debian's
+    release stay as they are.
+
+    A host is drained for its reboot. Tasks with data there wait for it, and --plan names the services that will be
+    down. The next host follows when all that served before serves again. The command stops rather than take a quorum
+    that has lost a member, lose a database's files, or reboot the machine on which it runs. Run it again to continue.
+    """
+    others = [replace(Host.parse(str(each)), user=host.user) for each in logins]
+
+    async def work() -> int:
+        async with aclosing(AnyManager([host, *others], timeout_ns / 1e9)) as managers:
+            rebooter = Rebooter(managers, timeout_ns, accepted_losses, of_all_hosts)
+            state = await _check_cluster(rebooter)
+            begun = next((each for each in state.nodes if each.reboot is not None), None)
+            hosts = await _find_hosts(rebooter, logins, skipped, begun)
+            if begun is not None and not planned:
+                await _resume(rebooter, begun, hosts)
+                hosts = await _find_hosts(rebooter, logins, skipped, None)
+            is_asked = of_all_hosts and not (begun and begun.reboot and begun.reboot.of_all_hosts)
+            patches = [await _survey(node, remote, is_asked=is_asked) for node, remote in hosts]
+            if planned:
+                return await _print_plan(rebooter, patches)
+            await _patch_all(rebooter, patches, is_asked=is_asked)
+            return OK
+
+    with one_login_per_host(), sigterm_interrupts():
+        return run(work)
+
+
+async def _check_cluster(rebooter: Rebooter) -> ClusterState:
+    state = await rebooter.managers.look()
+    if (await rebooter.managers.call(ClusterClient.cluster)).feature_level < REBOOTS.level:
+        raise refusal(REBOOTS, older_managers(REBOOTS, state.nodes))
+    names = await rebooter.managers.call(ClusterClient.service_names)
+    if unknown := sorted(set(rebooter.accepted_losses) - names):
+        raise InvalidArgument(
+            f"--accept-loss: there is no service {listed(unknown)}; `covey service ls` lists them"
+        )
+    return state
+
+
+async def _find_hosts(
+    rebooter: Rebooter, logins: Sequence[RemoteAddress], skipped: Sequence[str], begun: Node | None
+) -> list[tuple[Node, RemoteHost]]:
+    """Match logins and nodes. If a reboot has `begun`, a host or its coveyd may not be up yet."""
+    poll, told = Poll(limits.ssh_retry_pause_s, rebooter.timeout_ns / 1e9), ""
+    while True:
+        try:
+            return await find_hosts(rebooter.managers.host, logins, skipped)
+        except (Unavailable, FailedPrecondition) as error:
+            if begun is None or poll.expired:
+                raise
+            if told != str(error):
+                print_notes([f"waiting, because {node_name(begun)} may be rebooting: {(told := str(error))}"])
+        await poll.pause()
+        await rebooter.managers.aclose()
+        await rebooter.managers.call(ClusterClient.cluster)
+
+
+async def _resume(rebooter: Rebooter, begun: Node, hosts: Sequence[tuple[Node, RemoteHost]]) -> None:
+    node, remote = next((each for each in hosts if each[0].id == begun.id), (begun, None))
+    if remote is None:
+        raise FailedPrecondition(unfinished_reboot_text(begun))
+    if node.reboot is not None:
+        echo(f"{node_name(node)}: continuing its reboot")
+        await rebooter.finish(node, remote, node.reboot)
+        echo(f"{node_name(node)}: all serves again")
+
+
+async def _survey(node: Node, remote: RemoteHost, *, is_asked: bool) -> _HostPatch:
+    updates = await list_updates(remote)
+    return _HostPatch(node, remote, updates._replace(needs_reboot=updates.needs_reboot or is_asked))
+
+
+def _in_order(state: ClusterState, patches: Sequence[_HostPatch]) -> list[_HostPatch]:
+    by_id = {each.node.id: each for each in patches}
+    nodes = in_order([state.node(each.node) for each in patches], state.status, ())
+    return [replace(by_id[each.id], node=each) for each in nodes]
+
+
+async def _print_plan(rebooter: Rebooter, patches: Sequence[_HostPatch]) -> int:
+    """Returns `REFUSED` if the command would stop at a reboot that is certain."""
+    state, code = await rebooter.managers.look(), OK
+    for each in _in_order(state, patches):
+        node, (packages, kept, needs_reboot) = each.node, each.updates
+        installs = (
+            f"install {counted(len(packages), 'package')} ({listed(packages)})" if packages else "no updates"
+        )
+        lines = [f"kept back by apt: {listed(kept)}"] * bool(kept)
+        if node.reboot is not None:
+            reboots = "first finish the reboot that has begun"
+        else:
+            reboots = "reboot" if needs_reboot else "reboot if they need it" if packages else "no reboot"
+        if needs_reboot or packages:
+            plan = await rebooter.managers.call(partial(plan_reboot, node_id=node.id))
+            harms = [harm for service in plan.services for harm in service.tasks.harms]
+            lines += [f"during the reboot, {text}" for text in (*quorum_pauses(state, node), *harms)]
+            refusals = rebooter.refusals(state, node, each.remote)
+            lines += [f"the command would stop before the reboot: {text}" for text in refusals]
+            code = REFUSED if refusals and needs_reboot else code
+        echo("\n  ".join([f"{node_name(node)}: {installs}; {reboots}", *lines]))
+    echo("This is only a plan; only the hosts' lists of packages were refreshed.")
+    return code
+
+
+async def _patch_all(rebooter: Rebooter, patches: Sequence[_HostPatch], *, is_asked: bool) -> None:
+    """Refuse what is known before the first host. Choose each next one anew, because the leader may change."""
+    for each in patches:
+        await _check_ready(rebooter, each.node)
+        if each.updates.needs_reboot:
+            await rebooter.check(each.node, each.remote)
+    for each in patches if is_asked else ():
+        await ask_for_reboot(each.remote)
+    left, reboots = list(patches), 0
+    while left:
+        first, *left = _in_order(await rebooter.managers.look(), left)
+        reboots += await _patch_host(rebooter, first)
+    nodes = (await rebooter.managers.look()).nodes
+    echo(f"Patched {len(patches)} of {counted(len(nodes), 'node')}, with {counted(reboots, 'reboot')}.")
+
+
+async def _check_ready(rebooter: Rebooter, node: Node) -> ClusterState:
+    patience = Poll(POLL_S, limits.converge_reconnect_s)
+    while why := why_not_back((state := await rebooter.managers.look()).node(node), state.status):
+        if not await patience.again():
+            raise FailedPrecondition(
+                f"{node_name(node)} is not patched, because {why}; see `covey cluster status`, or use --skip "
+                f"{node_name(node)}"
+            )
+    return state
+
+
+async def _patch_host(rebooter: Rebooter, each: _HostPatch) -> bool:
+    """Returns whether the host was rebooted."""
+    node, name = each.node, node_name(each.node)
+    before = serving(await _check_ready(rebooter, node))
+    if each.updates.packages:
+        echo(f"{name}: installing {counted(len(each.updates.packages), 'package')}")
+    done = await install_updates(each.remote)
+    if done.kept:
+        print_warnings([f"{name}: apt has kept back {listed(done.kept)}; `apt full-upgrade` there says why"])
+    if done.needs_reboot:
+        await rebooter.reboot(node, await RemoteHost.inspect(each.remote.login), before)
+    elif done.packages:
+        await rebooter.until_serving(node, before)
+    echo(f"{name}: {'all serves again' if done.needs_reboot else 'is up to date'}")
+    return done.needs_reboot

@@ -1,0 +1,183 @@
+"""The reboot of one node: check, drain, reboot, and wait until all serves again.
+
+The cluster stores a `NodeReboot` together with the drain, and forgets it at the very end. All that follows can be
+repeated, so a second run calls `finish` for a node that has one.
+"""
+
+import time
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from click import echo
+
+from covey import limits
+from covey.cli.app import print_warnings
+from covey.client.cluster import ClusterClient
+from covey.client.node_reboots import store_reboot
+from covey.errors import FailedPrecondition
+from covey.io.waiting import Poll
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, NodeReboot
+from covey.model.quantity import counted, duration_text
+from covey.model.states import Availability
+from covey.wording.nodes import end_reboot_command
+
+from .any_manager import AnyManager
+from .node_return import wait_until_back
+from .reboot_rules import (
+    ClusterState,
+    lost_databases,
+    not_serving_again,
+    quorum_obstacles,
+    quorum_pauses,
+    tasks_left,
+)
+from .remote_host import RemoteHost
+from .system_updates import start_reboot
+from .upgrade_order import is_manager, why_not_back
+
+POLL_S = 1.0
+STEADY_S = 5.0  # a task whose database was away may only now be found unhealthy
+_BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
+
+
+@dataclass(frozen=True, slots=True)
+class Rebooter:
+    """Reboots nodes. The services in `accepted_losses` may lose their databases."""
+
+    managers: AnyManager
+    timeout_ns: int
+    accepted_losses: Collection[str] = ()
+    of_all_hosts: bool = False
+
+    def refusals(self, state: ClusterState, node: Node, remote: RemoteHost) -> list[str]:
+        """Say why a node must not be rebooted now, each time with the remedy."""
+        found = [f"{each}; see `covey cluster status`" for each in quorum_obstacles(state, node)]
+        for name, title in lost_databases(state, node).items():
+            if name not in self.accepted_losses:
+                found.append(
+                    f"{name} would lose the files of {title}, which are in no named volume or folder; save them and "
+                    f"give it one, or use --accept-loss {name}"
+                )
+        return [*_own_machine(node, remote), *found]
+
+    async def check(self, node: Node, remote: RemoteHost) -> ClusterState:
+        """Raise `FailedPrecondition` if `refusals` last. After an election, the new leader first has to hear from all."""
+        patience = Poll(POLL_S, limits.converge_reconnect_s)
+        while refusals := self.refusals(state := await self.managers.look(), state.node(node), remote):
+            if not await patience.again():
+                raise _refusal(node, refusals)
+        return state
+
+    async def reboot(self, node: Node, remote: RemoteHost, serving: Mapping[str, int]) -> None:
+        """Reboot a node. `serving` is what has to serve afterwards."""
+        state = await self.check(node, remote)
+        node, name = state.node(node), node_name(node)
+        print_warnings(f"while {name} reboots, {each}" for each in quorum_pauses(state, node))
+        await self._prepare_data(state, node)
+        reboot = NodeReboot(node.spec.availability, remote.boot_id, dict(serving), self.of_all_hosts)
+        echo(f"{name}: draining")
+        await self._store(node, Availability.DRAIN, reboot)
+        await self.finish(node, remote, reboot)
+
+    async def _prepare_data(self, state: ClusterState, node: Node) -> None:
+        """The last step before the drain: what becomes of the data on this node.
+
+        Volumes and folders stay, and the stored reboot has their tasks wait for them. Other files end with their tasks.
+        """
+        lost = lost_databases(state, node)
+        print_warnings(f"{name} loses the files of {title}" for name, title in lost.items())
+
+    async def finish(self, node: Node, remote: RemoteHost, reboot: NodeReboot) -> None:
+        """Take the steps that are left of a stored reboot."""
+        name, has_rebooted = node_name(node), remote.boot_id != reboot.boot_id
+        if own := _own_machine(node, remote) * (not has_rebooted):
+            raise _refusal(node, own)
+        state = await self.managers.look() if has_rebooted else await self._until_drained(node, reboot)
+        # Now, because the only manager cannot tell it while it is locked.
+        key = await self.managers.call(ClusterClient.unlock_key) if is_manager(node, state.status) else ""
+        await self.managers.aclose()
+        if not has_rebooted:
+            echo(f"{name}: rebooting")
+            await start_reboot(remote, reboot.boot_id)
+        await wait_until_back(self.managers.host, remote, "", self.timeout_ns, key, reboot.boot_id)
+        echo(f"{name}: is back; waiting for the services")
+        _require_reboot((await self.managers.look()).node(node))
+        if (
+            reboot.availability is not Availability.DRAIN
+        ):  # a paused node would not take all of its tasks back
+            await self._store(node, Availability.ACTIVE, reboot)
+        await self.until_serving(node, reboot.serving)
+        if (await self.managers.look()).node(node).reboot is not None:
+            await self._store(node, reboot.availability, None)
+
+    async def _until_drained(self, node: Node, reboot: NodeReboot) -> ClusterState:
+        """Wait until the node has no tasks. If a quorum loses another member meanwhile, undo the drain."""
+        name, timeout_ns = node_name(node), node.spec.drain_deadline_ns + self.timeout_ns
+        poll, patience = Poll(POLL_S, timeout_ns / 1e9), Poll(POLL_S, limits.converge_reconnect_s)
+        while True:
+            state = await self.managers.look()
+            _require_reboot(node := state.node(node))
+            obstacles, left = quorum_obstacles(state, node), tasks_left(state, node)
+            if not obstacles and not left:
+                return state
+            if not obstacles:
+                patience.restart()
+            elif patience.expired:
+                await self._store(node, reboot.availability, None)
+                raise _refusal(
+                    node, [f"{listed(obstacles)}, so its drain was undone; see `covey cluster status`"]
+                )
+            if not await poll.again():
+                raise FailedPrecondition(
+                    f"{name} still has {counted(left, 'task')} after {duration_text(timeout_ns)}; see `covey node ps "
+                    f"{name}`, then run this command again, or give the reboot up: {end_reboot_command(node)}"
+                )
+
+    async def until_serving(self, node: Node, before: Mapping[str, int]) -> None:
+        """Wait until a node is ready, and all that served `before` has served again for `STEADY_S`."""
+        poll, good_since_s = Poll(POLL_S, self.timeout_ns / 1e9), None
+        while True:
+            state = await self.managers.look()
+            node, lacking = state.node(node), not_serving_again(state, before)
+            why = why_not_back(node, state.status)
+            if lacking or why:
+                good_since_s = None
+                if poll.expired:
+                    raise self._not_serving(node, lacking, why)
+            elif time.monotonic() - (good_since_s := good_since_s or time.monotonic()) >= STEADY_S:
+                return
+            await poll.pause()
+
+    def _not_serving(self, node: Node, lacking: list[str], why: str) -> FailedPrecondition:
+        what = f"is not ready: {why}" if why else f"is ready, but not all serves as before: {listed(lacking)}"
+        way_out = f"; to go on without that, first run: {end_reboot_command(node)}" * (
+            node.reboot is not None
+        )
+        return FailedPrecondition(
+            f"after {duration_text(self.timeout_ns)}, {node_name(node)} {what}; see `covey cluster status`, then run "
+            f"this command again{way_out}"
+        )
+
+    async def _store(self, node: Node, availability: Availability, reboot: NodeReboot | None) -> None:
+        print_warnings(
+            await self.managers.call(lambda each: store_reboot(each, node.id, availability, reboot))
+        )
+
+
+def _own_machine(node: Node, remote: RemoteHost) -> list[str]:
+    is_own = _BOOT_ID.exists() and _BOOT_ID.read_text().strip() == remote.boot_id
+    return [f"this command runs on it; run it on another machine, or use --skip {node_name(node)}"] * is_own
+
+
+def _refusal(node: Node, reasons: list[str]) -> FailedPrecondition:
+    return FailedPrecondition("\n".join(f"{node_name(node)} is not rebooted: {each}" for each in reasons))
+
+
+def _require_reboot(node: Node) -> None:
+    if node.reboot is None:
+        raise FailedPrecondition(
+            f"somebody has set the availability of {node_name(node)}, which ends its reboot; to go on, run this "
+            "command again"
+        )

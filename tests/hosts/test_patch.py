@@ -1,0 +1,109 @@
+"""`covey cluster patch` with real apt, on a locked manager and a worker. The tests go in their order."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.hosts.package_source import SOURCE, offer, offer_update, version_of
+from tests.support.hosts.served_tasks import port, until_all_serve
+from tests.support.hosts.systemd_hosts import WEB, Hosts
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
+PATCH = "covey cluster patch root@192.0.2.1 admin@192.0.2.2"
+BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
+CREATE = "covey service create --stop-grace-period 1s"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def cluster(hosts: Hosts, package: Path) -> None:
+    hosts.cluster(package, workers=1, init="--autolock")
+    hosts.outside.run(f"{CREATE} --name web --mode global --publish 8080:80 {WEB}")
+
+
+def patched(hosts: Hosts, options: str = "", code: int = 0) -> str:
+    done = hosts.outside.attempt(f"{PATCH} {options} 2>&1")
+    print(done.stdout)
+    assert done.returncode == code, done.stdout
+    return done.stdout
+
+
+def test_sources_that_fail_or_offer_another_release_stop_it_before_any_host(hosts: Hosts) -> None:
+    offer_update(hosts[2], "plain")
+    hosts[1].run("echo 'deb [trusted=yes] file:/srv/gone ./' >/etc/apt/sources.list.d/gone.list")
+    assert "/srv/gone" in patched(hosts, code=1)
+    hosts[1].run("rm /etc/apt/sources.list.d/gone.list")
+    offer(
+        hosts[1],
+        "base-files",
+        "99",
+        prepare="mkdir -p usr/lib; echo VERSION_CODENAME=next >usr/lib/os-release",
+    )
+    assert "offer another release (next)" in patched(hosts, code=1)
+    hosts[1].run(f"rm {SOURCE}/base-files.deb")
+    assert version_of(hosts[2], "plain") == "1"
+
+
+def test_updates_are_installed_but_not_coveys_and_nothing_is_removed(hosts: Hosts) -> None:
+    before = [(each.run(BOOT_ID), version_of(each, "covey")) for each in hosts]
+    offer(hosts[1], "covey", "99")
+    offer(hosts[1], "new-library", "1")
+    offer_update(hosts[1], "grows", fields="Depends: new-library\n")
+    offer_update(hosts[1], "evicts", fields="Conflicts: covey\n")
+    assert "h1: install 2 packages" in patched(hosts, "--plan")
+    assert version_of(hosts[1], "grows") == "1"
+    assert "h1: apt has kept back evicts;" in patched(hosts)
+    assert [version_of(hosts[1], each) for each in ("grows", "evicts")] == ["2", "1"]
+    assert version_of(hosts[2], "plain") == "2"
+    assert [(each.run(BOOT_ID), version_of(each, "covey")) for each in hosts] == before
+
+
+def test_a_failed_update_stops_it_and_is_finished_by_the_next_run(hosts: Hosts) -> None:
+    offer_update(hosts[2], "plain", "test -e /run/repaired || { kill -9 $PPID; exit 1; }")
+    offer_update(hosts[1], "grows")
+    assert "the updates of ssh://admin@192.0.2.2 have failed" in patched(hosts, code=1)
+    assert version_of(hosts[1], "grows") == "2"
+    hosts[2].run("touch /run/repaired")
+    patched(hosts)
+    assert hosts[2].run("dpkg --audit") == ""
+    assert version_of(hosts[1], "grows") == "3"
+
+
+def test_a_pending_reboot_is_advice_and_no_host_reboots_itself(hosts: Hosts) -> None:
+    hosts[2].run("touch /run/reboot-required")
+    hosts.outside.until("covey cluster status | grep 'updates on h2 take effect'")
+    key = hosts[2].upload(hosts.folder / "system/ssh.key")
+    hosts[2].run(
+        f"mkdir -p /root/.ssh; printf 'IdentityFile {key}\\nStrictHostKeyChecking no\\n' >/root/.ssh/config"
+    )
+    done = hosts[2].attempt(f"COVEY_HOST=ssh://root@192.0.2.1 {PATCH}")
+    assert (done.returncode, "h2 is not rebooted: this command runs on it" in done.stderr) == (1, True), done
+
+
+def test_a_database_in_an_anonymous_volume_stops_it(hosts: Hosts) -> None:
+    anonymous = "--mount type=volume,target=/var/lib/postgresql/data"
+    hosts.outside.run(f"{CREATE} --name db --constraint node.hostname==h2 {anonymous} {WEB}")
+    assert "--accept-loss db" in patched(hosts, "--plan", code=1)
+    assert "db would lose the files of PostgreSQL" in patched(hosts, code=1)
+    assert "there is no service bd" in patched(hosts, "--accept-loss bd", code=1)
+
+
+def test_it_outlasts_the_reboot_of_the_only_manager_and_unlocks_it(hosts: Hosts) -> None:
+    hosts[2].run("mkdir /srv/files")
+    hosts[1].run("mkdir /srv/files")
+    hosts.outside.run(f"""
+        {CREATE} --name files --mount type=bind,source=/srv/files,target=/data --replicas 2 --data-wait 0s {WEB}
+        covey node update --drain-deadline 10s h1
+        covey node update --drain-deadline 10s --availability pause h2
+    """)
+    places = "covey service ps --filter desired-state=running --format '{{.Name}} {{.Node}}' files db | sort"
+    before, boots = hosts.outside.run(places), {each.run(BOOT_ID) for each in hosts}
+    told = patched(hosts, "--reboot --accept-loss db")
+    assert told.index("h2: all serves again") < told.index("it is the only manager")
+    assert not boots & {each.run(BOOT_ID) for each in hosts}
+    assert hosts.outside.run(places) == before
+    assert (
+        hosts.outside.run("covey node ls --format '{{.Hostname}} {{.Availability}}' | sort")
+        == "h1 Active\nh2 Pause"
+    )
+    assert "reboot" not in hosts.outside.run("covey cluster status")
+    until_all_serve(hosts, 2, port)
