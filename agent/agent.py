@@ -448,7 +448,7 @@ class Agent:
         while True:
             remarks = networks.remarks() + self._health_ports.remarks() + self._parts.names.remarks()
             remarks += self._parts.runtime.remarks()
-            snapshots = (standbys := self._parts.standbys) is not None and not standbys.fault()
+            snapshots = (standbys := self._parts.standbys) is not None and not await standbys.fault()
             facts = networks.interfaces(), networks.last_repair(), snapshots
             current = session_events.RemarksChanged(remarks, *facts)
             if current != reported:

@@ -14,6 +14,8 @@ from functools import partial
 from pathlib import Path
 from random import SystemRandom
 
+from msgspec.structs import replace
+
 from agent.agent import Agent, Parts
 from agent.condition_reporter import KnownConditions
 from agent.device_watcher import DeviceWatcher
@@ -38,6 +40,7 @@ from agent.runtime.node_trash import TrashPolicy
 from agent.runtime.oci.docker_socket import GatewaySockets
 from agent.runtime.oci.garbage import mounted_images
 from agent.runtime.oci.oci_runtime import OciRuntime
+from agent.runtime.oci.standbys import snapshot_fault
 from agent.session.description import NOT_TRIED, describe
 from agent.session.manager_session import ManagerSession
 from agent.session.manager_streams import send_membership
@@ -246,6 +249,7 @@ def _session(
     cpus, memory_bytes = read_capacity()
     name, boot_id = socket.gethostname(), _boot_id(config, rng)
     description = describe(config, name, architecture(), cpus, memory_bytes, VERSION, networking, boot_id)
+    description = replace(description, takes_snapshots=not snapshot_fault(config.state / "volumes"))
     saved = stored.session
     managers = config.managers or saved.managers  # coveyd learns of each change, so its list is newer
     known = NodeMembership(config.role, config.managers)

@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from agent.runtime.oci.io.snapshot_folders import pin_standbys
 from covey import limits
 from covey.errors import Corrupt
 from covey.identity import NodeIdentity, node_identity
@@ -116,7 +117,7 @@ def is_leaving(state: Path) -> bool:
 def forget(state: Path, run: Path) -> None:
     """Delete everything that makes this host a node. Images and volumes stay, because they belong to the host.
 
-    The files of one-off tasks go to the trash, and stay there until the user deletes them.
+    The files of one-off tasks and standby copies go to the trash, and stay there until the user deletes them.
 
     The tasks must have been removed, so that nothing is mounted in these directories.
     """
@@ -125,6 +126,8 @@ def forget(state: Path, run: Path) -> None:
         with logged_cleanup(state / folder):
             _remove_state(state / folder)
     TrashFolders(state).pin_containers(state / "kept", "leave")
+    with logged_cleanup("the standby copies"):
+        pin_standbys(state, "leave")
     files.remove(bootstrap.path_in(state))
     files.remove(state / _RECORD)
     files.remove(state / _INTERFACES)

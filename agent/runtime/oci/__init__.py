@@ -19,6 +19,8 @@ Also here:
   each one, and `io/volume_files.py` reads and writes their files in a process of its own.
   `used_volumes.py` remembers which have had data, so that their loss is noticed.
   `copying_volumes.py` adds copies of folders, and `folder_copies.py` remembers which of those are current.
+* `standbys.py` takes, sends and receives snapshots, with `io/snapshot_folders.py`, `io/snapshot_streams.py` and
+  `io/subvolumes.py`. `snapshot_volumes.py` makes subvolumes, and `io/volume_holders.py` freezes their containers.
 * `io/trash.py` takes removed and replaced data, and deletes it later. `covey/trash` has its layout on disk.
 * `io/bind_sources.py` checks that the disks of bind mounts are there; `io/shutdown_order.py` keeps them until tasks stop.
 * `devices.py` looks up devices and disks on the host, and `cdi.py` reads the files that describe devices

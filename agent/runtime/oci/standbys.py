@@ -74,14 +74,9 @@ class Standbys:
         """The references of the images that the standbys need."""
         return self._images
 
-    def fault(self) -> str:
-        """Say why this node takes no snapshots; empty if it does. It blocks."""
-        directory = self._volumes.directory
-        if missing := HostMounts().find_missing(directory):
-            return missing[1]
-        if not subvolumes.is_on_btrfs(directory):
-            return f"{directory} is not on Btrfs, which standby copies need; mount one there"
-        return "" if find_program("btrfs") else "standby copies need the package btrfs-progs; install it"
+    async def fault(self) -> str:
+        """See `snapshot_fault`."""
+        return await asyncio.to_thread(snapshot_fault, self._volumes.directory)
 
     async def read(self, names: Collection[str]) -> Sequence[pb.HeldStandby]:
         """See `ReadStandbys`."""
@@ -263,15 +258,8 @@ class Standbys:
         return await self._locked(remove)
 
     def _offer(self, name: str, standby: Standby, kind: TrashKind, cause: str) -> Disposal:
-        """Give the trash a copy of a standby, which is writable, so that it can be deleted like other files."""
-        folder = self._folders.new_folder()
-        try:
-            subvolumes.snapshot(self._folders.data(name, standby.snapshot_id), folder / DATA, writable=True)
-            return self._trash.offer(
-                folder / DATA, FILES, TrashNote(kind, name, cause, name, standby.note.labels)
-            )
-        finally:
-            delete_folder(folder)
+        with self._folders.writable_copy(name, standby.snapshot_id) as copy:
+            return self._trash.offer(copy, FILES, TrashNote(kind, name, cause, name, standby.note.labels))
 
     # --- switches ---
 
@@ -318,7 +306,7 @@ class Standbys:
     async def open(self) -> None:
         """Learn which images the standbys need, and delete what an earlier agent has left unfinished."""
         with self._logged():
-            if not await asyncio.to_thread(self.fault):
+            if not await self.fault():
                 await self._check(())
 
     async def run(self) -> None:
@@ -373,7 +361,7 @@ class Standbys:
             *(e for e in ids if not _ID.fullmatch(e)),
         ]:
             raise InvalidArgument(f"{bad[0]!r} is not the name of a volume or the id of a snapshot")
-        if fault := await asyncio.to_thread(self.fault):
+        if fault := await self.fault():
             raise FailedPrecondition(fault)
         if not self._is_open:  # the disk may come after the agent has started
             await self._locked(self._open)
@@ -425,6 +413,15 @@ class Standbys:
         except (CoveyError, OSError) as error:
             if self._failures.is_new(str(error)):
                 _log.warning("snapshots cannot be cleaned up: %s", error)
+
+
+def snapshot_fault(volumes: Path) -> str:
+    """Say why a node with this directory of volumes takes no snapshots; empty if it does. It blocks."""
+    if not subvolumes.is_on_btrfs(volumes):
+        return f"{volumes} is not on Btrfs, which standby copies need; mount one there"
+    if missing := HostMounts().find_missing(volumes):
+        return missing[1]
+    return "" if find_program("btrfs") else "standby copies need the package btrfs-progs; install it"
 
 
 def _some(names: Collection[str]) -> Sequence[str]:

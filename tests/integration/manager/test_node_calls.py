@@ -13,10 +13,11 @@ from agent.calls import call_answerer
 from agent.calls.call_answerer import CallAnswerer
 from agent.calls.call_server import CallServer
 from agent.calls.received_call import ReceivedCall
+from agent.local_server import LocalServer
 from agent.session.messages import IncomingCall
 from covey import limits
 from covey.client.node_calls import NodeCall, call_node
-from covey.errors import Bug, InvalidArgument, NotFound, Unavailable
+from covey.errors import Bug, InvalidArgument, NotFound, PermissionDenied, Unavailable
 from covey.io.waiting import within
 from covey.model.objects import Cluster, Node, NodeStatus, Task
 from covey.model.states import NodeRole, NodeState
@@ -197,6 +198,27 @@ def test_a_call_reaches_the_node_of_a_task_and_ends_with_it() -> None:
             assert [each async for each in call.responses] == []
         assert parts.echo.over == 1
 
+    with_calls(scenario)
+
+
+def test_only_a_manager_itself_makes_calls_for_standbys() -> None:
+    async def demote(_call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        yield NodeCallResponse(data=b"done")
+
+    async def requests() -> AsyncGenerator[NodeCallRequest, None]:
+        yield asked
+
+    async def scenario(parts: Parts) -> None:
+        local = LocalServer()
+        parts.echo.server.operations = local.calls.operations = {"demote_volume": demote}
+        with pytest.raises(PermissionDenied, match="only the leader"):
+            async with call_node(parts.channel, asked) as call:
+                await anext(call.responses)
+        with pytest.raises(PermissionDenied, match="only the leader"):
+            await anext(local.call(requests(), None))
+        assert [each.data async for each in parts.leader.calls.call_for_manager(asked)] == [b"done"]
+
+    asked = NodeCallRequest(node_id=NODE, demote_volume={"name": "db"})
     with_calls(scenario)
 
 

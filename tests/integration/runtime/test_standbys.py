@@ -12,9 +12,11 @@ from pathlib import Path
 
 import pytest
 
+from agent.runtime.node_trash import TrashPolicy
 from agent.runtime.node_volumes import VolumeLost, VolumeRecord
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.io import subvolumes
+from agent.runtime.oci.io.snapshot_folders import pin_standbys
 from covey import limits
 from covey.errors import (
     AlreadyExists,
@@ -26,6 +28,7 @@ from covey.errors import (
     ResourceExhausted,
     Unavailable,
 )
+from covey.io import netns
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.v1 import standbys_pb2 as pb
@@ -325,7 +328,8 @@ async def test_restores_reverts_and_the_trash_work_on_subvolumes(a: ContainerBed
     await volumes.restore_trashed("db", removed.entry.number, volumes.uses("db"))
     await make_pass(a, b)
     assert await standby_files(b) == {"new": "new"}
-    for entry in await b.runtime.trash.list():
+    for entry in await b.runtime.trash.list(sizes=True):
+        assert entry.bytes > 0
         assert await b.runtime.trash.remove(entry)
     assert not os.listdir(volumes_of(b) / ".trash")
 
@@ -356,6 +360,16 @@ async def test_no_snapshot_is_taken_that_would_lack_data(
     await task(a, "true", starts_empty=True)
     await make_pass(a, b)
     assert (await standby_files(b), await trashed(b)) == ({}, [("replace-standby", {"f": "1"})])
+
+
+def mkfile(path: bytes) -> bytes:
+    """The command of a stream that creates a file."""
+    content, crc = struct.pack("<HH", 15, len(path)) + path + struct.pack("<HHQ", 3, 8, 999), 0
+    for byte in struct.pack("<IHI", len(content), 3, 0) + content:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
+    return struct.pack("<IHI", len(content), 3, crc) + content
 
 
 def commands_of(stream: bytes) -> list[int]:
@@ -389,6 +403,12 @@ async def test_a_bad_stream_leaves_the_standby_as_it_is(a: ContainerBed, b: Cont
     for bad in (*cut, stream[:MB] + bytes(9) + stream[MB + 9 :], os.urandom(MB), stream * 2):
         with pytest.raises(Corrupt):
             await b.runtime.standbys.receive(volume, pieces(bad))
+    for path in (b"../../../escaped", os.fsencode(volumes_of(b) / "escaped")):
+        with pytest.raises(Corrupt):
+            await b.runtime.standbys.receive(
+                volume, pieces(stream[: starts[1]] + mkfile(path) + stream[starts[-1] :])
+            )
+    assert not list(volumes_of(b).rglob("escaped"))
     for failing in (cut_off, killed):
         with pytest.raises(Unavailable):
             await b.runtime.standbys.receive(volume, failing())
@@ -481,3 +501,101 @@ def test_a_power_loss_at_any_step_leaves_a_complete_standby(a: ContainerBed, tmp
         with btrfs_bed(tmp_path / "c", f"{prefix()}sc", image) as booted:
             a.runtime = a.new_runtime()
             with_agents(lambda a, b, allowed: check(b, allowed))(a=a, b=booted, allowed=allowed)
+
+
+@with_agents
+async def test_a_user_namespace_keeps_its_owners_over_a_switch(
+    a: ContainerBed, b: ContainerBed, tmp_path: Path
+) -> None:
+    netns.create(path := tmp_path / "netns", user_namespace=True)
+    try:
+        await task(a, "touch /db/f && chown 7:8 /db/f", userns_mode="private", netns=str(path))
+        await make_pass(a, b)
+        await promote(b)
+        await task(
+            b, "test $(stat -c %u:%g /db/f) = 7:8 && touch /db/g", userns_mode="private", netns=str(path)
+        )
+    finally:
+        netns.delete(path)
+
+
+@pytest.mark.parametrize("kind", ["subvolume", "folder"])
+@with_agents
+async def test_differences_apply_if_only_a_part_of_the_btrfs_is_mounted(
+    a: ContainerBed, b: ContainerBed, kind: str
+) -> None:
+    (subvolumes.create if kind == "subvolume" else Path.mkdir)(part := volumes_of(b) / "@part")
+    run("mount", "--bind", part, volumes_of(b))
+    for word in ("1", "2"):
+        await task(a, f"echo {word} > /db/f")
+        await make_pass(a, b)
+        assert await standby_files(b) == {"f": word}
+
+
+@with_agents
+async def test_a_node_that_leaves_keeps_its_standbys_in_the_trash(a: ContainerBed, b: ContainerBed) -> None:
+    await task(a, "echo 1 > /db/f")
+    await make_pass(a, b)
+    for each in (a, b, b):
+        pin_standbys(each.directory / "state", "leave")
+        assert not (volumes_of(each) / ".standby").exists()
+    assert (await trashed(a), await trashed(b)) == ([], [("leave", {"f": "1"})])
+
+
+@with_agents
+async def test_the_trash_deletes_no_more_than_a_btrfs_lacks(a: ContainerBed) -> None:
+    names = ["v1", "v2", "v3"]
+    await task(a, "true", names)
+    for name in names:
+        write(data_of(a, name) / "large", 30)
+        await a.runtime.volumes.remove(name, a.runtime.volumes.uses(name))
+    subvolumes.flush(volumes_of(a))
+    total, free = subvolumes.total_and_free(volumes_of(a))
+    a.runtime.trash.policy = TrashPolicy(high_percent=100 - (free + 15 * MB) * 100 // total)
+    await a.runtime.trash.collect()
+    assert [each.note.name for each in await a.runtime.trash.list()] == names[1:]
+
+
+_KILLED_WHILE_COPYING = """
+import asyncio, sys
+from pathlib import Path
+from agent.runtime.oci.oci_runtime import OciRuntime
+async def main():
+    runtime = OciRuntime(Path(sys.argv[1], "state"), Path(sys.argv[1], "run"), sys.argv[2])
+    await runtime.open()
+    await runtime.volumes.make_subvolume("db")
+    await runtime.volumes.revert("db", (await runtime.volumes.set_aside(["db"]))[0].id, None)
+asyncio.run(main())
+"""
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("whom", ["agent", "all"])
+@pytest.mark.parametrize("copied_to", [".new-*/old*", "db/restore/old/old*", "db/data/new*"])
+@with_agents
+async def test_a_kill_during_a_conversion_or_an_exchange_loses_no_file(
+    a: ContainerBed, copied_to: str, whom: str
+) -> None:
+    def fill(word: str) -> dict[str, str]:
+        for number in range(3000):
+            (data_of(a) / f"{word}{number}").write_text(word)
+        return files_in(data_of(a))
+
+    def kill() -> None:
+        with subprocess.Popen([sys.executable, "-c", _KILLED_WHILE_COPYING, a.directory, a.cgroup]) as agent:
+            while not any(volumes_of(a).glob(copied_to)):
+                assert agent.poll() is None
+            children = Path(f"/proc/{agent.pid}/task/{agent.pid}/children").read_text().split()
+            for pid in [agent.pid, *(map(int, children) if whom == "all" else ())]:
+                os.kill(pid, 9)
+
+    await task(a, "true", has_standby=False)
+    empty, new = await archive_of(a), fill("new")
+    await a.runtime.volumes.restore("db", pieces(empty), None)
+    old = fill("old")
+    await a.stop_agent()
+    await asyncio.to_thread(kill)
+    await a.start_agent()
+    has, kept = (old, ("restore", new)) if copied_to.startswith(".new") else (new, ("revert", old))
+    assert (files_in(data_of(a)), await trashed(a)) == (has, [kept])
+    assert not await a.runtime.volumes.faults(["db"])

@@ -8,6 +8,8 @@ from pathlib import Path
 from agent.runtime.node_trash import Space
 from covey.io.trees import walk_tree
 
+from .subvolumes import is_subvolume
+
 _MARGIN = Space(256 * 1024 * 1024, 16_384)  # with less than this free, a disk is almost full
 _MARGIN_SHARE = 16  # on a small disk, with less than 1/16
 
@@ -38,9 +40,9 @@ def shortage_text(directory: Path, lacking: Space) -> str:
 
 
 def disk_of(path: Path) -> int | None:
-    """The device of a path; None if it is gone or has failed."""
+    """The device of a path; None if it is gone or has failed. A subvolume has that of its parent."""
     with suppress(OSError):
-        return path.stat().st_dev
+        return (path.parent if is_subvolume(path) else path).stat().st_dev
     return None
 
 

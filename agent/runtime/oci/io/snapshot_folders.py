@@ -5,25 +5,25 @@
 * `.committed.json` says which snapshots are the standbys. It is one file, so that several volumes change at once.
 
 No volume's name begins with a dot, so no release takes these for volumes. Only root can enter, as streams carry devices
-and setuid programs.
+and setuid programs. It is a subvolume, so that `btrfs receive` finds parents however the Btrfs is mounted.
 """
 
 # shell: gives folders that are renamed later random names
 
 import errno
 import os
-from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from uuid import uuid4
 
 import msgspec
 
-from covey.errors import Unavailable
 from covey.io import files
 from covey.io.trees import remove_tree
 from covey.model.volumes import is_volume_name
-from covey.trash.folders import names_in
+from covey.trash.entries import TrashKind, TrashNote
+from covey.trash.folders import FILES, TrashFolders, names_in
 
 from . import subvolumes
 
@@ -83,7 +83,7 @@ class SnapshotFolders:
         except FileNotFoundError:
             return {}
         except msgspec.DecodeError as error:
-            raise Unavailable(
+            raise OSError(
                 f"{self._committed} is damaged ({error}); delete it to have the standbys copied again"
             ) from error
 
@@ -94,7 +94,8 @@ class SnapshotFolders:
     def new_folder(self) -> Path:
         """Make a folder in which `DATA` can be made."""
         if not self.root.exists():
-            files.make_private_directory(self.root)
+            subvolumes.create(self.root)
+        self.root.chmod(files.PRIVATE_DIRECTORY)
         (folder := self.root / f".new-{uuid4().hex}").mkdir()
         return folder
 
@@ -104,6 +105,18 @@ class SnapshotFolders:
         (self.root / name).mkdir(exist_ok=True)
         delete_folder(self.root / name / id)
         folder.rename(self.root / name / id)
+
+    @contextmanager
+    def writable_copy(self, name: str, id: str) -> Iterator[Path]:
+        """Yield a copy of a snapshot to move to the trash, where it can be deleted like other files."""
+        (folder := self.root.with_name(f".new-{uuid4().hex}")).mkdir(
+            files.PRIVATE_DIRECTORY
+        )  # see `VolumeRecords`
+        try:
+            subvolumes.snapshot(self.data(name, id), folder / DATA, writable=True)
+            yield folder / DATA
+        finally:
+            delete_folder(folder)
 
     def prune(self, name: str, keep: Collection[str], busy: Collection[Path]) -> bool:
         """Delete a volume's snapshots, except its standby, `keep` and `busy`. Tells whether there were any."""
@@ -121,6 +134,23 @@ class SnapshotFolders:
         for each in self.root.glob(".new-*"):
             delete_folder(each)
         files.remove_leftovers(self.root)
+
+
+def pin_standbys(state: Path, cause: str) -> None:
+    """Move all standbys of a node into the trash, until the user deletes them, and delete its snapshots."""
+    folders = SnapshotFolders(state / "volumes")
+    if not folders.root.exists():
+        return
+    for name, each in folders.standbys().items():
+        if subvolumes.is_subvolume(folders.data(name, each.snapshot_id)):
+            note = TrashNote(TrashKind.VOLUME, name, cause, name, each.note.labels, pinned=True)
+            with folders.writable_copy(name, each.snapshot_id) as copy:
+                TrashFolders(state).put(copy, FILES, note)
+    folders.commit({})
+    for name in folders.names():
+        folders.prune(name, (), ())
+    folders.delete_leftovers()
+    remove_tree(folders.root)
 
 
 def delete_folder(folder: Path) -> None:

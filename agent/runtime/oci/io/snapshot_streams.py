@@ -53,11 +53,10 @@ class SnapshotStreams:
     async def receive(
         self, folder: Path, pieces: AsyncIterator[bytes], require_room: Callable[[], Awaitable[None]]
     ) -> None:
-        """Make `DATA` in an empty folder, and write it to the disk. The stream is not trusted."""
+        """Make `DATA` in a new folder of `SnapshotFolders`, and write it to the disk. The stream is not trusted."""
         tail, unchecked = b"", 0
-        async with self._run(
-            ("receive", "--chroot", str(folder)), subprocess.PIPE, subprocess.DEVNULL
-        ) as process:
+        arguments = ("receive", "--chroot", "-m", str(folder.parent.resolve()), str(folder))
+        async with self._run(arguments, subprocess.PIPE, subprocess.DEVNULL) as process:
             with suppress(BrokenPipeError):  # it has found a fault, and `_finish` says which
                 while True:
                     async with _bounded(limits.volume_work_timeout_s):
@@ -98,7 +97,8 @@ class SnapshotStreams:
             raise reason
         if code < 0:
             raise Unavailable(f"btrfs was killed by signal {-code}")
-        return (" ".join(process.errors().split()) or f"exit code {code}") if code else ""
+        said = (each for each in process.errors().splitlines() if not each.startswith("Chroot to "))
+        return ("; ".join(said) or f"exit code {code}") if code else ""
 
 
 def _is_complete(folder: Path) -> bool:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from covey.io.host_mounts import file_system_of, mounted_types
+from covey.io.rooted_paths import mount_id
 from covey.io.syscalls import ioctl, syncfs
 
 _CREATE, _DESTROY, _SNAPSHOT = 0x5000940E, 0x5000940F, 0x50009417
@@ -34,10 +35,12 @@ def is_on_btrfs(path: Path) -> bool:
 
 
 def is_subvolume(path: Path) -> bool:
-    """Tell whether a path is the top of a subvolume."""
+    """Tell whether a path is the top of a subvolume, and no mount point."""
     with suppress(FileNotFoundError):
         status = path.lstat()
-        return status.st_ino == _TOP_INODE and status.st_dev != path.parent.stat().st_dev
+        if status.st_ino == _TOP_INODE and status.st_dev != path.parent.stat().st_dev:
+            with _opened(path) as own, _opened(path.parent) as above:
+                return mount_id(own) == mount_id(above)
     return False
 
 

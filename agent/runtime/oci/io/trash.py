@@ -17,7 +17,7 @@ from covey.io.cleanup import clean_up
 from covey.io.logs import RepeatFilter
 from covey.io.waiting import aligned_s, cancel_and_wait
 from covey.model.quantity import data_size
-from covey.trash.entries import TrashedFiles, TrashNote
+from covey.trash.entries import TrashedFiles, TrashKind, TrashNote
 from covey.trash.folders import FILES, TrashFolders, hide, is_disk_full
 
 from .disk_room import disk_of, shortage, shortage_text, space_of
@@ -159,7 +159,12 @@ class Trash:
             raise Unavailable(f"cannot list the trash: {error}; check the disk of the node") from error
         if not sizes:
             return entries
-        measured = await measure({str(each.place): each.number for each in entries})
+        # `measure` does not enter a subvolume.
+        tops = {
+            str(each.place if each.note.kind is TrashKind.CONTAINER else each.files): each.number
+            for each in entries
+        }
+        measured = await measure(tops)
         return [replace(each, bytes=measured.get(each.number, -1)) for each in entries]
 
     async def list_ended(

@@ -18,6 +18,7 @@ says why on stderr. What it says there before it exits with 0 is a warning.
 """
 
 import errno
+import fcntl
 import os
 import resource
 import shutil
@@ -127,12 +128,18 @@ def resume(directory: str, stage: str) -> None:
 
     Without `away`, the directory has only old files, and with it only new ones.
     """
+    paths = [f"{stage}/{name}" for name in ("ready", "old", "away")]
+    if not os.path.isdir(paths[0]) or any(map(_is_foreign, (stage, *paths))):
+        return
+    with _opened(stage) as fd:
+        if os.path.basename(stage) != STAGE:  # not on a file server
+            fcntl.flock(fd, fcntl.LOCK_EX)  # the process of a killed agent may still be at it
+        if os.path.isdir(paths[0]):
+            (_resume_by_copying if needs_copy(directory, paths[0]) else _resume_by_renaming)(directory, stage)
+
+
+def _resume_by_renaming(directory: str, stage: str) -> None:
     ready, old, away = (f"{stage}/{name}" for name in ("ready", "old", "away"))
-    if not os.path.isdir(ready) or any(map(_is_foreign, (stage, ready, old, away))):
-        return
-    if needs_copy(directory, ready):
-        _resume_by_copying(directory, stage)
-        return
     try:
         if not os.path.isdir(away):
             os.makedirs(old, exist_ok=True)
@@ -161,7 +168,7 @@ def needs_copy(directory: str, new: str) -> bool:
 
 
 def _resume_by_copying(directory: str, stage: str) -> None:
-    """Do as `resume`. `ready` and `away` stay complete, so each step can begin again."""
+    """`ready` and `away` stay complete, so each step can begin again."""
     ready, old, away = (f"{stage}/{name}" for name in ("ready", "old", "away"))
     try:
         if not os.path.isdir(away):
@@ -237,6 +244,14 @@ def tidy(directory: str, stage: str) -> None:
             remove_tree(stage)
 
 
+def delete(directory: str) -> None:
+    """Delete a directory, and wait until its space counts as free."""
+    remove_tree(directory)
+    with suppress(FileNotFoundError), _opened(os.path.dirname(directory)) as above:
+        if not os.fstatvfs(above).f_files:  # Btrfs, which frees blocks only with its next transaction
+            syncfs(above)
+
+
 @contextmanager
 def _keeping_time(directory: str) -> Iterator[None]:
     """Let a directory have the time that it had, which is the volume's own if it is mounted."""
@@ -270,7 +285,7 @@ def main(work: str, *paths: str) -> int:
             case "copy":
                 copy(*paths)
             case "delete":
-                remove_tree(paths[0])
+                delete(paths[0])
             case _:
                 raise AssertionError(work)
     except (CoveyError, OSError) as error:
