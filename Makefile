@@ -7,7 +7,7 @@ COMPILE := $(BIN)/uv pip compile --universal --python-version 3.11 --generate-ha
 SIDE_BY_SIDE := -p tests.support.runs.sharing
 LONG := COVEY_E2E_LONG=1
 LONG_RUN = exec $(BIN)/python -m tests.everything $(if $(MINUTES),--minutes="$$MINUTES") --file="$$FILE" --cause="$$CAUSE"
-PROTOS := $(wildcard proto/covey/v1/*.proto)
+PROTOS := $(wildcard proto/*/v1/*.proto)
 # pytest refuses a folder that is not there, and git keeps no empty ones.
 tests = $(wildcard $(addprefix tests/,$(1)))
 
@@ -105,7 +105,7 @@ everything: setup client-programs  ## all tests but nightly, vm and bench (as ro
 nightly: setup client-programs fuzzer  ## faults, fuzz, soak, month, overload, 3,000 seeds of sim and the tests that download packages (as root)
 	@$(LONG_RUN) nightly
 
-proto: python  ## generate covey/v1 from proto/covey/v1
+proto: python  ## generate covey/v1 and gateway/v1 from proto/
 	@$(BIN)/python -m grpc_tools.protoc -Iproto --python_out=. --pyi_out=. $(PROTOS)
 
 docs: python  ## regenerate the reference pages, and add to the list of what is public

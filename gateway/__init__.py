@@ -10,6 +10,7 @@ It is a process of its own, because such clients ask many times a second and mus
 * `docker_api`: Docker's requests, filters and errors. The translation of objects into Docker's JSON is
   `covey.docker_json`, so that other programs can use it, too.
 * `builds`: the processes that build images for Docker's clients.
+* `v1`: the messages of BuildKit's protocol, generated.
 * `dashboard`: `covey dashboard`, which shares the read model but runs on the caller's machine, not under coveyd.
 * `callers`: who calls, for the history of services.
 * `metrics`: the node's page for Prometheus.

@@ -163,6 +163,9 @@ class Buildah:
             f"--file={self._write('Dockerfile', steps.text())}",
             f"--ignorefile={self._write('ignore', '')}",  # the copies have only what is not ignored
         ]
+        if build.secrets_of:
+            triggers = (each for image in self._images.values() for each in image.triggers)
+            options += [f"--secret={each}" for each in build.secrets_of("\n".join((steps.text(), *triggers)))]
         lacks = (
             f"buildah {self._version} lacks {listed(steps.lacks, 20)}; {self._remedies}"
             if steps.lacks

@@ -21,7 +21,7 @@ from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, t
 
 _CHOICE = "COVEY_BUILDER"
 _ENGINE_TIMEOUT_S = 10.0
-_IS_COVEY = "docker talks to Covey (`DOCKER_BUILDKIT=0 docker build` builds on that manager)"
+_IS_COVEY = "docker talks to Covey (`docker build` builds on that manager)"
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -32,6 +32,7 @@ class Build:
     `dockerfile_text` takes the place of a file. `variables` are added to the builder's environment, for secrets.
     `own_images` were just built, so `pull` is not about them. A build `for_docker_client` obeys no `.containerignore`.
     With `named_paths` the context has only those, and the build raises `IncompleteContext` if it needs others.
+    `secrets_of` is given the text of the steps that buildah will run, and returns the values of `--secret`.
     """
 
     context: str
@@ -44,6 +45,7 @@ class Build:
     own_images: tuple[str, ...] = ()
     for_docker_client: bool = False
     named_paths: tuple[str, ...] | None = None
+    secrets_of: Callable[[str], Sequence[str]] | None = None
 
     def arguments(self) -> Iterator[str]:
         """Yield the names and the flags for a builder's command line."""

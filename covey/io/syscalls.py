@@ -15,6 +15,7 @@ _MFD_CLOEXEC = 1
 _FALLOC_FL_KEEP_SIZE = 1
 _RENAME_EXCHANGE = 2
 _PR_SET_PDEATHSIG, _PR_SET_DUMPABLE = 1, 4
+_MNT_DETACH = 2
 _AT_FDCWD, _STATX_INO, _STATX_BTIME = -100, 0x100, 0x800
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -65,6 +66,16 @@ def syncfs(descriptor: int) -> None:
 def swap_paths(first: os.PathLike[str], second: os.PathLike[str]) -> None:
     """Give each of two files or directories the name of the other, atomically."""
     _checked(_libc.renameat2(_AT_FDCWD, os.fsencode(first), _AT_FDCWD, os.fsencode(second), _RENAME_EXCHANGE))
+
+
+def mount_memory(folder: os.PathLike[str]) -> None:
+    """Mount a tmpfs that only this user can enter."""
+    _checked(_libc.mount(b"tmpfs", os.fsencode(folder), b"tmpfs", ctypes.c_ulong(0), b"mode=700"))
+
+
+def unmount(folder: os.PathLike[str]) -> None:
+    """Unmount a file system, also if it is in use."""
+    _checked(_libc.umount2(os.fsencode(folder), _MNT_DETACH))
 
 
 def forbid_core_dumps() -> None:

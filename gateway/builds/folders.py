@@ -26,6 +26,7 @@ class BuildFolders:
     def __init__(self, state: Path) -> None:
         self.root = state / "builds"
         self.cache, self.work = self.root / "cache", self.root / "work"
+        self.containers = self.cache / "store/overlay-containers"  # buildah copies secrets there
         self._leftovers = self.root / "leftovers"
 
     def check_room(self) -> None:

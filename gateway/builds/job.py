@@ -2,8 +2,12 @@
 
 Their only argument is the descriptor of a file in memory with the `BuildJob`, which has secrets. Standard input is the
 context, standard error is for the client, and the last line of standard output is the `BuildOutcome`.
+
+If the client has a session, standard input is a socket instead. The worker writes a `ClientQuestion` as a line, and the
+gateway answers in pieces, each after its size. An empty one is the last.
 """
 
+import struct
 import sys
 from pathlib import Path
 
@@ -16,6 +20,62 @@ from covey.model.specs import RegistryAuth
 UNNAMED_LABEL = "covey.build.unnamed"
 """Marks what was built without a name, and may be pruned. What was loaded without one stays."""
 
+LOCAL, IMAGE = "local:", "docker-image://"
+"""What the source of a named context begins with."""
+PIECE_HEADER = struct.Struct("!I")
+
+
+class SessionInputs(msgspec.Struct, frozen=True):
+    """What a client of BuildKit's protocol serves.
+
+    The context is a folder, or the archive at the address `upload`. Unless the client `has_dockerfile`, that is in the
+    archive. `contexts` are the others, by name; `built_ids` are those that it has just built. Without `keeps_image`,
+    the result is only for the cache.
+    """
+
+    upload: str = ""
+    has_dockerfile: bool = True
+    keeps_image: bool = True
+    contexts: dict[str, str] = {}
+    built_ids: tuple[str, ...] = ()
+
+
+class AskFolder(msgspec.Struct, frozen=True, tag=True):
+    """Asks for an archive of a folder: of `paths`, or else of all. `what` is for the client's progress."""
+
+    what: str
+    name: str
+    paths: tuple[str, ...] = ()
+    ignored: tuple[str, ...] = ()
+
+
+class AskUpload(msgspec.Struct, frozen=True, tag=True):
+    """Asks for the archive that the client was given."""
+
+    what: str
+    address: str
+
+
+class AskSecret(msgspec.Struct, frozen=True, tag=True):
+    """Asks for a secret, or null."""
+
+    id: str
+
+
+class AskLogin(msgspec.Struct, frozen=True, tag=True):
+    """Asks for a `RegistryAuth`, or null."""
+
+    registry: str
+
+
+class AskAgent(msgspec.Struct, frozen=True, tag=True):
+    """Asks whether the client offers an ssh agent."""
+
+    id: str
+
+
+ClientQuestion = AskFolder | AskUpload | AskSecret | AskLogin | AskAgent
+
 
 class BuildOptions(msgspec.Struct, frozen=True):
     """What a client asks for. `flags` are those of a `Build`, and `logins` are by registry."""
@@ -26,6 +86,7 @@ class BuildOptions(msgspec.Struct, frozen=True):
     flags: dict[str, bool | str | tuple[str, ...]]
     arguments: dict[str, str]
     logins: dict[str, RegistryAuth]
+    session: SessionInputs | None = None
 
     def __repr__(self) -> str:
         """Leave out the secrets."""

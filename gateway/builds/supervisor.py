@@ -1,17 +1,21 @@
-"""The process that runs a build's worker within its limits, and cleans up after it. SIGTERM ends the build."""
+"""The process that runs a build's worker within its limits, and cleans up after it. SIGTERM ends the build.
+
+It has a namespace for mounts, which the gateway gives it.
+"""
 
 import os
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 
 from covey import limits
 from covey.builds.builder_process import tell
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.io.process import make_expendable
-from covey.io.syscalls import signal_when_parent_ends
+from covey.io.syscalls import mount_memory, signal_when_parent_ends, unmount
 from covey.io.waiting import Poll
 from covey.model.quantity import data_size
 
@@ -55,15 +59,20 @@ class BuildSupervisor:
             self._remove_cgroup()
             self._folders.remove_cache()
         environment, is_built, keeps_cache = self._folders.prepare(), False, True
+        mounts = ExitStack()
         try:
             self._cgroup.create()
+            if self._job.options.session is not None:
+                mounts.enter_context(_in_memory(self._folders.containers))
             is_built = self._run_worker(environment)
         except DiskShort:
             keeps_cache = False
             raise
         finally:
-            self._remove_cgroup()
-            if keeps_cache and (is_built or _remove_containers(environment)):
+            with mounts:
+                self._remove_cgroup()
+                keeps_cache = keeps_cache and (is_built or _remove_containers(environment))
+            if keeps_cache:
                 self._folders.remove_work()
             else:
                 self._folders.remove_cache()
@@ -108,6 +117,17 @@ class BuildSupervisor:
                 raise Unavailable(
                     f"processes of a build still run {_CLEANUP_S:g} s after they were killed; check this manager's disk"
                 )
+
+
+@contextmanager
+def _in_memory(folder: Path) -> Iterator[None]:
+    """Keep what is written to a folder off the disk. If this process is killed, the kernel drops it."""
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    mount_memory(folder)
+    try:
+        yield
+    finally:
+        unmount(folder)
 
 
 def _remove_containers(environment: Mapping[str, str]) -> bool:

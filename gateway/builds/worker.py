@@ -5,9 +5,13 @@
 import asyncio
 import os
 import re
+import socket
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
+from pathlib import Path
+from typing import IO, cast
 
 import msgspec
 
@@ -16,19 +20,22 @@ from covey.builds.buildah import BaseRequest, Buildah
 from covey.builds.builder import Builder
 from covey.builds.builder_process import Build, build_failed, run_builder, tell
 from covey.builds.cluster_transfers import cluster_base, send_built
+from covey.builds.contexts import IncompleteContext
 from covey.client.connection import open_socket
 from covey.client.host import Host
 from covey.client.node_calls import call_agent
 from covey.default_seccomp import default_profile
-from covey.errors import CoveyError, InvalidArgument
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.io.architecture import architecture
 from covey.model.reference import parse
+from covey.model.specs import RegistryAuth
 from covey.v1 import specs_pb2
 from covey.v1.images_pb2 import Image, ListImages, PullImage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.codec import to_message
 
 from .cgroup import BuildCgroup
+from .client_inputs import ClientInputs
 from .context import unpack_context
 from .folders import BuildFolders
 from .job import BuildJob, BuildOutcome, read_job, report
@@ -38,6 +45,8 @@ _OF_THE_BUILDER = re.compile(
     r"|GCONV_PATH|STORAGE_(DRIVER|OPTS)|SSL_CERT_(FILE|DIR)|REGISTRY_AUTH_FILE|REGISTRIES_CONFIG_PATH|DOCKER_CONFIG"
     r"|NOTIFY_SOCKET"
 )
+
+Logins = Callable[[str], RegistryAuth | None]
 
 
 def hidden_arguments(arguments: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
@@ -49,9 +58,32 @@ def hidden_arguments(arguments: Mapping[str, str], environment: Mapping[str, str
 
 
 def _build(job: BuildJob) -> str:
-    options, context = job.options, BuildFolders(job.config.state).work / "context"
-    dockerfile = unpack_context(sys.stdin.buffer, context, options.dockerfile)
-    os.ftruncate(sys.stdin.fileno(), 0)  # the archive's room is free again
+    options, work = job.options, BuildFolders(job.config.state).work
+    build, builder = _without_files(job, work), Builder("buildah", os.environ)
+    host = Host(job.config.daemon_socket, user=job.user, caller=job.caller)
+
+    def run(build: Build, login: Logins) -> str:
+        what = options.names[0] if options.names else "the image"
+        return builder.build(build, what, None, quiet=False, bases=partial(_base, job, host, login))
+
+    if options.session is None:
+        dockerfile = unpack_context(sys.stdin.buffer, work / "context", options.dockerfile)
+        os.ftruncate(sys.stdin.fileno(), 0)  # the archive's room is free again
+        build = replace(build, context=str(work / "context"), dockerfile=str(dockerfile))
+        return send_built(host, builder, run(build, options.logins.get), options.names).id
+    with socket.socket(fileno=os.dup(sys.stdin.fileno())) as gateway, gateway.makefile("rwb") as connection:
+        inputs = ClientInputs(cast(IO[bytes], connection), options, work / "inputs")
+        try:
+            built_id = run(inputs.complete(build, whole=False), inputs.login)
+        except IncompleteContext:
+            built_id = run(inputs.complete(build, whole=True), inputs.login)
+    if not options.session.keeps_image:
+        return built_id.removeprefix("sha256:")
+    return send_built(host, builder, built_id, options.names).id
+
+
+def _without_files(job: BuildJob, work: Path) -> Build:
+    options = job.options
     hidden = hidden_arguments(options.arguments, os.environ)
     flags = options.flags | {
         "build_arg": tuple(k if k in hidden else f"{k}={v}" for k, v in options.arguments.items()),
@@ -62,33 +94,26 @@ def _build(job: BuildJob) -> str:
         "tag": (),  # only the cluster has names
     }
     if job.strict_confinement:
-        profile = context.with_name("seccomp.json")
+        profile = work / "seccomp.json"
         profile.write_bytes(msgspec.json.encode(default_profile(strict=True)))
         flags["security_opt"] = f"seccomp={profile}"
-    build = Build(
-        str(context),
-        options.names,
-        str(dockerfile),
-        pull=options.pull,
-        flags=flags,
-        variables=hidden,
-        for_docker_client=True,
-    )
-    host = Host(job.config.daemon_socket, user=job.user, caller=job.caller)
-    builder, what = Builder("buildah", os.environ), options.names[0] if options.names else "the image"
-    built_id = builder.build(build, what, None, quiet=False, bases=partial(_base, job, host))
-    return send_built(host, builder, built_id, options.names).id
+    return Build("", options.names, pull=options.pull, flags=flags, variables=hidden, for_docker_client=True)
 
 
-def _base(job: BuildJob, host: Host, buildah: Buildah, wanted: BaseRequest) -> str:
+def _base(job: BuildJob, host: Host, login: Logins, buildah: Buildah, wanted: BaseRequest) -> str:
     """Give buildah the cluster's image, or else the node's."""
+    is_built = job.options.session is not None and wanted.name in job.options.session.built_ids
+    if is_built and buildah.has(wanted.name):
+        return wanted.name
     if found := cluster_base(host, buildah, wanted):
         return found
+    if is_built:
+        raise FailedPrecondition("the cache was removed after the base of this image was built; build again")
     if wanted.platform.split("/")[1:2] not in ([], [architecture()]):
         raise InvalidArgument(
             f"this node cannot pull {wanted.name} for {wanted.platform}; leave out --platform, or use `covey build`"
         )
-    image_id = asyncio.run(_node_image(job, host, wanted)).id
+    image_id = asyncio.run(_node_image(job, host, login, wanted)).id
     if not buildah.has(image_id):
         store = (
             f"overlay@{job.config.state / 'images'}+{job.config.run / 'images'}:overlay.skip_mount_home=true"
@@ -107,7 +132,7 @@ def _base(job: BuildJob, host: Host, buildah: Buildah, wanted: BaseRequest) -> s
     return image_id
 
 
-async def _node_image(job: BuildJob, host: Host, wanted: BaseRequest) -> Image:
+async def _node_image(job: BuildJob, host: Host, login: Logins, wanted: BaseRequest) -> Image:
     """Return an image of this node. Its agent pulls it if need be, with the node's settings for registries."""
 
     async def ask(request: NodeCallRequest) -> list[Image]:
@@ -121,8 +146,8 @@ async def _node_image(job: BuildJob, host: Host, wanted: BaseRequest) -> Image:
             return image
     tell(f"Pulling {reference.familiar}")
     pull = PullImage(reference=str(reference))
-    if login := job.options.logins.get(reference.registry):
-        pull.auth.CopyFrom(to_message(login, specs_pb2.RegistryAuth))
+    if auth := login(reference.registry):
+        pull.auth.CopyFrom(to_message(auth, specs_pb2.RegistryAuth))
     return (await ask(NodeCallRequest(pull_image=pull)))[0]
 
 

@@ -6,9 +6,13 @@ from covey.errors import CoveyError, NotFound
 
 from .errors import NotServed
 
-BUILD = (
-    "set DOCKER_BUILDKIT=0, and use `docker build` or `docker compose`: Covey builds images, but not by BuildKit's "
-    "protocol, which buildx needs"
+BUILDER = "buildx_buildkit_"
+"""How the containers are named in which buildx runs BuildKit, on request or if it is refused `POST /grpc`."""
+NO_BUILDER = (
+    "Covey does not run BuildKit in a container; use the default builder: `docker buildx use default`"
+)
+_FIND_BUILDER = (
+    f"GET /containers/{BUILDER}[^/]*/json"  # told that there is none, buildx would pull BuildKit's image
 )
 
 _REFUSALS = (
@@ -18,7 +22,7 @@ _REFUSALS = (
         "`covey volume backup` saves",
     ),
     ("GET /containers/[^/]+/attach/ws", "Covey does not attach by WebSocket; use POST /containers/ID/attach"),
-    ("POST /(session|grpc)", BUILD),
+    (_FIND_BUILDER, NO_BUILDER),
     (
         "GET /images/search",
         "Covey does not search registries; use the registry's web site, such as hub.docker.com, "
@@ -40,6 +44,11 @@ def check_served(method: str, path: str) -> None:
     for pattern, advice in _REFUSALS:
         if re.fullmatch(pattern, f"{method} {path}"):
             raise NotServed(advice)
+
+
+def judged_as(method: str, path: str) -> tuple[str, str]:
+    """Return the request whose rights a request needs. buildx shows a refusal only when it looks for its container."""
+    return ("POST", "/build") if re.fullmatch(_FIND_BUILDER, f"{method} {path}") else (method, path)
 
 
 def unknown_path() -> CoveyError:

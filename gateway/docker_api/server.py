@@ -36,11 +36,12 @@ from .connection import DockerConnection
 from .docker_request import DockerRequest, HostFacts
 from .errors import http_status, message
 from .http_answers import HEADERS, change_answer, json_answer, read_body, stream_answer
+from .local.buildkit import BuildkitUpgrades
 from .local.hijack import Hijacked, HijackedStream
 from .log_frames import LogFormat
 from .read_only import check_read_only, json_for_viewer
 from .reading import answer, find_config, find_logs
-from .refusals import check_served
+from .refusals import check_served, judged_as
 from .registries import Registries, loaded_image
 from .streams import events, log_lines
 from .versions import split_version
@@ -69,6 +70,7 @@ class DockerServer:
         self._facts = facts
         self._registries = registries
         self._viewers = ViewerShares(limits.node_calls_max, "at this node's gateway")
+        self._buildkit = BuildkitUpgrades()
         self._runners: list[web.ServerRunner] = []
 
     async def start(
@@ -107,9 +109,9 @@ class DockerServer:
         if path == "/networks/":  # the only list that Docker also has with a slash
             path = "/networks"
         if read_only:
-            check_read_only(request.method, path)
+            check_read_only(*judged_as(request.method, path))
         host, caller = await admit(self._host, request.transport)
-        authorize_docker(caller, request.method, path)
+        authorize_docker(caller, *judged_as(request.method, path))
         viewer = caller.serial if caller.role is Role.VIEWER else "the read-only socket" if read_only else ""
         with self._viewers.take(viewer):
             response = await self._answer(request, path, host, viewer)
@@ -126,6 +128,9 @@ class DockerServer:
         if response is not None:
             return response
         check_served(request.method, path)
+        if request.method == "POST" and path in BuildkitUpgrades.PATHS:
+            here = local.LocalRequest(request, host, self._follower, config=self._config)
+            return await self._buildkit.serve(here, path)
         if route := local.find_route(request.method, path):
             return await route[0](
                 local.LocalRequest(request, host, self._follower, route[1], viewer, self._config)

@@ -15,6 +15,8 @@ _OF_THIS_RELEASE = (
 )  # fmt: skip
 _OF_DEBIAN_13 = ("docker.io", "docker-cli", "docker-compose")
 
+_CLIENTS = ("docker-cli", "docker-buildx", "docker-compose")
+
 
 def unpacked() -> Path:
     """Return the folder with the Docker of this machine's release, which uses the machine's runc and C library."""
@@ -23,7 +25,13 @@ def unpacked() -> Path:
 
 def current() -> Path:
     """Return the folder with the Docker of Debian 13, and with all programs and libraries that it depends on."""
-    return _folder("docker-debian13", _download_current)
+    install = ("install", "--download-only", "--no-install-recommends")
+    return _folder("docker-debian13", lambda folder: _download_current(folder, *install, *_OF_DEBIAN_13))
+
+
+def current_clients() -> Path:
+    """Return the folder with only the `docker`, buildx and Compose of Debian 13, which use the machine's C library."""
+    return _folder("docker-clients-debian13", lambda folder: _download_current(folder, "download", *_CLIENTS))
 
 
 def client(socket: Path, settings: Path) -> list[str]:
@@ -42,6 +50,7 @@ def _folder(name: str, download: Callable[[Path], None]) -> Path:
             root = Path(made) / "root"
             for package in sorted(Path(made).glob("*.deb")):
                 subprocess.run(["dpkg", "-x", package, root], check=True)
+            (root / "usr/sbin").mkdir(exist_ok=True)
             for command in ("iptables", "ip6tables"):  # what Debian chooses where they are installed
                 (root / "usr/sbin" / command).unlink(missing_ok=True)
                 (root / "usr/sbin" / command).symlink_to("xtables-nft-multi")
@@ -53,7 +62,7 @@ def _download(folder: Path) -> None:
     subprocess.run([*_APT, "download", *_OF_THIS_RELEASE], cwd=folder, check=True)
 
 
-def _download_current(folder: Path) -> None:
+def _download_current(folder: Path, *command: str) -> None:
     """Use this machine's mirror, but lists of our own, in which nothing is installed."""
     asked = ("apt-get", "indextargets", "--format", "$(REPO_URI)", "Identifier: Packages", "Label: Debian")
     mirrors = subprocess.check_output(asked, text=True).split()
@@ -67,6 +76,4 @@ def _download_current(folder: Path) -> None:
     }  # fmt: skip
     apt = [*_APT, "-oDebug::NoLocking=true", *(f"-oDir::{name}={path}" for name, path in places.items())]
     subprocess.run([*apt, "--error-on=any", "update"], check=True)
-    subprocess.run(
-        [*apt, "install", "--download-only", "--no-install-recommends", *_OF_DEBIAN_13], check=True
-    )
+    subprocess.run([*apt, *command], cwd=folder, check=True)

@@ -1,4 +1,4 @@
-"""covey/v1 is what the protos say: generate anew and compare."""
+"""covey/v1 and gateway/v1 are what the protos say: generate anew and compare."""
 
 import filecmp
 import subprocess
@@ -17,9 +17,7 @@ def test_generated_code_has_not_drifted(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stderr
 
     fresh = {path.relative_to(tmp_path) for path in tmp_path.rglob("*.py*") if path.is_file()}
-    kept = {
-        path.relative_to(ROOT) for path in (ROOT / "covey" / "v1").glob("*.py*") if path.name != "__init__.py"
-    }
+    kept = {path.relative_to(ROOT) for path in ROOT.glob("[a-z]*/v1/*.py*") if path.name != "__init__.py"}
     assert fresh == kept, "run `make proto`"
     differing = [
         str(name) for name in sorted(fresh) if not filecmp.cmp(tmp_path / name, ROOT / name, shallow=False)

@@ -15,7 +15,7 @@ from tests.support import repository
 
 ROOT = Path(__file__).parents[2]
 TOPS = ("covey", "manager", "agent", "gateway", "node", "devcluster")
-GENERATED = ROOT / "covey" / "v1"
+GENERATED = (ROOT / "covey" / "v1", ROOT / "gateway" / "v1")
 LONGEST_FILE_LINES = 600
 LONGEST_FUNCTION_LINES = 50
 EXCEPTIONS = tomllib.loads((Path(__file__).parent / "exceptions.toml").read_text())
@@ -58,7 +58,7 @@ FORBIDDEN_WORDS = (
 def sources() -> tuple[Path, ...]:
     """Our own Python files, without what protoc wrote."""
     found = (path for top in TOPS for path in sorted((ROOT / top).rglob("*.py")))
-    return tuple(path for path in found if GENERATED not in path.parents)
+    return tuple(path for path in found if path.parent not in GENERATED)
 
 
 @cache

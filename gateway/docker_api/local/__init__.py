@@ -3,7 +3,8 @@
 Each module has the routes of one kind of object, in `ROUTES`: method, pattern of the path, and handler. `routes` finds
 the one for a request. `local_request` is a request as the handlers see it. `node_state` is what can be derived
 about a node from its containers. `docker run` also needs the manager: see `one_off_create`, `one_offs`,
-`one_off_changes` and `one_off_leases`. `hijack` is the stream of `docker exec` and `attach`.
+`one_off_changes` and `one_off_leases`. `hijack` is the stream of `docker exec` and `attach`. `builds` serves Docker's
+classic protocol for builds, and `buildkit` that of buildx.
 """
 
 from .images import with_images

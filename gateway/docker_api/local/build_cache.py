@@ -4,6 +4,7 @@
 
 import asyncio
 import time
+from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from aiohttp import web
@@ -19,11 +20,25 @@ from .build_query import read_size
 from .images import age_ns
 from .local_request import LocalRequest, LocalRoute
 
-_ID = "buildah"
+CACHE_ID, CACHE_DESCRIPTION = "buildah", "the steps and base images of builds"
 
 
-async def _measure(request: LocalRequest) -> tuple[BuildFolders, int, int] | None:
-    """Return the folders, the bytes of the cache, and its last use in ns. None if there is no cache."""
+@dataclass(frozen=True, slots=True)
+class MeasuredCache:
+    """The cache, its size, and its last use."""
+
+    folders: BuildFolders
+    size_bytes: int
+    used_ns: int
+
+    def is_in_use(self) -> bool:
+        """Return whether a build runs."""
+        with self.folders.try_lock() as is_free:
+            return not is_free
+
+
+async def measure_cache(request: LocalRequest) -> MeasuredCache | None:
+    """Return the cache, if there is one."""
     if request.config is None:
         return None
     folders = BuildFolders(request.config.state)
@@ -33,19 +48,33 @@ async def _measure(request: LocalRequest) -> tuple[BuildFolders, int, int] | Non
         return None
     argv = [require_program("du", "coreutils"), "-sxB1", str(folders.root)]
     done = await run(argv, timeout_s=limits.disk_usage_timeout_s)  # it has a sum also if files went meanwhile
-    return folders, int(done.stdout.partition(b"\t")[0] or 0), used_ns
+    return MeasuredCache(folders, int(done.stdout.partition(b"\t")[0] or 0), used_ns)
 
 
 async def cache_records(request: LocalRequest) -> list[dict[str, object]]:
     """Return Docker's `BuildCache`."""
-    if not (found := await _measure(request)):
+    if not (cache := await measure_cache(request)):
         return []
-    folders, size, used_ns = found
-    used = datetime.fromtimestamp(used_ns / 1e9, UTC).isoformat()
-    with folders.try_lock() as is_free:
-        state = {"InUse": not is_free, "Shared": False, "Size": size, "UsageCount": 1}
-    about = {"ID": _ID, "Type": "regular", "Description": "the steps and base images of builds"}
+    used = datetime.fromtimestamp(cache.used_ns / 1e9, UTC).isoformat()
+    state = {"InUse": cache.is_in_use(), "Shared": False, "Size": cache.size_bytes, "UsageCount": 1}
+    about = {"ID": CACHE_ID, "Type": "regular", "Description": CACHE_DESCRIPTION}
     return [{**about, **state, "CreatedAt": used, "LastUsedAt": used}]
+
+
+async def prune_cache(
+    request: LocalRequest, unused_ns: int, kept_bytes: int, free_bytes: int
+) -> MeasuredCache | None:
+    """Remove the cache if it was not used for so long, and is larger than what may be kept. Returns what was removed."""
+    if free_bytes:
+        raise InvalidArgument("min-free-space is not supported; use --keep-storage")
+    cache = await measure_cache(request)
+    if (
+        cache is None
+        or cache.size_bytes <= kept_bytes
+        or (unused_ns and cache.used_ns > time.time_ns() - unused_ns)
+    ):
+        return None
+    return cache if await asyncio.to_thread(_remove_unless_used, cache.folders) else None
 
 
 async def _prune(request: LocalRequest) -> web.StreamResponse:
@@ -56,13 +85,11 @@ async def _prune(request: LocalRequest) -> web.StreamResponse:
     kept = max(
         read_size(request.query, each) for each in ("keep-storage", "reserved-space", "max-used-space")
     )
-    if read_size(request.query, "min-free-space"):
-        raise InvalidArgument("min-free-space is not supported; use --keep-storage")
-    if not filters.get("label") and (found := await _measure(request)):
-        folders, size, used_ns = found
-        is_wanted = size > kept and all(used_ns <= now_ns - each for each in ages_ns)
-        if is_wanted and await asyncio.to_thread(_remove_unless_used, folders):
-            return json_answer(200, {"CachesDeleted": [_ID], "SpaceReclaimed": size})
+    free = read_size(request.query, "min-free-space")
+    if not filters.get("label") and (
+        cache := await prune_cache(request, max(ages_ns, default=0), kept, free)
+    ):
+        return json_answer(200, {"CachesDeleted": [CACHE_ID], "SpaceReclaimed": cache.size_bytes})
     return json_answer(200, {"CachesDeleted": None, "SpaceReclaimed": 0})
 
 

@@ -42,7 +42,7 @@ def read_build_options(pairs: Sequence[tuple[str, str]], logins: str, memory_byt
         "target": query.get("target", ""),
         "no_cache": is_set(query, "nocache"),
         "label": tuple(f"{key}={value}" for key, value in sorted(labels.items())),
-        "network": query.get("networkmode") or "default",
+        "network": check_network(query.get("networkmode", "")),
         "add_host": tuple(value for key, value in pairs if key == "extrahosts" and value),
         "shm_size": str(read_size(query, "shmsize") or ""),
         "memory": str(memory or ""),
@@ -71,14 +71,21 @@ def build_warnings(query: Mapping[str, str]) -> str:
 
 def _check_honoured(query: Mapping[str, str]) -> None:
     if query.get("version", "") not in ("", "1"):
-        raise NotServed("Covey has no BuildKit; set DOCKER_BUILDKIT=0, or use `covey build`")
+        raise NotServed(
+            "Covey speaks BuildKit's protocol only with buildx; install it, or set DOCKER_BUILDKIT=0"
+        )
     for name, value in query.items():
         if name in _REFUSED and value.lower() not in _UNSET:  # the value is not shown: a URL may have a token
             raise InvalidArgument(f"the build option {name} is not supported; {_REFUSED[name]}")
         if "\0" in value:
             raise InvalidArgument(f"the build option {name} has a NUL character; remove it")
-    if (network := query.get("networkmode", "")) not in ("", "default", "host", "none"):
+
+
+def check_network(network: str) -> str:
+    """Return the network of a build's steps."""
+    if network not in ("", "default", "host", "none"):
         raise InvalidArgument(f"a build cannot use the network {network!r}; use --network host or none")
+    return network or "default"
 
 
 def read_size(query: Mapping[str, str], name: str) -> int:
@@ -99,7 +106,11 @@ def _mapping(query: Mapping[str, str], name: str) -> dict[str, str]:
         raise InvalidArgument(
             f'{name} must be a JSON object of strings; write it like {{"NAME":"value"}}'
         ) from None
-    found = {key: value for key, value in (read or {}).items() if value is not None}
+    return check_names({key: value for key, value in (read or {}).items() if value is not None}, name)
+
+
+def check_names(found: dict[str, str], name: str) -> dict[str, str]:
+    """Return the values of the option `name`, if each can be written as KEY=VALUE."""
     for key, value in found.items():
         if not key or "=" in key or "\0" in key + value:
             raise InvalidArgument(

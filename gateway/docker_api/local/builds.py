@@ -9,8 +9,8 @@ import os
 import signal
 import sys
 import tempfile
-from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import aclosing, asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator
+from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from typing import IO
 
 import msgspec
@@ -28,7 +28,7 @@ from covey.wire import audit_lines
 
 from ...builds.cgroup import memory_limit
 from ...builds.folders import BuildFolders
-from ...builds.job import BuildJob, BuildOutcome
+from ...builds.job import BuildJob, BuildOptions, BuildOutcome
 from ...callers import find_caller
 from ..compose_guard import check_build, is_compose
 from ..docker_request import is_set
@@ -46,18 +46,21 @@ audit_log = logging.getLogger(audit_lines.__name__)
 
 
 async def _build(request: LocalRequest) -> web.StreamResponse:
-    job = await _read_job(request)
-    action = f"{job.client}: Build names={','.join(job.options.names[: limits.cluster_image_names_max])}"
-    result = "the client has disconnected"
+    http, config = request.http, request.config
+    assert config is not None
+    logins = http.headers.get("X-Registry-Config", "")
+    options = read_build_options(list(http.query.items()), logins, memory_limit(config))
+    job = await new_job(
+        request, options, request.query.get("platform", ""), of_compose=is_compose(http.headers)
+    )
 
     async def lines(context: IO[bytes]) -> AsyncGenerator[bytes, None]:
-        nonlocal result
         is_quiet, held = is_set(request.query, "q"), ""
         yield b""  # for the headers
-        async with aclosing(_run(job, context, build_warnings(request.query))) as events:
+        async with aclosing(run_job(job, context.fileno(), build_warnings(request.query))) as events:
             async for event in events:
                 if isinstance(event, BuildOutcome):
-                    result = "failed" if event.error else f"ok, image sha256:{event.image_id}"
+                    note(event)
                     for line in _last_lines(job, event, held, is_quiet=is_quiet):
                         yield line
                 elif is_quiet:
@@ -65,10 +68,24 @@ async def _build(request: LocalRequest) -> web.StreamResponse:
                 elif event:
                     yield json_line({"stream": event})
 
+    with audited(job) as note:
+        async with _received(request, await make_folders(job)) as context:
+            return await stream_answer(request.http, "application/json", lines(context))
+
+
+@contextmanager
+def audited(job: BuildJob) -> Iterator[Callable[[BuildOutcome], None]]:
+    """Write the audit lines of a build before and after the block. Gives the function that notes its outcome."""
+    action = f"{job.client}: Build names={','.join(job.options.names[: limits.cluster_image_names_max])}"
+    result = "the client has disconnected"
+
+    def note(outcome: BuildOutcome) -> None:
+        nonlocal result
+        result = "failed" if outcome.error else f"ok, image sha256:{outcome.image_id}"
+
     audit_log.info("%s: begun", action)
     try:
-        async with _received(request, BuildFolders(job.config.state)) as context:
-            return await stream_answer(request.http, "application/json", lines(context))
+        yield note
     except Exception as error:
         result = f"failed ({type(error).__name__})"
         raise
@@ -76,17 +93,17 @@ async def _build(request: LocalRequest) -> web.StreamResponse:
         audit_log.info("%s: %s", action, result)
 
 
-async def _read_job(request: LocalRequest) -> BuildJob:
-    """Raises an error if this host cannot do the build."""
+async def new_job(
+    request: LocalRequest, options: BuildOptions, platform: str, *, of_compose: bool
+) -> BuildJob:
+    """Return the job for a client's build. Raises an error if this host cannot do it."""
     http, config = request.http, request.config
     assert config is not None
-    logins = http.headers.get("X-Registry-Config", "")
-    options = read_build_options(list(http.query.items()), logins, memory_limit(config))
-    check_platform(request.query.get("platform", ""))
+    check_platform(platform)
     async with manager_of(request) as channel:
         await ClusterImages(channel).list()  # a cluster that does not answer shows before a long build
         strict = bool((await ClusterClient(channel).cluster()).spec.strict_confinement)
-    if is_compose(http.headers):
+    if of_compose:
         check_build((await request.follower.read())[0], options.names)
     if not find_program("buildah"):
         raise NotServed(
@@ -98,12 +115,18 @@ async def _read_job(request: LocalRequest) -> BuildJob:
     return BuildJob(options, config, os.getpid(), client, user, request.host.caller, strict)
 
 
-@asynccontextmanager
-async def _received(request: LocalRequest, folders: BuildFolders) -> AsyncIterator[IO[bytes]]:
-    """Give the whole context, in a file without a name. Clients stop sending when the answer begins."""
+async def make_folders(job: BuildJob) -> BuildFolders:
+    """Return the folders of builds. Raises an error if their disk is missing or short."""
+    folders = BuildFolders(job.config.state)
     await asyncio.to_thread(HostMounts().require, folders.root, below=True)
     folders.root.mkdir(mode=0o700, exist_ok=True)
     folders.check_room()
+    return folders
+
+
+@asynccontextmanager
+async def _received(request: LocalRequest, folders: BuildFolders) -> AsyncIterator[IO[bytes]]:
+    """Give the whole context, in a file without a name. Clients stop sending when the answer begins."""
     with tempfile.TemporaryFile(dir=folders.root) as file:
         async for piece in archive_body(request):
             folders.check_room()
@@ -112,13 +135,16 @@ async def _received(request: LocalRequest, folders: BuildFolders) -> AsyncIterat
         yield file
 
 
-async def _run(job: BuildJob, context: IO[bytes], warnings: str) -> AsyncGenerator[str | BuildOutcome, None]:
+async def run_job(
+    job: BuildJob, context: int, warnings: str = ""
+) -> AsyncGenerator[str | BuildOutcome, None]:
     """Yield the output, and then the outcome. The supervisor bounds the time; closing this ends the build."""
     yield warnings
     with os.fdopen(memfd_create("job"), "wb") as told, os.fdopen(memfd_create("outcome"), "w+b") as answer:
         told.write(msgspec.json.encode(job))
         told.flush()
         process = await asyncio.create_subprocess_exec(
+            *("unshare", "--mount", "--propagation=slave"),
             *(sys.executable, "-P", "-m", "gateway.builds.supervisor", str(told.fileno())),
             stdin=context,
             stdout=answer,

@@ -160,7 +160,7 @@ class HijackedStream(asyncio.Protocol):
         self._connection.connection_lost(exc)
 
 
-async def hijack(request: web.BaseRequest, *, frames: bool) -> HijackedStream:
+async def hijack(request: web.BaseRequest, *, frames: bool, protocol: str = "tcp") -> HijackedStream:
     """Answer a request whose body was read, and return the stream that follows. With `frames`, output has headers."""
     connection, transport = request.protocol, request.transport
     assert isinstance(connection, DockerConnection)
@@ -169,7 +169,7 @@ async def hijack(request: web.BaseRequest, *, frames: bool) -> HijackedStream:
     first = "101 UPGRADED" if upgrade else "200 OK"
     headers = {**HEADERS, "Content-Type": FRAMES if frames else RAW}
     if upgrade:
-        headers |= {"Connection": "Upgrade", "Upgrade": "tcp"}
+        headers |= {"Connection": "Upgrade", "Upgrade": protocol}
     lines = [f"HTTP/1.1 {first}", *(f"{name}: {value}" for name, value in headers.items()), "", ""]
     stream = HijackedStream(connection, transport, frames=frames)
     transport.set_protocol(stream)

@@ -32,7 +32,7 @@ from covey.v1.images_pb2 import Image
 from ..compose_guard import check_container, check_current_copies, check_project
 from ..errors import NotServed
 from ..http_answers import json_answer
-from ..refusals import BUILD
+from ..refusals import BUILDER, NO_BUILDER
 from .cluster_images import image_list
 from .images import check_platform
 from .local_request import LocalRequest, LocalRoute, id_of
@@ -48,7 +48,6 @@ _NOT_UPGRADED = (
     "were sent, is stopped when it is unhealthy, lacks its image's health check, and needs the "
     "sources of -v to exist; create it again after the upgrade"
 )
-_BUILDER = "buildx_buildkit_"  # where an engine does not build, `docker build` tries to run a builder on it
 
 
 class _FoundImage(Struct, frozen=True):
@@ -62,8 +61,8 @@ class _FoundImage(Struct, frozen=True):
 
 async def _create(request: LocalRequest) -> web.StreamResponse:
     body, name = await request.body(), request.query.get("name", "").removeprefix("/")
-    if name.startswith(_BUILDER):
-        raise NotServed(BUILD)
+    if name.startswith(BUILDER):
+        raise NotServed(NO_BUILDER)
     wanted = decode(body, DockerContainerCreate)
     check_honoured(body, wanted)
     check_platform(request.query.get("platform", ""))

@@ -64,9 +64,8 @@ def test_an_outdated_update_is_refused_in_words_that_programs_know() -> None:
 def test_what_no_node_serves_is_refused_with_a_command() -> None:
     with pytest.raises(NotServed, match="`covey volume backup`"):
         check_served("POST", "/containers/db/checkpoints")
-    for path in ("/session", "/grpc"):
-        with pytest.raises(NotServed, match=r"^set DOCKER_BUILDKIT=0"):
-            check_served("POST", path)
+    with pytest.raises(NotServed, match="`docker buildx use default`"):
+        check_served("GET", "/containers/buildx_buildkit_default/json")
     check_served("POST", "/build")
     check_served("POST", "/build/prune")
     check_served("GET", "/plugins")

@@ -1,0 +1,1 @@
+"""Generated from proto/gateway by `make proto`; never edited, and not public."""
