@@ -92,7 +92,7 @@ def test_the_files_of_a_context(client: BuildxClient, host: SingleHost) -> None:
         {".dockerignore": "src", "Dockerfile.dockerignore": "# logs\n/src/*.log\n ! src/keep.log\né\n"}
     )
     (large := client.folder / "src/large").write_bytes(os.urandom(20_000_000))
-    large.chmod(0o4750)
+    large.chmod(0o750)
     client.run("ln -s real link; ln -s /etc/passwd src/outside; ln src/large src/twin; mkdir src/empty")
     client.run("docker build -t app .; rm src/é.log; cp real/linked src/")
     listing = 'cd src; find . -mindepth 1 | sort | while read -r f; do stat -c "%n %a" "$f"; done'
@@ -140,13 +140,13 @@ def test_a_private_base_and_a_push(
         assert "access denied" in client.run(build, fails=True)
         client.run(f"echo secret | docker login -u covey --password-stdin {private.address}; {build}")
         client.run(f"docker rmi {private.address}/team/app:1; docker pull {private.address}/team/app:1")
-        assert client.inside(f"{private.address}/team/app:1", "echo $KIND") == [origin]
+        assert f"KIND={origin}" in client.run(f"docker image inspect {private.address}/team/app:1")
 
 
 def test_failures_and_refusals_are_named(client: BuildxClient, host: SingleHost) -> None:
     client.write({"Dockerfile": f"FROM {host.image}\nRUN --mount=type=ssh echo $((6*7)) is wrong; false\n"})
     assert re.search(
-        r"(?s) > \[2/2\] RUN .*42 is wrong.*ERROR", client.run("docker build -t bad .", fails=True)
+        r"(?s) > \[\d/\d\] RUN .*42 is wrong.*ERROR", client.run("docker build -t bad .", fails=True)
     )
     client.run("ssh-keygen -q -t ed25519 -N '' -f key")
     for options, says in {

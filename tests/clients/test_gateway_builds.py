@@ -1,4 +1,4 @@
-"""Real clients build on a manager, by the classic protocol. The build of Testcontainers for Node is in `test_testcontainers.py`."""
+"""Real clients build on a manager, by the classic protocol. `test_testcontainers.py` has the build for Node."""
 
 from pathlib import Path
 

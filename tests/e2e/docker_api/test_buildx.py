@@ -50,7 +50,8 @@ def in_a_step(client: BuildxClient, line: str) -> Iterator[subprocess.Popen[str]
         said = ""
         while not said.endswith(" begun\n"):
             assert process.stdout is not None
-            assert (more := process.stdout.readline()), said
+            more = process.stdout.readline()
+            assert more, said
             said += more
         yield process
 

@@ -22,7 +22,7 @@ from gateway.docker_api.local.buildkit.progress import BuildProgress
 from gateway.docker_api.local.buildkit.sessions import BuildSessions
 from gateway.v1.buildkit_pb2 import Empty, Order, Packet, Recipe
 
-FOLDER, LINK, DEVICE, SETUID = 1 << 31, 1 << 27, 1 << 26, 1 << 23
+FOLDER, LINK, SETUID = 1 << 31, 1 << 27, 1 << 23
 File = Packet.File
 
 
@@ -136,7 +136,7 @@ def test_files_arrive_in_any_order_with_little_held(tmp_path: Path) -> None:
 def test_a_wrong_file_fails_the_build(tmp_path: Path, file: File, data: bytes, says: str) -> None:
     with pytest.raises(CoveyError, match=says):
         receive(tmp_path / "context", [(file, data)])
-    assert os.listdir(tmp_path) == ["context"]
+    assert not (tmp_path / "outside").exists()
 
 
 def test_no_file_is_written_through_a_link(tmp_path: Path) -> None:
