@@ -88,15 +88,6 @@ class _Call:
         return for_viewer(response) if self.caller.role in RESTRICTED else response
 
 
-def _is_not_about_a_lost_status(record: logging.LogRecord) -> bool:
-    """A caller may go at any time. If it does so just as its status is sent, grpc would log that as a bug."""
-    error = record.exc_info[1] if record.exc_info else None
-    return not (isinstance(error, grpc.aio.InternalError) and "SendStatusFromServerOperation" in str(error))
-
-
-logging.getLogger("grpc._cython.cygrpc").addFilter(_is_not_about_a_lost_status)
-
-
 def make_handler(binding: Binding, identify: Identify, gate: Gate) -> Any:
     """Return grpc's handler for a method."""
     method = binding.method

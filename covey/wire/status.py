@@ -1,7 +1,9 @@
 """Converts our errors to gRPC statuses and back, so that a message reads the same on both sides."""
 
+import logging
 from collections.abc import Callable
 
+import grpc.aio
 from grpc import StatusCode
 
 from covey import limits
@@ -67,6 +69,15 @@ _CODES: dict[type[CoveyError], StatusCode] = {
     Unavailable: StatusCode.UNAVAILABLE,
 }
 _ERRORS = {code: kind for kind, code in _CODES.items()}
+
+
+def _is_not_about_a_lost_status(record: logging.LogRecord) -> bool:
+    """A caller may go at any time. If it does so just as its status is sent, grpc would log that as a bug."""
+    error = record.exc_info[1] if record.exc_info else None
+    return not (isinstance(error, grpc.aio.InternalError) and "SendStatusFromServerOperation" in str(error))
+
+
+logging.getLogger("grpc._cython.cygrpc").addFilter(_is_not_about_a_lost_status)
 
 
 def to_status(error: BaseException, what: str = "a call") -> tuple[StatusCode, str]:

@@ -142,7 +142,9 @@ def test_operators_build_through_the_tls_port(client: BuildxClient, dev: DevClus
         client.run("docker build -t afar .")
         assert client.inside("afar", "wc -c </large") == ["20000000"]
         assert " from 10." in gateway_log(dev).rpartition("Build names=afar:latest: ok")[0].splitlines()[-1]
-        assert "read" in client.run(f"DOCKER_CERT_PATH={tmp_path / 'vera'} docker build -t no .", fails=True)
+        assert "viewer" in client.run(
+            f"DOCKER_CERT_PATH={tmp_path / 'vera'} docker build -t no .", fails=True
+        )
         client.write({"Dockerfile": f"FROM {dev.web}:1\nRUN echo begun; sleep 5\n"})
         with in_a_step(client, "docker build -t late .") as process:
             dev.covey("cluster", "client-certificate", "--revoke", "anna")

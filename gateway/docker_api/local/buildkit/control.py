@@ -21,7 +21,7 @@ from typing import Any
 import grpc
 from google.protobuf.message import Message
 
-import covey.wire.gate  # noqa: F401  it keeps grpc from logging that a caller has gone
+import covey.wire.status  # noqa: F401  it keeps grpc from logging that a caller has gone
 from covey import limits
 from covey.errors import Bug, CoveyError, FailedPrecondition, InvalidArgument
 from covey.io import call_errors
@@ -50,7 +50,7 @@ _OF_FRONTENDS = (
 )
 _OF_SOLVER = "exporter.multiple"
 
-Handler = Callable[[Any, Any], Awaitable[Message | None]]
+_CallHandler = Callable[[Any, Any], Awaitable[Message | None]]
 
 
 @dataclass(slots=True)
@@ -103,7 +103,7 @@ class BuildkitControl:
             grpc.method_handlers_generic_handler("moby.buildkit.v1.frontend.LLBBridge", bridge),
         ]
 
-    def _method(self, shape: Callable[..., Any], kind: type[Message], handler: Handler) -> Any:
+    def _method(self, shape: Callable[..., Any], kind: type[Message], handler: _CallHandler) -> Any:
         async def answer(asked: Any, context: Any) -> Message | None:
             try:
                 await admit(self._request.host, self._request.http.transport)  # it may be revoked by now
@@ -164,7 +164,7 @@ class BuildkitControl:
     async def _session(self, _requests: Any, context: Any) -> None:
         async def read() -> bytes:
             message = await context.read()
-            return b"" if message is grpc.aio.EOF else bytes(message.data)
+            return message.data if isinstance(message, pb.Data) else b""
 
         async with self._sessions.opened(self._request, _metadata(context, SESSION_KEY)) as ends:
             await relay(read, lambda piece: context.write(pb.Data(data=piece)), *ends)

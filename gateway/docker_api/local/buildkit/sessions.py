@@ -6,7 +6,7 @@ import asyncio
 import itertools
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import quote_plus, urlsplit
@@ -151,7 +151,7 @@ class BuildSession:
 async def _read(call: Any) -> Any:
     async with asyncio.timeout(limits.build_client_wait_s):
         message = await call.read()
-    return None if message is grpc.aio.EOF else message
+    return message if isinstance(message, Message) else None
 
 
 def _metadata(key: str, values: Sequence[str]) -> list[tuple[str, str]]:
@@ -176,24 +176,16 @@ class BuildSessions:
             raise InvalidArgument(f"the session has no id; send it as {SESSION_KEY}")
         if key in self._open:
             raise AlreadyExists("a session with this id is open already; choose another id")
-        arrived = asyncio.Queue[Ends]()
-        with private_socket(request) as path:
-            channel = grpc.aio.insecure_channel(f"unix:{path}", _CHANNEL_OPTIONS)
-            listener = await asyncio.start_unix_server(lambda *ends: arrived.put_nowait(ends), path)
-            try:
-                channel.get_state(try_to_connect=True)
-                async with asyncio.timeout(limits.build_session_wait_s):
-                    ends = await arrived.get()
-            finally:
-                listener.close()
-        self._open[key] = BuildSession(channel)
-        self._changed.notify()
-        try:
+        async with AsyncExitStack() as stack:
+            with private_socket(request) as path:
+                channel = grpc.aio.insecure_channel(f"unix:{path}", _CHANNEL_OPTIONS)
+                stack.push_async_callback(lambda: call_errors.uncancelled(channel.close()))
+                self._open[key] = BuildSession(channel)
+                stack.callback(self._open.pop, key)
+                ends = await _accept(channel, path)
+                stack.callback(ends[1].transport.abort)
+            self._changed.notify()
             yield ends
-        finally:
-            self._open.pop(key, None)
-            ends[1].transport.abort()
-            await call_errors.uncancelled(channel.close())
 
     async def find(self, request: LocalRequest, id: str) -> BuildSession:
         """Return a session of a request's caller. Clients open it while they order their build."""
@@ -208,6 +200,15 @@ class BuildSessions:
                 "same manager"
             ) from None
         return self._open[key]
+
+
+async def _accept(channel: Any, path: Path) -> Ends:
+    """Have a channel connect to its socket, and return that connection."""
+    arrived = asyncio.Queue[Ends]()
+    with closing(await asyncio.start_unix_server(lambda *ends: arrived.put_nowait(ends), path)):
+        channel.get_state(try_to_connect=True)
+        async with asyncio.timeout(limits.build_session_wait_s):
+            return await arrived.get()
 
 
 async def _caller(request: LocalRequest) -> str:
