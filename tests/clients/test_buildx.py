@@ -157,7 +157,7 @@ def test_failures_and_refusals_are_named(client: BuildxClient, host: SingleHost)
         "--platform linux/s390x": "platform linux/s390x is not supported",
         "--platform linux/amd64,linux/arm64": "Multi-platform build is not supported",
         "--sbom true": "Attestation is not supported",
-        "--annotation a=b": "--annotation is not supported",
+        "-o type=image,annotation.a=b": "--annotation is not supported",
         "--ulimit nofile=9": "--ulimit is not supported",
         "--allow security.insecure": "--allow security.insecure is not supported",
         "--ssh default=key": "--ssh is not supported",

@@ -93,6 +93,8 @@ def recipe_warnings(order: Order, recipe: Recipe) -> Iterator[str]:
         yield "--cache-from has no effect; only the cache of this manager is used"
     if order.cache.exports:
         yield "--cache-to and BUILDKIT_INLINE_CACHE have no effect; the cache stays on this manager"
+    if order.policy_session:  # buildx asks for this with every archive, as it does not look into it
+        yield "if the archive has a policy for the sources of the build, it is not checked"
     if given.get("no-cache"):
         yield "--no-cache-filter applies to all stages, like --no-cache"
     for name in sorted(filter(_OF_BUILDKIT.fullmatch, _of_kind(given, "build-arg"))):
@@ -140,7 +142,7 @@ def _check_honoured(order: Order, recipe: Recipe) -> None:
             raise _unsupported("--annotation is", "use --label")
     if allowed := sorted({*order.entitlements} - {"network.host"}):
         raise _unsupported(f"--allow {allowed[0]} is", f"leave it out, or {_ELSEWHERE}")
-    if order.policy.rules or order.policy_session:
+    if order.policy.rules or (order.policy_session and "context" not in recipe.options):
         raise _unsupported("policies for the sources of a build are", _ELSEWHERE)
 
 
