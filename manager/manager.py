@@ -161,10 +161,14 @@ class _Manager:
             store, config.node_id, self._own_address, self._send_to_node, self._forwarding, self._rng
         )
         self._cluster_images = ImageServer(store, self._node_calls, config.node_id, self._rng)
-        self._backups = SeriesServer(
-            store, self._node_calls.call_for_manager, self._cluster_images, self._rng
-        )
         self._standbys = StandbyServer(store, self._node_calls)
+        self._backups = SeriesServer(
+            store,
+            self._node_calls.call_for_manager,
+            self._cluster_images,
+            self._rng,
+            self._standbys.read_times,
+        )
         self._status = self._status_server()
         self._notifications = Notifications(
             store, config.node_id, self._status.problems, self._describe_managers, self._ask_status

@@ -85,9 +85,9 @@ class BackupClient:
             async for step in steps:
                 yield step
 
-    async def plan_recovery(self, node: str, replace: Sequence[str] = ()) -> RecoveryPlan:
-        """Ask which restores bring back the data of a lost node. The services in `replace` may lose present files."""
-        request = pb.PlanRecoveryRequest(node=node, replace=replace)
+    async def plan_recovery(self, node: str, replace: Sequence[str] = (), service: str = "") -> RecoveryPlan:
+        """Ask how the data of a lost node, or of one `service`, comes back. Those in `replace` may lose their files."""
+        request = pb.PlanRecoveryRequest(node=node, replace=replace, service=service)
         await require_known_options(self._channel, request)
 
         async def read() -> RecoveryPlan:

@@ -1,4 +1,5 @@
-"""Carries out the moves of volumes that managers have planned. The files pass through this process.
+"""Carries out the moves of volumes that managers have planned. The files pass through this process, unless the
+target has their standby.
 
 The steps in the store, and why one whole copy counts whenever this process ends: `manager.control.volumes.moves`.
 """
@@ -16,9 +17,12 @@ from covey.io.waiting import Poll, cancel_and_wait
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.volume_moves import PlannedMove
+from covey.v1 import control_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import BackUpVolume, CreateVolume, DigestVolume, RestoreVolume
 from covey.wire.channel import Channel
+from covey.wire.codec import to_message
+from covey.wire.services import ControlService
 
 from .cluster import ClusterClient
 from .node_calls import call_node
@@ -58,6 +62,7 @@ class VolumeMover:
         self._volumes = volumes
         self._leftovers = leftovers
         self._show = show
+        self._copied = [name for name in move.volumes if name not in move.standby_volumes]
         self.outcome = ""
         """After an error or a cancellation: which copy counts, in words. Empty if the move never began."""
 
@@ -65,6 +70,8 @@ class VolumeMover:
         self, stop_timeout_s: float, *, warn: Callable[[Sequence[str]], object] = lambda _warnings: None
     ) -> None:
         """Stop the tasks, copy and verify the files, and make the copies count. Whatever fails calls the move off."""
+        if self._move.standby_volumes and not self._move.equal_at_ns:
+            await self._transfer_standby(f"updating the standby on {node_name(self._target)}", last=False)
         try:
             await self._cluster.begin_volume_move(self._move, warn=warn)
         except (Unavailable, asyncio.CancelledError):
@@ -115,7 +122,7 @@ class VolumeMover:
         )
 
     async def _transfer(self, stop_timeout_s: float) -> None:
-        for name in self._move.volumes:
+        for name in self._copied:
             wanted = CreateVolume(name=name, labels=self._volumes[name].labels, move_id=self._move.id)
             request = NodeCallRequest(node_id=self._target.id, create_volume=wanted)
             with _on(self._target):
@@ -123,10 +130,25 @@ class VolumeMover:
                     async for _ in call.responses:
                         pass
         await self._wait_until_ready(stop_timeout_s)
+        if self._move.standby_volumes:
+            await self._transfer_standby(f"switching to the standby on {node_name(self._target)}", last=True)
         for name in self._leftovers:
-            await self._restore(name, _no_files())
-        for name in self._move.volumes:
+            if name in self._copied:
+                await self._restore(name, _no_files())
+        for name in self._copied:
             await self._verify(name, await self._copy(name))
+
+    async def _transfer_standby(self, text: str, *, last: bool) -> None:
+        self._show(MoveStep(text))
+        request = control_pb2.TransferStandbyRequest(
+            move=to_message(self._move, control_pb2.PlannedMove), last=last
+        )
+
+        async def call() -> None:
+            async for _ in self._channel.stream(ControlService.transfer_standby, request):
+                pass
+
+        await retry_unavailable(call)
 
     async def _wait_until_ready(self, timeout_s: float) -> None:
         poll = Poll(STOP_POLL_S, timeout_s)

@@ -1,4 +1,4 @@
-"""Which backups there are of the data on a node that is down or removed, and how people get them back."""
+"""Which standbys and backups there are of the data on a node that is down or removed, and how people get them back."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -9,6 +9,7 @@ from covey.model.missing_data import REPLACE_MEMBER
 from covey.model.names import node_name
 from covey.model.objects import BackupSeries, Cluster, LostData, Node, Service, VolumeLocation, location_id
 from covey.model.specs import ServiceSpec
+from covey.model.standbys import is_complete, standby_id
 from covey.model.stored_objects import StoredObjects
 from covey.model.volume_doubts import NodeNames
 from covey.model.volumes import has_members, is_folder
@@ -58,18 +59,26 @@ def loss_of(view: StoredObjects, node: Node, slot: int, copies: Sequence[VolumeL
     )
 
 
+def standby_node(view: StoredObjects, copy: VolumeLocation) -> str:
+    """Name the node that has a complete standby of a copy; empty if none has."""
+    row = view.get(VolumeLocation, standby_id(copy.node_id, copy.name))
+    return NodeNames(view.all(Node)).shown(row.node_id) if row is not None and is_complete(row) else ""
+
+
 def recover_command(view: StoredObjects, node_id: str, service: str = "SERVICE") -> str:
-    """Return the command that restores the backups of a node's data."""
+    """Return the command that brings back a node's data."""
     if cluster_level(view.all(Cluster)) < NODE_RECOVERY.level:
         return f"covey backup restore {service}"
     return f"covey node recover {NodeNames(view.all(Node)).typed(node_id)}"
 
 
 def restore_advice(view: StoredObjects, spec: ServiceSpec, copy: VolumeLocation) -> str:
-    """Say how a service gets its data back if the node of a copy is lost; empty if the copy has no backups.
+    """Say how a service gets its data back if the node of a copy is lost; empty if it has neither standby nor backups.
 
     The text may be stored in a task's status, so it has the time of the backup, not its age.
     """
+    if standby := standby_node(view, copy):
+        return f"switch to the standby on {standby} ({recover_command(view, copy.node_id)})"
     if is_member(spec):
         return REPLACE_MEMBER
     loss = loss_of(view, Node(id=copy.node_id), 0, [copy])

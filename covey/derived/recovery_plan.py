@@ -1,6 +1,8 @@
-"""The plan of `covey node recover`."""
+"""The plan of `covey node recover` and `covey service recover`."""
 
 from msgspec import Struct
+
+from covey.model.volume_moves import PlannedMove
 
 
 class RecoveryStep(Struct, frozen=True):
@@ -29,10 +31,25 @@ class RecoveryStep(Struct, frozen=True):
         return f"{self.service}.{self.place[:12]}"
 
 
+class RecoverySwitch(Struct, frozen=True):
+    """A move to the standbys of some slots, on the node `node_name`. If it is `skipped`, that text says why."""
+
+    move: PlannedMove = PlannedMove()
+    slots: tuple[str, ...] = ()
+    node_name: str = ""
+    skipped: str = ""
+    warnings: tuple[str, ...] = ()
+
+
 class RecoveryPlan(Struct, frozen=True):
-    """The steps for a lost node, in their order. `node` is its name, as people type it."""
+    """The switches for a lost node, and then the steps in their order. `node` is its name, as people type it.
+
+    `down_at_ns` is 0 if the node was removed, or if it is up and has only lost a volume.
+    """
 
     node: str = ""
     is_removed: bool = False
     is_manager: bool = False
     steps: tuple[RecoveryStep, ...] = ()
+    switches: tuple[RecoverySwitch, ...] = ()
+    down_at_ns: int = 0

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from covey import limits
-from covey.derived.lost_data import data_on, is_member, is_restored, loss_of, recover_command
+from covey.derived.lost_data import data_on, is_member, is_restored, loss_of, recover_command, standby_node
 from covey.derived.stable_revision import stable_revision
 from covey.model.conditions import LEADER_UNREACHABLE, excluding, in_effect
 from covey.model.names import listed, node_name
@@ -47,13 +47,15 @@ def down(facts: ProblemFacts) -> Iterator[ClusterProblem]:
 
 
 def _if_lost(facts: ProblemFacts, node: Node, word: str) -> str:
-    """Say what to do if a node never returns: name the backups of its data and their ages, before its removal."""
+    """Say what to do if a node never returns: name the standbys or backups of its data, before its removal."""
     backups = dict[str, str]()
     for service, slot, copies in data_on(facts.view, node.id):
         if not (copies := [each for each in copies if not is_restored(facts.view, service, slot, each)]):
             continue
         loss = loss_of(facts.view, node, slot, copies)
-        if is_member(stable_revision(facts.view, service).spec):
+        if standbys := [name for each in copies if (name := standby_node(facts.view, each))]:
+            backups[service.name] = f"{'partial ' * (len(standbys) < len(copies))}standby on {standbys[0]}"
+        elif is_member(stable_revision(facts.view, service).spec):
             backups[service.name] = "a member, to be replaced"
         elif loss.backup_at_ns:
             part = "partial " * (len(loss.volumes) < len(copies))

@@ -1,3 +1,4 @@
+from covey.v1 import control_pb2 as _control_pb2
 from covey.v1 import objects_pb2 as _objects_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
@@ -142,12 +143,14 @@ class RestoreBackupsRequest(_message.Message):
     def __init__(self, names: _Optional[_Iterable[str]] = ..., node: _Optional[str] = ..., force: _Optional[bool] = ..., command: _Optional[str] = ..., into: _Optional[str] = ..., no_keep: _Optional[bool] = ...) -> None: ...
 
 class PlanRecoveryRequest(_message.Message):
-    __slots__ = ("node", "replace")
+    __slots__ = ("node", "replace", "service")
     NODE_FIELD_NUMBER: _ClassVar[int]
     REPLACE_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
     node: str
     replace: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, node: _Optional[str] = ..., replace: _Optional[_Iterable[str]] = ...) -> None: ...
+    service: str
+    def __init__(self, node: _Optional[str] = ..., replace: _Optional[_Iterable[str]] = ..., service: _Optional[str] = ...) -> None: ...
 
 class PlanRecoveryResponse(_message.Message):
     __slots__ = ("plan",)
@@ -156,16 +159,34 @@ class PlanRecoveryResponse(_message.Message):
     def __init__(self, plan: _Optional[_Union[RecoveryPlan, _Mapping]] = ...) -> None: ...
 
 class RecoveryPlan(_message.Message):
-    __slots__ = ("node", "is_removed", "is_manager", "steps")
+    __slots__ = ("node", "is_removed", "is_manager", "steps", "switches", "down_at_ns")
     NODE_FIELD_NUMBER: _ClassVar[int]
     IS_REMOVED_FIELD_NUMBER: _ClassVar[int]
     IS_MANAGER_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
+    SWITCHES_FIELD_NUMBER: _ClassVar[int]
+    DOWN_AT_NS_FIELD_NUMBER: _ClassVar[int]
     node: str
     is_removed: bool
     is_manager: bool
     steps: _containers.RepeatedCompositeFieldContainer[RecoveryStep]
-    def __init__(self, node: _Optional[str] = ..., is_removed: _Optional[bool] = ..., is_manager: _Optional[bool] = ..., steps: _Optional[_Iterable[_Union[RecoveryStep, _Mapping]]] = ...) -> None: ...
+    switches: _containers.RepeatedCompositeFieldContainer[RecoverySwitch]
+    down_at_ns: int
+    def __init__(self, node: _Optional[str] = ..., is_removed: _Optional[bool] = ..., is_manager: _Optional[bool] = ..., steps: _Optional[_Iterable[_Union[RecoveryStep, _Mapping]]] = ..., switches: _Optional[_Iterable[_Union[RecoverySwitch, _Mapping]]] = ..., down_at_ns: _Optional[int] = ...) -> None: ...
+
+class RecoverySwitch(_message.Message):
+    __slots__ = ("move", "slots", "node_name", "skipped", "warnings")
+    MOVE_FIELD_NUMBER: _ClassVar[int]
+    SLOTS_FIELD_NUMBER: _ClassVar[int]
+    NODE_NAME_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    move: _control_pb2.PlannedMove
+    slots: _containers.RepeatedScalarFieldContainer[str]
+    node_name: str
+    skipped: str
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, move: _Optional[_Union[_control_pb2.PlannedMove, _Mapping]] = ..., slots: _Optional[_Iterable[str]] = ..., node_name: _Optional[str] = ..., skipped: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RecoveryStep(_message.Message):
     __slots__ = ("service", "place", "backups", "backup_at_ns", "node_id", "node_name", "force", "stop", "skipped", "is_note")

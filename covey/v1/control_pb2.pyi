@@ -460,21 +460,39 @@ class StandbyStatus(_message.Message):
     def __init__(self, volume: _Optional[str] = ..., source_node_id: _Optional[str] = ..., node_id: _Optional[str] = ..., services: _Optional[_Iterable[str]] = ..., interval_ns: _Optional[int] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., lag_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ...) -> None: ...
 
 class PlannedMove(_message.Message):
-    __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids")
+    __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids", "standby_volumes", "leaves_node", "equal_at_ns")
     ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     SERVICE_IDS_FIELD_NUMBER: _ClassVar[int]
+    STANDBY_VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    LEAVES_NODE_FIELD_NUMBER: _ClassVar[int]
+    EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
     id: str
     from_node_id: str
     to_node_id: str
     volumes: _containers.RepeatedScalarFieldContainer[str]
     service_ids: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ...) -> None: ...
+    standby_volumes: _containers.RepeatedScalarFieldContainer[str]
+    leaves_node: bool
+    equal_at_ns: int
+    def __init__(self, id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ..., standby_volumes: _Optional[_Iterable[str]] = ..., leaves_node: _Optional[bool] = ..., equal_at_ns: _Optional[int] = ...) -> None: ...
+
+class TransferStandbyRequest(_message.Message):
+    __slots__ = ("move", "last")
+    MOVE_FIELD_NUMBER: _ClassVar[int]
+    LAST_FIELD_NUMBER: _ClassVar[int]
+    move: PlannedMove
+    last: bool
+    def __init__(self, move: _Optional[_Union[PlannedMove, _Mapping]] = ..., last: _Optional[bool] = ...) -> None: ...
+
+class TransferStandbyResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
 
 class PlanVolumeMovesRequest(_message.Message):
-    __slots__ = ("names", "from_node_id", "to_node_id", "ruled_out")
+    __slots__ = ("names", "from_node_id", "to_node_id", "ruled_out", "standbys_only")
     class RuledOutEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -486,17 +504,21 @@ class PlanVolumeMovesRequest(_message.Message):
     FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     RULED_OUT_FIELD_NUMBER: _ClassVar[int]
+    STANDBYS_ONLY_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     from_node_id: str
     to_node_id: str
     ruled_out: _containers.ScalarMap[str, str]
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., ruled_out: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    standbys_only: bool
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., ruled_out: _Optional[_Mapping[str, str]] = ..., standbys_only: _Optional[bool] = ...) -> None: ...
 
 class PlanVolumeMovesResponse(_message.Message):
-    __slots__ = ("moves",)
+    __slots__ = ("moves", "notes")
     MOVES_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     moves: _containers.RepeatedCompositeFieldContainer[PlannedMove]
-    def __init__(self, moves: _Optional[_Iterable[_Union[PlannedMove, _Mapping]]] = ...) -> None: ...
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, moves: _Optional[_Iterable[_Union[PlannedMove, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class BeginVolumeMoveRequest(_message.Message):
     __slots__ = ("move",)

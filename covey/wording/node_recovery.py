@@ -2,22 +2,35 @@
 
 from collections.abc import Collection
 
-from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
+from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
+from covey.model.backups import moment_text
 from covey.model.names import listed
+from covey.model.quantity import elapsed_text
 
 from .text import ago, table
 
 
 def plan_text(plan: RecoveryPlan, now_ns: int) -> str:
-    """List each slot with its backup and its node, and then why the others are skipped."""
-    lines = [
-        f"Node {plan.node} was removed."
-        if plan.is_removed
-        else f"Node {plan.node} is down. If you can start it again, do that instead: it loses nothing."
-    ]
-    if not plan.steps:
+    """List each slot with its standby or backup and its node, what the switches give up, and why others are skipped."""
+    if plan.down_at_ns:
+        lines = [f"Node {plan.node} is down. If you can start it again, do that instead: it loses nothing."]
+    elif plan.is_removed:
+        lines = [f"Node {plan.node} was removed."]
+    else:
+        lines = [f"Node {plan.node} has lost a volume. If you can mount its disk again, do that instead."]
+    if not plan.steps and not plan.switches:
         return "\n".join([*lines, "There is nothing to restore."])
     rows = [
+        (
+            slot,
+            "standby",
+            ago(e.move.equal_at_ns, now_ns) or "-",
+            *(("-", "skip") if e.skipped else (e.node_name, "switch")),
+        )
+        for e in plan.switches
+        for slot in e.slots
+    ]
+    rows += [
         (
             each.slot,
             ", ".join(each.backups) or "-",
@@ -27,9 +40,44 @@ def plan_text(plan: RecoveryPlan, now_ns: int) -> str:
         )
         for each in plan.steps
     ]
-    lines += ["", table(("SERVICE", "BACKUP", "CREATED", "NODE", "ACTION"), rows)]
-    skipped = [f"{each.slot}: {each.skipped}" for each in plan.steps if each.skipped]
-    return "\n".join([*lines, *([""] if skipped else []), *skipped])
+    lines += ["", table(("SERVICE", "FROM", "CREATED", "NODE", "ACTION"), rows)]
+    texts = [f"{listed(each.slots)}: {each.skipped or _given_up(plan, each)}" for each in plan.switches]
+    texts += [f"{each.slot}: {each.skipped}" for each in plan.steps if each.skipped]
+    return "\n".join([*lines, *([""] if texts else []), *texts])
+
+
+def _given_up(plan: RecoveryPlan, switch: RecoverySwitch) -> str:
+    at_ns = switch.move.equal_at_ns
+    text = f"gives up what was written after {moment_text(at_ns)}"
+    if plan.down_at_ns <= at_ns:
+        return text
+    return f"{text}, {elapsed_text((plan.down_at_ns - at_ns) // 10**6)} before {plan.node} was marked as down"
+
+
+def switch_warnings(plan: RecoveryPlan) -> list[str]:
+    """Say what people have to know before the switches of a plan."""
+    switches = [each for each in plan.switches if not each.skipped]
+    if not switches:
+        return []
+    cut_off = (
+        f"if {plan.node} is only cut off, its tasks may still serve, and what they write is given up too; power it off "
+        "if you can"
+    )
+    moments = "the volumes of one task are from one moment, but those of separate services may be from different ones"
+    return [
+        *(text for each in switches for text in each.warnings),
+        *[cut_off] * bool(plan.down_at_ns),
+        moments,
+    ]
+
+
+def switched_text(plan: RecoveryPlan, switch: RecoverySwitch) -> str:
+    """Say that a switch is complete, and what becomes of the old copies."""
+    once = f"If {plan.node} returns, its tasks stop, and its" if plan.down_at_ns else "Any old"
+    return (
+        f"Switched volume {listed(switch.move.volumes)} to node {switch.node_name}. {once} files go to `covey trash ls`, "
+        "where they stay until you delete them."
+    )
 
 
 def _action(step: RecoveryStep) -> str:
@@ -41,7 +89,8 @@ def _action(step: RecoveryStep) -> str:
 
 def to_do_text(left: RecoveryPlan, failed: Collection[str]) -> str:
     """Say what people still have to do. `left` is the plan as it is after the run, in which some slots have `failed`."""
-    open_steps = {each.slot: each.skipped for each in left.steps if not each.is_note}
+    open_steps = {slot: each.skipped for each in left.switches for slot in each.slots}
+    open_steps |= {each.slot: each.skipped for each in left.steps if not each.is_note}
     again = f"fix the cause above, then run again: covey node recover {left.node}"
     items = [f"{slot}: {open_steps.get(slot) or again}" for slot in dict.fromkeys((*open_steps, *failed))]
     if not left.is_removed:

@@ -1,22 +1,24 @@
-"""Plans `covey node recover`: for each slot that had data on a lost node, a restore, or what people have to do instead.
+"""Plans `covey node recover`: for each slot that had data on a lost node, a switch to its standby, a restore, or what
+people have to do instead. `covey service recover` has the same plan, for fewer slots.
 
 Nothing about a run is stored. The plan follows from the claims on the node and from `Service.lost_data`, so a second
 run finds what the first has left.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup, choose_backups
 from covey.derived.lost_data import data_on, is_member, is_restored, loss_of
-from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
+from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
 from covey.model.backups import SeriesEntry, moment_text
 from covey.model.missing_data import REPLACE_MEMBER, awaited_data, left_data
 from covey.model.names import listed
+from covey.model.node_troubles import DOWN
 from covey.model.objects import BackupSeries, LostData, MissingData, Node, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import DataState, NodeRole, NodeState
@@ -27,11 +29,14 @@ from manager.backups.restore_target import NoEmptyNode
 from manager.backups.sources import has_data
 from manager.orchestrator.dependency_graph import dependencies_first
 from manager.store.draft import Draft
-from manager.store.lookup import find_node, name_of_service
+from manager.store.lookup import find_node, find_service, name_of_service
 from manager.store.view import BY_NAME, BY_SERVICE, BY_SLOT, BY_VOLUME, View
 from manager.volumes import copies
 from manager.volumes.inventory import mounted_volumes
 from manager.volumes.rejoined_hosts import rejoined_text
+
+from .volumes.moves import foresee_move
+from .volumes.switch_plan import plan_switches
 
 
 class LostSlot(NamedTuple):
@@ -48,17 +53,33 @@ class LostSlot(NamedTuple):
         return f"{self.service.name}.{self.loss.slot}"
 
     @property
+    def volumes(self) -> set[str]:
+        """The names of the volumes that it lacks."""
+        return {*self.loss.volumes, *(each.name for each in self.waiting)}
+
+    @property
     def start_empty(self) -> str:
         """The command that lets it go on without its data."""
         return f"covey service start --empty {self.name}"
 
 
 class LostNode(NamedTuple):
-    """A node that is down. For a removed one, `node` is None, and `ids` are of all removed nodes with that name."""
+    """A node that is down. For a removed one, `node` is None, and `ids` are of all removed nodes with that name.
+
+    With a `service`, only its data counts. The node may then be up, and have lost a volume.
+    """
 
     name: str
     ids: Collection[str]
     node: Node | None = None
+    service: str = ""
+
+    @property
+    def down_at_ns(self) -> int:
+        """When the node was marked as down; 0 if it is up or removed."""
+        if self.node is None or self.node.status.state is not NodeState.DOWN:
+            return 0
+        return self.node.troubles_began_ns.get(DOWN, self.node.meta.updated_at_ns)
 
 
 def find_lost_node(view: View, text: str) -> LostNode:
@@ -78,7 +99,7 @@ def find_lost_node(view: View, text: str) -> LostNode:
     name = NodeNames(view.all(Node)).typed(node.id)
     if node.status.state is not NodeState.DOWN:
         raise FailedPrecondition(
-            f"node {name} is not down, and its data is newer than any backup; if it has just failed, wait until "
+            f"node {name} is not down, and its data is newer than any copy; if it has just failed, wait until "
             f"`covey node ls` says Down. To retire it: covey node update --availability drain --move-volumes {name}"
         )
     if node.status.keeps_tasks:
@@ -87,6 +108,58 @@ def find_lost_node(view: View, text: str) -> LostNode:
             "again when `covey cluster status` no longer says so, in a few minutes"
         )
     return LostNode(name, {node.id}, node)
+
+
+def find_lost_service(view: View, text: str) -> LostNode:
+    """Find the node that has lost the data of a service, or refuse a service that has it."""
+    service, names = find_service(view, text), NodeNames(view.all(Node))
+    claimed = {
+        each.node_id: each
+        for each in sorted(view.find(VolumeLocation, BY_SERVICE, service.name), key=lambda e: e.lost)
+    }
+    nodes = [find_node(view, id) for id in claimed]
+    lacking = {e.id for e in nodes if e.status.state is NodeState.DOWN or claimed[e.id].lost}
+    ids = sorted(lacking or {each.node_id for each in service.lost_data if each.volumes})
+    if len(ids) > 1:
+        raise FailedPrecondition(
+            f"service {service.name} had data on {len(ids)} lost nodes; for each, run `covey node recover NODE`"
+        )
+    if not nodes and not ids:
+        raise FailedPrecondition(
+            f"service {service.name} has written to no volume; `covey volume ls` shows whose they are"
+        )
+    if not ids:
+        raise FailedPrecondition(
+            f"the data of service {service.name} is on node {listed([names.shown(e.id) for e in nodes])}, which is not "
+            "down; if it has just failed, wait until `covey node ls` says Down. To leave it without a loss: "
+            "covey volume move VOLUME --to NODE"
+        )
+    node = view.get(Node, ids[0])
+    if node is not None and node.status.state is NodeState.READY and lacking:
+        return LostNode(names.typed(node.id), ids, node, service.name)
+    lost = find_lost_node(view, ids[0])
+    removed = (each.node_name for each in service.lost_data if node is None and each.node_id == ids[0])
+    return lost._replace(name=next(removed, lost.name), service=service.name)
+
+
+def lost_switches(view: View, lost: LostNode, equal_at: Mapping[str, int]) -> list[RecoverySwitch]:
+    """Plan the switches to standbys, whatever backups there are. `equal_at` is as for `plan_switches`."""
+    found = plan_switches(view, lost.node.id, equal_at) if lost.node else []
+    return [
+        e for e in found if not lost.service or lost.service in {slot.rpartition(".")[0] for slot in e.slots}
+    ]
+
+
+def wanted_series(view: View, lost: LostNode, switches: Sequence[RecoverySwitch]) -> list[str]:
+    """Name the series that the plan needs. The destination is not asked for those that a standby has overtaken."""
+    equal_at = {name: each.move.equal_at_ns for each in switches for name in each.move.volumes}
+    slots = (
+        slot
+        for slot in lost_slots(view, lost)
+        if not slot.waiting
+        or any(equal_at.get(each.name, 0) <= slot.loss.backup_at_ns for each in slot.waiting)
+    )
+    return sorted({name for each in slots for name in each.loss.series})
 
 
 def lost_slots(view: View, lost: LostNode) -> list[LostSlot]:
@@ -103,18 +176,65 @@ def lost_slots(view: View, lost: LostNode) -> list[LostSlot]:
                 found[service.name, slot] = LostSlot(
                     service, stable_revision(view, service).spec, loss, claimed
                 )
-    return [found[key] for key in sorted(found)]
+    slots = [found[key] for key in sorted(found)]
+    own = {name for each in slots if each.service.name == lost.service for name in each.volumes}
+    return [each for each in slots if not lost.service or not own.isdisjoint(each.volumes)]
 
 
 def plan_recovery(
-    view: View, lost: LostNode, all_series: Sequence[SeriesEntry], replaced: Collection[str]
+    view: View,
+    lost: LostNode,
+    all_series: Sequence[SeriesEntry],
+    replaced: Collection[str],
+    switches: Sequence[RecoverySwitch] = (),
+    unreadable: str = "",
 ) -> RecoveryPlan:
-    """Plan the restores, in the order of dependencies. Only the services `replaced` may lose present files by them."""
-    slots = lost_slots(view, lost)
+    """Plan those `switches` that no backups are newer than, and then the restores.
+
+    Only the services `replaced` may lose present files by them. `unreadable` says why the destination has not answered.
+    """
     if unknown := sorted(each for each in replaced if not view.find(Service, BY_NAME, each)):
         raise InvalidArgument(
             f"--replace: there is no service {listed(unknown)}; `covey service ls` lists them"
         )
+    restores = _plan_restores(view, lost, all_series, replaced)
+    saved = {
+        name: step.backup_at_ns for slot, step in restores if not step.skipped for name in slot.loss.volumes
+    }
+    switches = [
+        e for e in switches if not 0 < e.move.equal_at_ns < min(saved.get(name, 0) for name in e.move.volumes)
+    ]
+    if switches:
+        after = Draft(view)
+        for each in (each for each in switches if not each.skipped):
+            foresee_move(after, each.move)
+        held = {slot for each in switches if each.skipped for slot in each.slots}
+        restores = [
+            each for each in _plan_restores(after, lost, all_series, replaced) if each[0].name not in held
+        ]
+    steps = [
+        replace(step, skipped=f"cannot read its backups: {unreadable}", is_note=False)
+        if unreadable and slot.loss.series
+        else step
+        for slot, step in restores
+    ]
+    named = {*(each.slot for each in steps), *(slot for each in switches for slot in each.slots)}
+    notes = [
+        e
+        for e in (*_unplaced(view, lost), *_notes(view, lost))
+        if e.slot not in named and lost.service in ("", e.service)
+    ]
+    is_manager = lost.node is not None and NodeRole.MANAGER in (lost.node.role, lost.node.spec.role)
+    return RecoveryPlan(
+        lost.name, lost.node is None, is_manager, (*steps, *notes), tuple(switches), lost.down_at_ns
+    )
+
+
+def _plan_restores(
+    view: View, lost: LostNode, all_series: Sequence[SeriesEntry], replaced: Collection[str]
+) -> list[tuple[LostSlot, RecoveryStep]]:
+    """Plan the step of each slot, in the order of dependencies."""
+    slots = lost_slots(view, lost)
     planner = _Planner(Draft(view), lost, {each.name: each for each in all_series}, replaced)
     # A sidecar goes to the node of its main service. A dump comes with all its volumes, so it claims them first.
     by_need = sorted(slots, key=lambda e: (bool(e.spec.task.network_of), not planner.has_dump(e)))
@@ -123,10 +243,7 @@ def plan_recovery(
     }
     mains_first = sorted((each.spec for each in slots), key=lambda each: bool(each.task.network_of))
     order = [each.name for each in dependencies_first(mains_first)]
-    in_order = [steps[each.name] for each in sorted(slots, key=lambda each: order.index(each.spec.name))]
-    notes = [each for each in (*_unplaced(view, lost), *_notes(view, lost)) if each.slot not in steps]
-    is_manager = lost.node is not None and NodeRole.MANAGER in (lost.node.role, lost.node.spec.role)
-    return RecoveryPlan(lost.name, lost.node is None, is_manager, (*in_order, *notes))
+    return [(each, steps[each.name]) for each in sorted(slots, key=lambda each: order.index(each.spec.name))]
 
 
 def _unplaced(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
@@ -291,9 +408,11 @@ class _Planner:
         return step
 
     def _node_with_its_volumes(self, slot: LostSlot) -> str:
-        """Return the ready node that has, or will get, a backup of one of a slot's volumes; empty if there is none."""
+        """Return the ready node that has, or will get, one of a slot's volumes; empty if there is none."""
         planned = (self._providers.get(each.name) for each in slot.waiting)
         ids = (*(e.node_id for e in planned if e and not e.skipped), *(e.restored_on for e in slot.waiting))
+        claimed = self._draft.find(VolumeLocation, BY_SLOT, (slot.service.name, slot.loss.slot))
+        ids += tuple(each.node_id for each in claimed if slot.waiting and each.node_id not in self._lost.ids)
         nodes = filter(None, (self._draft.get(Node, id) for id in ids))
         return next((each.id for each in nodes if each.status.state is NodeState.READY), "")
 
@@ -308,6 +427,8 @@ class _Planner:
         ):
             return ""
         claimed = view.find(VolumeLocation, BY_SLOT, (name, slot.loss.slot))
+        if slot.waiting:  # its other volumes may have come from their standbys
+            claimed = [each for each in claimed if each.name in volumes]
         if used := [each for each in claimed if has_data(each) and each.node_id not in self._lost.ids]:
             return f"it has started on node {self._names.shown(used[0].node_id)} since, and may have written data there"
         if not step.force:

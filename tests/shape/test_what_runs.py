@@ -20,6 +20,7 @@ CASES = {  # feature: the end-to-end test that shows it, without `test_` before 
     "a database": "database a_database_keeps_its_rows",
     "node recover": "backups one_command_brings_back_what_waits_for_a_lost_node",
     "cluster patch": "patch_hosts a_host_is_rebooted_and_its_data_is_waited_for",
+    "a standby": "switches a_service_goes_to_its_standby_by_a_move_and_after_a_loss",
     "backups": "backups a_volume_is_saved_on_its_schedule_and_restored_on_another_node",
     "who may connect": "route_access a_route_admits_only_its_addresses_and_users",
     "notifications": "notifications a_secret_is_named_tested_and_protected",

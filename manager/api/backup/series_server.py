@@ -4,7 +4,7 @@
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing
 from functools import partial
 from random import Random
@@ -13,12 +13,14 @@ from covey import limits
 from covey.backups.destination import Repository, with_password
 from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup, choose_backups, choose_removals
-from covey.errors import FailedPrecondition, InvalidArgument
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.feature_level import BACKUPS, NODE_RECOVERY, RESTORE_INTO
+from covey.ids import new_id
 from covey.model.backups import IMAGES, SeriesEntry, series_name
 from covey.model.objects import BackupSeries, StoredFile
 from covey.model.quantity import counted
 from covey.model.states import FileKind
+from covey.model.volume_moves import PlannedMove
 from covey.v1 import backups_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.version_gate import require
@@ -39,7 +41,14 @@ from manager.backups.known_series import with_losses, without_earlier_series
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
 from manager.control.files.changes import check_unused, update_file
-from manager.control.node_recovery import find_lost_node, lost_slots, plan_recovery
+from manager.control.node_recovery import (
+    LostNode,
+    find_lost_node,
+    find_lost_service,
+    lost_switches,
+    plan_recovery,
+    wanted_series,
+)
 from manager.control.paging import split_pages
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, find_service, get_cluster
@@ -62,7 +71,9 @@ class SeriesServer:
         call_node: CallNode,
         images: ImageServer,
         rng: Random,
+        read_standbys: Callable[[Sequence[PlannedMove]], Awaitable[Mapping[str, int]]],
     ) -> None:
+        self._read_standbys = read_standbys
         self._store = store
         self._call_node = call_node
         self._rng = rng
@@ -244,16 +255,35 @@ class SeriesServer:
         self, request: pb.PlanRecoveryRequest, caller: Caller
     ) -> AsyncIterator[pb.PlanRecoveryResponse]:
         require(self._store, NODE_RECOVERY)
-        slots = lost_slots(self._store, find_lost_node(self._store, request.node))
-        names, found = sorted({name for each in slots for name in each.loss.series}), list[SeriesEntry]()
-        if names and get_cluster(self._store).backups.secret_id:
-            catalog = self._access.catalog()
-            if present := [each.name for each in await catalog.series() if each.name in names]:
-                found = await catalog.listed(present, beside=True)
-            found = with_losses(self._store, found, names)
-        lost = find_lost_node(self._store, request.node)  # it may have returned meanwhile
-        plan = plan_recovery(self._store, lost, found, request.replace)
-        yield pb.PlanRecoveryResponse(plan=to_message(plan, pb.RecoveryPlan))
+
+        def find() -> LostNode:
+            if request.service:
+                return find_lost_service(self._store, request.service)
+            return find_lost_node(self._store, request.node)
+
+        equal_at = await self._read_standbys([each.move for each in lost_switches(self._store, find(), {})])
+        switches = lost_switches(self._store, find(), equal_at)
+        try:
+            found, unreadable = await self._lost_series(wanted_series(self._store, find(), switches)), ""
+        except CoveyError as error:
+            if not switches:
+                raise
+            found, unreadable = [], str(error)  # the destination may have been on the lost host
+        lost = find()  # it may have returned meanwhile
+        switches = lost_switches(self._store, lost, equal_at)
+        plan = to_message(
+            plan_recovery(self._store, lost, found, request.replace, switches, unreadable), pb.RecoveryPlan
+        )
+        for each in plan.switches:
+            each.move.id = new_id(self._rng)
+        yield pb.PlanRecoveryResponse(plan=plan)
+
+    async def _lost_series(self, names: Sequence[str]) -> list[SeriesEntry]:
+        if not (names and get_cluster(self._store).backups.secret_id):
+            return []
+        catalog = self._access.catalog()
+        present = [each.name for each in await catalog.series() if each.name in names]
+        return with_losses(self._store, await catalog.listed(present, beside=True) if present else [], names)
 
     async def _restore_own(
         self, chosen: ChosenBackup, request: pb.RestoreBackupsRequest

@@ -6,7 +6,8 @@
 * `progress`: what only this leader knows: the exact lags, the last errors, and when a pass is due.
 * `passes`: the calls of one pass, and those that clean up. `node_link` makes them, and carries the streams.
 * `chores`: decides which of these calls are due.
-* `standby_loop` runs all this, and `standby_server` answers `ListStandbys`.
+* `switches`: the passes and the promotion of a move to a standby.
+* `standby_loop` runs all this, and `standby_server` answers the requests.
 
 Invariants:
 

@@ -1,13 +1,14 @@
-"""Answers `Control.ListStandbys`, and runs the loop of standbys while this manager leads."""
+"""Answers the requests about standbys, and runs the loop of standbys while this manager leads."""
 
 # shell: handles a request
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 
 from covey.errors import NotLeader
 from covey.model.standbys import StandbyStatus
+from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
-from covey.wire.codec import to_message
+from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.api.node_calls import NodeCallServer
@@ -15,6 +16,7 @@ from manager.control.paging import split_pages
 from manager.store.store import Store
 
 from .standby_loop import StandbyLoop
+from .switches import catch_up, promote, read_times
 
 
 class StandbyServer:
@@ -27,7 +29,10 @@ class StandbyServer:
 
     def bindings(self) -> list[Binding]:
         """List the methods that this class implements."""
-        return [bind(ControlService.list_standbys, self._list)]
+        return [
+            bind(ControlService.list_standbys, self._list),
+            bind(ControlService.transfer_standby, self._transfer),
+        ]
 
     async def keep_standbys(self) -> None:
         """Run the loop until cancelled. For the leader."""
@@ -47,8 +52,19 @@ class StandbyServer:
         """Describe all standbys; none unless this manager leads."""
         return [] if self._loop is None else self._loop.statuses()
 
+    async def read_times(self, moves: Sequence[PlannedMove]) -> dict[str, int]:
+        """Return what `switches.read_times` does. For the leader."""
+        return await read_times(self._store, self.leading_loop(), moves) if moves else {}
+
     async def _list(
         self, request: pb.ListStandbysRequest, caller: Caller
     ) -> AsyncIterator[pb.ListStandbysResponse]:
         for page in split_pages(self.leading_loop().statuses()):
             yield pb.ListStandbysResponse(standbys=[to_message(each, pb.StandbyStatus) for each in page])
+
+    async def _transfer(
+        self, request: pb.TransferStandbyRequest, caller: Caller
+    ) -> AsyncIterator[pb.TransferStandbyResponse]:
+        step = promote if request.last else catch_up
+        await step(self._store, self.leading_loop(), from_message(request.move, PlannedMove))
+        yield pb.TransferStandbyResponse()

@@ -6,14 +6,16 @@ from typing import NamedTuple
 
 from covey import limits
 from covey.derived.copy_state import OLD, CopyState, copy_state
+from covey.derived.lost_data import recover_command
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import VOLUME_MOVES
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, Task, VolumeLocation, location_id
 from covey.model.one_offs import deciding_task
 from covey.model.quantity import plural
-from covey.model.standbys import is_restarting
+from covey.model.standbys import is_complete, is_restarting
 from covey.model.states import NodeState, TaskState
+from covey.model.storage import is_on_file_server, may_hold_data, storage_of, storage_text
 from covey.model.volume_doubts import choice_text, copies_in_doubt, copies_to_follow
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import FOLDERS_LABEL, depends_on_node, is_folder, local_mounts
@@ -21,22 +23,32 @@ from covey.version_gate import node_refusal
 from manager.orchestrator.slots import is_live
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_NAME, BY_SERVICE, BY_SLOT, BY_VOLUME, View
+from manager.volumes.standbys import has_standby, standby_of
 
 from .users import BoundSlot, MountingTask, Room, bound_slots, mounting_tasks
 
 _OBSTACLES_SHOWN = 5  # how many nodes an error lists, with their reasons, if no node can take a volume
 
 
-class _Bundle(NamedTuple):
+class VolumeBundle(NamedTuple):
     """Volumes of one node that must stay together, and the slots that follow them."""
 
     sources: Sequence[VolumeLocation]
     slots: Sequence[BoundSlot]
 
-    def planned(self, target: Node) -> PlannedMove:
+    def planned(self, view: View, target: Node, *, leaves_node: bool = False) -> PlannedMove:
+        """Describe the move to a node. It uses the standbys that are there."""
         services = dict.fromkeys(slot.group.service.id for slot in self.slots if slot.live)
         names = tuple(each.name for each in self.sources)
-        return PlannedMove("", self.sources[0].node_id, target.id, names, tuple(services))
+        standbys = tuple(each.name for each in self.sources if _standby_node(view, each) == target.id)
+        return PlannedMove(
+            "", self.sources[0].node_id, target.id, names, tuple(services), standbys, leaves_node
+        )
+
+
+def _standby_node(view: View, source: VolumeLocation) -> str:
+    standby = standby_of(view, source)
+    return "" if standby is None else standby.node_id
 
 
 def plan_moves(
@@ -54,14 +66,14 @@ def plan_moves(
                 f"volume {source.name} is on node {node_name(target)} already; name another node with --to"
             )
     moves = list[PlannedMove]()
-    for bundle in _bundles(view, sources, bound_slots(view), target.id):
+    for bundle in find_bundles(view, sources, bound_slots(view), target.id):
         _check_sources(view, bundle)
-        if taken := _name_conflict(view, bundle, target):
+        if taken := name_conflict(view, bundle, target):
             raise AlreadyExists(taken)
         if obstacle := room.obstacle(bundle.slots, target) or node_refusal(VOLUME_MOVES, target):
             raise FailedPrecondition(obstacle)
         room.reserve(bundle.slots, target)
-        moves.append(bundle.planned(target))
+        moves.append(bundle.planned(view, target))
     return moves
 
 
@@ -72,20 +84,14 @@ def plan_drain(view: View, node_id: str, ruled_out: Mapping[str, str]) -> list[P
     to the reason.
     """
     node, room, slots = find_node(view, node_id), Room(view), bound_slots(view)
-    binding = {
-        copies[0].name: copies[0]
-        for slot in slots
-        for copies in slot.copies
-        if slot.tasks and all(copy.node_id == node.id for copy in copies)
-    }
     others = sorted((each for each in view.all(Node) if each.id != node.id), key=node_name)
     moves = list[PlannedMove]()
-    for bundle in _bundles(view, list(binding.values()), slots, ""):
+    for bundle in _binding_bundles(view, node, slots):
         _check_sources(view, bundle)
         obstacles = [
             room.obstacle(bundle.slots, other)
             or node_refusal(VOLUME_MOVES, other)
-            or _name_conflict(view, bundle, other)
+            or name_conflict(view, bundle, other)
             or next(filter(None, (ruled_out.get(location_id(other.id, s.name)) for s in bundle.sources)), "")
             for other in others
         ]
@@ -96,10 +102,77 @@ def plan_drain(view: View, node_id: str, ruled_out: Mapping[str, str]) -> list[P
             lines = "".join(f"\n  {each}" for each in obstacles[:_OBSTACLES_SHOWN]) or " add a node"
             names = listed([each.name for each in bundle.sources])
             raise FailedPrecondition(f"no other node can take volume {names}:{lines}")
-        target = room.choose(bundle.slots, feasible)
+        standby_nodes = {_standby_node(view, each) for each in bundle.sources}
+        target = room.choose(
+            bundle.slots, [each for each in feasible if each.id in standby_nodes] or feasible
+        )
         room.reserve(bundle.slots, target)
-        moves.append(bundle.planned(target))
+        moves.append(bundle.planned(view, target, leaves_node=True))
     return moves
+
+
+def plan_standby_moves(view: View, node_id: str) -> tuple[list[PlannedMove], list[str]]:
+    """Plan the switches that spare running tasks the reboot of their node. Also says why other standbys are not used."""
+    node, room = find_node(view, node_id), Room(view)
+    moves, notes = list[PlannedMove](), list[str]()
+    for bundle in _binding_bundles(view, node, bound_slots(view)):
+        if not any(each.live for each in bundle.slots) or not any(
+            standby_of(view, e) for e in bundle.sources
+        ):
+            continue
+        try:
+            target = _standby_with_all_data(view, bundle)
+            _check_sources(view, bundle)
+            if obstacle := name_conflict(view, bundle, target) or room.obstacle(bundle.slots, target):
+                raise FailedPrecondition(obstacle)
+        except FailedPrecondition as refusal:
+            names = listed(sorted({each.key[0] for each in bundle.slots}))
+            notes.append(f"the standby of {names} is not used: {refusal}")
+        else:
+            room.reserve(bundle.slots, target)
+            moves.append(bundle.planned(view, target))
+    return moves, notes
+
+
+def _standby_with_all_data(view: View, bundle: VolumeBundle) -> Node:
+    """Return the node whose standbys are up to date, and have all data of a bundle's slots, or say what they lack."""
+    for slot in bundle.slots:
+        if folders := left_folders(slot):
+            raise FailedPrecondition(f"it lacks {listed(folders)} of {slot.name}")
+    node_id = _standby_node(view, bundle.sources[0])
+    for source in bundle.sources:
+        row = standby_of(view, source)
+        if row is None or row.standby is None:
+            raise FailedPrecondition(f"it lacks volume {source.name}")
+        if not is_complete(row) or row.standby.is_late or row.node_id != node_id:
+            raise FailedPrecondition(
+                row.standby.fault or f"its copy of volume {source.name} is not up to date"
+            )
+    return find_node(view, node_id)
+
+
+def left_folders(slot: BoundSlot) -> list[str]:
+    """Name the folders of its node to which a slot writes data. No move takes them along."""
+    task = next(iter(slot.live), None)
+    return [
+        storage_text(storage)
+        for mount in slot.group.revision.spec.task.container.mounts
+        if not mount.read_only
+        and may_hold_data(mount, task)
+        and not (task and is_on_file_server(mount, task))
+        if (storage := storage_of(mount, mount.source)) and not (storage.volume or storage.server)
+    ]
+
+
+def _binding_bundles(view: View, node: Node, slots: Sequence[BoundSlot]) -> list[VolumeBundle]:
+    """List the volumes that bind tasks to a node."""
+    binding = {
+        copies[0].name: copies[0]
+        for slot in slots
+        for copies in slot.copies
+        if slot.tasks and all(copy.node_id == node.id for copy in copies)
+    }
+    return find_bundles(view, list(binding.values()), slots, "")
 
 
 def _can_do_without(view: View, slot: BoundSlot, node: Node) -> bool:
@@ -140,11 +213,11 @@ def no_such_volume(view: View, name: str, node_id: str) -> NotFound:
     return NotFound(f"there is no volume {name}{where}; {remedy}")
 
 
-def _bundles(
+def find_bundles(
     view: View, sources: Sequence[VolumeLocation], slots: Sequence[BoundSlot], target_id: str
-) -> list[_Bundle]:
+) -> list[VolumeBundle]:
     """Group volumes that must move together: the transitive closure of "a slot mounts both" on the source's node."""
-    bundles, seen = list[_Bundle](), set[str]()
+    bundles, seen = list[VolumeBundle](), set[str]()
     for first in sources:
         found, users = list[VolumeLocation](), dict[str, BoundSlot]()
         todo = [first]
@@ -162,7 +235,7 @@ def _bundles(
                     needed += copies
             todo += [each for each in needed if each.node_id == source.node_id]
         if found:
-            bundles.append(_Bundle(found, list(users.values())))
+            bundles.append(VolumeBundle(found, list(users.values())))
     return bundles
 
 
@@ -180,7 +253,7 @@ def _of_removed_services(view: View, source: VolumeLocation) -> list[VolumeLocat
     ]
 
 
-def _check_sources(view: View, bundle: _Bundle) -> None:
+def _check_sources(view: View, bundle: VolumeBundle) -> None:
     """Raise `FailedPrecondition` if the volumes of a bundle cannot be moved now, whatever the target is."""
     node = find_node(view, bundle.sources[0].node_id)
     for source in bundle.sources:
@@ -207,9 +280,14 @@ def _check_sources(view: View, bundle: _Bundle) -> None:
         if doubted := copies_in_doubt(copies_to_follow(copies), copies):
             raise FailedPrecondition(choice_text(doubted, view.all(Node)))
         if node.status.state is not NodeState.READY:
+            instead = (
+                f"switch to its standby: {recover_command(view, node.id)}"
+                if has_standby(view, source)
+                else f"restore a backup elsewhere: covey volume restore --node NODE {name}"
+            )
             raise FailedPrecondition(
                 f"volume {name} is on node {node_name(node)}, which is {node.status.state.name.lower()}; start it "
-                f"again, or restore a backup elsewhere: covey volume restore --node NODE {name}"
+                f"again, or {instead}"
             )
         if text := node_refusal(VOLUME_MOVES, node):
             raise FailedPrecondition(text)
@@ -270,12 +348,12 @@ def _is_one_off_that_stays(view: View, user: MountingTask) -> bool:
     return is_last and (spec.mode.kind.job or not is_live(user.task))
 
 
-def _name_conflict(view: View, bundle: _Bundle, target: Node) -> str:
+def name_conflict(view: View, bundle: VolumeBundle, target: Node) -> str:
     """Say that the target has a volume of the same name; empty if it has none, or one that may be overwritten."""
     for source in bundle.sources:
         there = view.get(VolumeLocation, location_id(target.id, source.name))
-        if there is None:
-            continue
+        if there is None or (there.retirement and _standby_node(view, source) == target.id):
+            continue  # a switch waits until the leader has retired the copy that the last one has left
         name, node = there.name, node_name(target)
         if there.unfinished_restore:
             return f"the restore of volume {name} on node {node} has not finished; choose another node"

@@ -6,6 +6,9 @@
 
 Until step 3 the sources are the current copies. Tasks can only write to them again once the marks are gone, and without
 its marks a move cannot be completed. So the copied files never replace newer data.
+
+A *switch* is a move whose files come from their standbys (`manager.api.standbys.switches`). After a loss, its source is
+not asked, and nothing waits for the tasks on a node that is down.
 """
 
 from msgspec.structs import replace
@@ -13,7 +16,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, VolumeLocation, VolumeMove, location_id
+from covey.model.objects import Node, Retirement, VolumeLocation, VolumeMove, location_id
 from covey.model.states import NodeState
 from covey.model.volume_moves import PlannedMove
 from manager.store.draft import Draft
@@ -25,6 +28,7 @@ from manager.volumes.moves import call_off
 from manager.volumes.standbys import follow_move
 
 from .move_plan import plan_moves
+from .switch_plan import check_lost, check_switch
 from .users import mounting_tasks
 
 
@@ -36,9 +40,21 @@ def begin_move(draft: Draft, move: PlannedMove) -> None:
         )
     if _marked_locations(draft, move):
         return  # the answer to an earlier request was lost
-    planned = plan_moves(draft, move.volumes, move.to_node_id, move.from_node_id)
-    if more := sorted({name for each in planned for name in each.volumes} - set(move.volumes)):
-        raise FailedPrecondition(f"the tasks now need volume {listed(more)}, too; run the command again")
+    if move.equal_at_ns:
+        check_switch(draft, move)
+    else:
+        _check_plan(draft, move)
+    _mark(draft, move)
+
+
+def foresee_move(draft: Draft, move: PlannedMove) -> None:
+    """Write what a planned move will have changed, to a draft that is never committed."""
+    _mark(draft, move)
+    for name in move.volumes:
+        _switch(draft, move, copies.get_or_new(draft, move.to_node_id, name))
+
+
+def _mark(draft: Draft, move: PlannedMove) -> None:
     mark = VolumeMove(move.id, move.to_node_id)
     for name in move.volumes:
         source = draft.get(VolumeLocation, location_id(move.from_node_id, name))
@@ -47,12 +63,26 @@ def begin_move(draft: Draft, move: PlannedMove) -> None:
         draft.put(copies.made_target(copies.get_or_new(draft, move.to_node_id, name), mark))
 
 
+def _check_plan(view: View, move: PlannedMove) -> None:
+    planned = plan_moves(view, move.volumes, move.to_node_id, move.from_node_id)
+    if more := sorted({name for each in planned for name in each.volumes} - set(move.volumes)):
+        raise FailedPrecondition(f"the tasks now need volume {listed(more)}, too; run the command again")
+    node = name_of_node(view, move.to_node_id)
+    if gone := sorted(set(move.standby_volumes) - {name for e in planned for name in e.standby_volumes}):
+        raise FailedPrecondition(
+            f"node {node} no longer has the standby of {listed(gone)}; run the command again"
+        )
+    for name in move.volumes:
+        if copies.get_or_new(view, move.to_node_id, name).retirement:
+            raise FailedPrecondition(f"node {node} still has the old copy of {name}; run the command again")
+
+
 def renew_move(draft: Draft, move: PlannedMove) -> str:
     """Renew the lease of a move. Returns what the move still waits for; empty once its files can be copied.
 
     Raises `FailedPrecondition` if the move cannot continue.
     """
-    waits_for = _waits_for(draft, move)
+    waits_for = what_waits(draft, move)
     for location in _marked_locations(draft, move):
         assert location.move is not None, "it is marked"
         draft.put(copies.with_move(location, replace(location.move, renewals=location.move.renewals + 1)))
@@ -68,7 +98,7 @@ def end_move(draft: Draft, move: PlannedMove, *, verified: bool) -> bool:
         for location in _marked_locations(draft, move):
             call_off(draft, location)
         return False
-    if waits_for := _waits_for(draft, move):
+    if waits_for := what_waits(draft, move, to_end=True):
         raise FailedPrecondition(f"the move still waits for {waits_for}; run the command again")
     for target in targets:
         assert target is not None, "it is marked"
@@ -85,7 +115,16 @@ def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation) -> None:
     draft.put(copies.with_restored_on(copies.with_move(vacated(draft, source, source.claims), None), ""))
     claims = (accepted_on(draft, claim, node) for claim in source.claims)
     draft.put(copies.moved_to(target, source, claims, move.id))
-    follow_move(draft, source, target.node_id)
+    if target.name in move.standby_volumes:
+        follow_move(
+            draft,
+            source,
+            target.node_id,
+            leaves_node=move.leaves_node,
+            retirement=Retirement(move.equal_at_ns),
+        )
+    else:  # the old copy stays, so its node cannot get the standby
+        follow_move(draft, source, target.node_id, leaves_node=True)
     for other in draft.find(VolumeLocation, BY_VOLUME, target.name):
         if other.restored_on == source.node_id:  # the moved copy is a restored backup of `other`
             draft.put(copies.with_restored_on(other, target.node_id))
@@ -98,16 +137,17 @@ def _marked_locations(view: View, move: PlannedMove) -> list[VolumeLocation]:
     return [each for each in found if each is not None and each.move is not None and each.move.id == move.id]
 
 
-def _waits_for(view: View, move: PlannedMove) -> str:
+def what_waits(view: View, move: PlannedMove, *, to_end: bool = False) -> str:
     """Say what a move waits for: tasks to stop, or a node to report a volume. Empty if the files can be copied.
 
-    Raises `FailedPrecondition` if one of the two nodes is removed or down, or if the move was called off.
+    With `to_end`, that includes the volumes that are made from standbys. Raises `FailedPrecondition` if the move was
+    called off, if a node is removed or down, or if a source that was lost is back.
     """
     for node_id in (move.from_node_id, move.to_node_id):
         node = view.get(Node, node_id)
         if node is None:
             raise FailedPrecondition(f"node {node_id} was removed during the move; choose another one")
-        if node.status.state is NodeState.DOWN:
+        if node.status.state is NodeState.DOWN and not (move.equal_at_ns and node_id == move.from_node_id):
             raise FailedPrecondition(f"node {node_name(node)} went down during the move; start it again")
     marked = _marked_locations(view, move)
     if not marked or len(marked) != 2 * len(move.volumes):
@@ -115,11 +155,20 @@ def _waits_for(view: View, move: PlannedMove) -> str:
             "the managers have received no progress report on the move for "
             f"{limits.volume_move_lease_ms // 1000} s; check the connection to them"
         )
-    if running := sorted(
-        {task.name for each in marked for task in mounting_tasks(view, each) if task.may_run}
-    ):
+    is_down = bool(move.equal_at_ns) and check_lost(view, move)
+    tasks = (task for each in marked for task in mounting_tasks(view, each) if task.may_run)
+    if running := sorted({e.name for e in tasks if not (is_down and e.task.node_id == move.from_node_id)}):
         return f"{listed(running)} to stop"
-    missing = next((each for each in marked if not each.reported), None)
+    awaited = (
+        each
+        for each in marked
+        if (
+            not move.equal_at_ns
+            if each.node_id == move.from_node_id
+            else to_end or each.name not in move.standby_volumes
+        )
+    )
+    missing = next((each for each in awaited if not each.reported), None)
     return (
         ""
         if missing is None

@@ -25,7 +25,7 @@ from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_VOLUME
 
-from .move_plan import plan_drain, plan_moves
+from .move_plan import plan_drain, plan_moves, plan_standby_moves
 from .moves import begin_move, end_move, renew_move
 from .other_copy import use_volume
 
@@ -68,13 +68,16 @@ class VolumeServer:
     ) -> pb.PlanVolumeMovesResponse:
         require(self._store, VOLUME_MOVES)
 
-        def plan() -> list[PlannedMove]:
+        def plan() -> tuple[list[PlannedMove], list[str]]:
             if request.names:
-                return plan_moves(self._store, request.names, request.to_node_id, request.from_node_id)
-            return plan_drain(self._store, request.from_node_id, request.ruled_out)
+                return plan_moves(self._store, request.names, request.to_node_id, request.from_node_id), []
+            if request.standbys_only:
+                return plan_standby_moves(self._store, request.from_node_id)
+            return plan_drain(self._store, request.from_node_id, request.ruled_out), []
 
-        moves = [replace(each, id=new_id(self._rng)) for each in await self._store.read(plan)]
-        return pb.PlanVolumeMovesResponse(moves=[to_message(each, pb.PlannedMove) for each in moves])
+        planned, notes = await self._store.read(plan)
+        moves = [to_message(replace(each, id=new_id(self._rng)), pb.PlannedMove) for each in planned]
+        return pb.PlanVolumeMovesResponse(moves=moves, notes=notes)
 
     async def _begin_move(
         self, request: pb.BeginVolumeMoveRequest, caller: Caller

@@ -43,7 +43,7 @@ class Leader:
 
     def __init__(self, store: Store, storage: RestServer) -> None:
         self.store, self.storage, self.data, self.fails = store, storage, os.urandom(2 << 20), False
-        self.server = SeriesServer(store, cast("Any", None), cast("Any", None), Random(2))
+        self.server = SeriesServer(store, cast("Any", None), cast("Any", None), Random(2), cast("Any", None))
         self.server._own.data = lambda _: ClusterData("state", self._pieces)
 
     async def _pieces(self) -> AsyncGenerator[bytes, None]:

@@ -41,7 +41,7 @@ async def test_the_secret_changes_last_and_another_run_completes_the_change(
     async def change(password: str, until: str = "never") -> None:
         """Each run has another leader."""
         nothing = cast("Any", None)
-        server = SeriesServer(store, nothing, nothing, Random(2))
+        server = SeriesServer(store, nothing, nothing, Random(2), nothing)
         steps = server._change_password(ChangeBackupPasswordRequest(password=password), Caller(Role.LOCAL))
         async with aclosing(cast("Any", steps)):
             async for step in steps:

@@ -72,7 +72,7 @@ role_detach = click.option(
 
 _LAZY = {
     "add": LazyCommand("node.add", "Install Covey on a host through ssh, and join it to the cluster."),
-    "recover": LazyCommand("node.recover", "Restore the backups of the data on a lost node."),
+    "recover": LazyCommand("node.recover", "Bring back the data of a lost node from standbys and backups."),
 }
 
 

@@ -1,4 +1,4 @@
-"""`covey node recover`: restores the backups of the data on a lost node. The leader plans, and this takes the steps."""
+"""`covey node recover`: brings back the data of a lost node. The leader plans, and this takes the steps."""
 
 import time
 from collections.abc import Sequence
@@ -10,15 +10,21 @@ from click import echo
 from covey.cli.app import SomeFailedError, print_error, print_notes, print_warnings, run
 from covey.cli.options import example
 from covey.cli.plan_option import plan_option
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.terminal import is_terminal
+from covey.cli.wait_for import WaitTarget, wait_for
 from covey.client.backups import BackupClient
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
+from covey.client.volume_changes import REPORT_POLL_S, REPORT_WAIT_S
+from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.waiting import poll_until
+from covey.model.missing_data import awaited_data
 from covey.model.names import listed
-from covey.wording.node_recovery import plan_text, to_do_text
+from covey.wording.node_recovery import plan_text, switch_warnings, switched_text, to_do_text
+
+from ..volume.moves import moved_services, switch_to_standby
 
 STOP_POLL_S = 0.2
 STOP_WAIT_S = 60.0  # for the leader to tell the tasks; the restore waits until they have ended
@@ -39,12 +45,14 @@ STOP_WAIT_S = 60.0  # for the leader to tell the tasks; the restore waits until 
     "present files are set aside.",
 )
 @click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
+@accept_risk_option
 @plan_option
 @click.pass_obj
 def recover(host: Host, name: str, replaced: tuple[str, ...], yes: bool, planned: bool) -> None:
-    """Restore the newest backups of the services that had data on a node which is down, or was removed.
+    """Bring back the data of a node that is down, or was removed: from standbys, or else from the newest backups.
 
-    If you can start the node again, do that instead. A restore loses what was written after the backup.
+    If you can start the node again, do that instead. A recovery loses what was written after the standby's last
+    snapshot, or after the backup. A backup is taken in place of a standby only if it is newer.
 
     The plan is shown first, and on a terminal you confirm it. Services are restored in the order of their
     dependencies, also after one has failed. For each that is skipped, the next step is printed. The exit code is 1
@@ -56,22 +64,85 @@ def recover(host: Host, name: str, replaced: tuple[str, ...], yes: bool, planned
             return await BackupClient(cluster.channel).plan_recovery(name, replaced)
 
     plan = run(ask)
+    if not confirm_plan(plan, yes=yes, planned=planned):
+        return
+    failed = run(lambda: carry_out(host, plan))
+    left = run(ask) if _has_work(plan) else plan
+    is_done = not (failed or left.switches) and all(each.is_note for each in left.steps)
+    try:
+        if is_done:
+            wait_for_switched(host, plan)
+    finally:
+        echo(to_do_text(left, failed))
+    if not is_done:
+        raise SomeFailedError
+
+
+def confirm_plan(plan: RecoveryPlan, *, yes: bool, planned: bool) -> bool:
+    """Show a plan, and ask on a terminal. Returns whether it is to be carried out."""
     echo(plan_text(plan, time.time_ns()))
-    steps = [each for each in plan.steps if not each.skipped]
+    print_warnings(switch_warnings(plan))
     if planned:
         echo("This is only a plan; nothing was changed.")
-        return
-    if steps and not yes and is_terminal(0) and not click.confirm("Restore these backups?", err=True):
+        return False
+    question = "Go on, and give up the later writes?" if plan.switches else "Restore these backups?"
+    if _has_work(plan) and not yes and is_terminal(0) and not click.confirm(question, err=True):
         raise click.ClickException("nothing was restored")
+    return True
 
-    async def work() -> None:
-        failed = [each.slot for each in steps if not await _take(host, each)]
-        left = await ask() if steps else plan
-        echo(to_do_text(left, failed))
-        if failed or not all(each.is_note for each in left.steps):
-            raise SomeFailedError
 
-    run(work)
+def _has_work(plan: RecoveryPlan) -> bool:
+    return not (all(e.skipped for e in plan.switches) and all(e.skipped for e in plan.steps))
+
+
+async def carry_out(host: Host, plan: RecoveryPlan) -> list[str]:
+    """Make the switches and take the steps that are not skipped. Returns the slots for which that has failed."""
+    failed = list[str]()
+    for switch in plan.switches:
+        if not switch.skipped and not await _switch(host, plan, switch):
+            failed += switch.slots
+    for step in plan.steps:
+        if not step.skipped and step.slot not in failed and not await _take(host, step):
+            failed.append(step.slot)
+    return failed
+
+
+def wait_for_switched(host: Host, plan: RecoveryPlan) -> None:
+    """Wait until the services that have switched run again. Not earlier, since they may depend on restored ones."""
+
+    async def find() -> list[WaitTarget]:
+        async with connect(host) as cluster:
+            return (await moved_services(cluster, [id for e in plan.switches for id in e.move.service_ids]))[
+                0
+            ]
+
+    if plan.switches:
+        wait_for(host, run(find), quiet=False)
+
+
+async def _switch(host: Host, plan: RecoveryPlan, switch: RecoverySwitch) -> bool:
+    """Make one switch, and tell whether it has succeeded."""
+    move = switch.move
+
+    async def have_left() -> bool:
+        tasks = [task for id in move.service_ids for task in await cluster.tasks(service_id=id)]
+        awaited = (awaited_data(each) for each in tasks if each.desired_state.wants_up)
+        return not any(
+            each and each.volume in move.volumes and each.node_id == move.from_node_id for each in awaited
+        )
+
+    echo(f"\nSwitching {listed(switch.slots)} to the standby on node {switch.node_name}")
+    try:
+        async with connect(host) as cluster:
+            await switch_to_standby(cluster, move, quiet=True)
+            echo(switched_text(plan, switch))
+            await poll_until(
+                have_left, REPORT_POLL_S, REPORT_WAIT_S
+            )  # if they have not, the next plan says so
+    except CoveyError as error:
+        print_error(f"{listed(switch.slots)}: {error}")
+        return False
+    return True
 
 
 async def _take(host: Host, step: RecoveryStep) -> bool:

@@ -91,11 +91,9 @@ def unfit_targets(moves: Sequence[PlannedMove], disks: Mapping[str, Disk]) -> di
     unfit, taken = dict[str, str](), Counter[str]()
     for move in moves:
         source, target = disks[move.from_node_id], disks[move.to_node_id]
-        node, there = (
-            node_name(target.node),
-            [target.volumes[name] for name in move.volumes if name in target.volumes],
-        )
-        needed = sum(max(source.volumes[name].size_bytes, 0) for name in move.volumes)
+        copied = [name for name in move.volumes if name not in move.standby_volumes]
+        node, there = node_name(target.node), [target.volumes[e] for e in copied if e in target.volumes]
+        needed = sum(max(source.volumes[name].size_bytes, 0) for name in copied)
         freed = sum(max(each.size_bytes, 0) for each in there)  # leftovers are deleted first
         free = target.free_bytes + freed - taken[move.to_node_id]
         if other := next(
@@ -105,9 +103,9 @@ def unfit_targets(moves: Sequence[PlannedMove], disks: Mapping[str, Disk]) -> di
                 f"node {node} has a volume {other} already; remove it if you do not need its files: "
                 f"covey volume rm --force --node {node} {other}"
             )
-        elif needed > free:
+        elif copied and needed > free:
             why = (
-                f"node {node} has {data_size(free)} free, and volume {listed(move.volumes)} needs {data_size(needed)}; "
+                f"node {node} has {data_size(free)} free, and volume {listed(copied)} needs {data_size(needed)}; "
                 "free some space there (covey system df), or choose another node"
             )
         else:
@@ -140,6 +138,9 @@ def move(host: Host, names: Sequence[str], target: str, source: str, quiet: bool
     The tasks are stopped, the files are copied and verified, and the tasks start on the other node. Other volumes that
     these tasks need are moved, too. The files pass through this command. If it fails or is killed, the move is cancelled
     and the tasks start where they were. The old copy stays until you remove it.
+
+    A move to the node with the standby takes seconds, because only the last changes are sent after the stop. The old
+    node then keeps the standby.
     """
     plan = run(lambda: _plan(host, names, target, source))
     if more := [name for each in plan.moves for name in each.volumes if name not in names]:
@@ -216,14 +217,15 @@ def _carry_out(host: Host, move: PlannedMove, disks: Mapping[str, Disk], quiet: 
     """Carry out one move, and return the services to wait for."""
     source, target = disks[move.from_node_id], disks[move.to_node_id]
     movers = list[VolumeMover]()
-    if unknown := [name for name in move.volumes if source.volumes[name].size_bytes < 0]:
+    copied = [name for name in move.volumes if name not in move.standby_volumes]
+    if unknown := [name for name in copied if source.volumes[name].size_bytes < 0]:
         print_notes(
             [f"the size of volume {listed(unknown)} is not known; if it does not fit, the move is cancelled"]
         )
 
     async def work() -> list[WaitTarget]:
         async with open_manager(host) as channel:
-            waited, stop_s = await _services(ClusterClient(channel), move.service_ids)
+            waited, stop_s = await moved_services(ClusterClient(channel), move.service_ids)
             leftovers = [name for name in move.volumes if name in target.volumes]
             with MoveDisplay(quiet) as display:
                 nodes = source.node, target.node
@@ -251,20 +253,40 @@ def _carry_out(host: Host, move: PlannedMove, disks: Mapping[str, Disk], quiet: 
         raise (
             SomeFailedError() if isinstance(error, CoveyError) else click.exceptions.Exit(INTERRUPTED)
         ) from error
+    _print_moved(move, source, target)
+    return waited
+
+
+def _print_moved(move: PlannedMove, source: Disk, target: Disk) -> None:
     for name in move.volumes:
         size, old = source.volumes[name].size_bytes, node_name(source.node)
         echo(
             f"Moved volume {name}{f' ({data_size(size)})' if size >= 0 else ''} from {old} to {node_name(target.node)}."
         )
-        echo(_old_copy_text(name, old))
-    return waited
+        if name not in move.standby_volumes:
+            echo(_old_copy_text(name, old))
+    if move.standby_volumes:
+        old, names = node_name(source.node), listed(move.standby_volumes)
+        keeper = "another node gets" if move.leaves_node else "that node keeps"
+        echo(f"The old copy of {names} goes to the trash of {old}, and {keeper} the standby.")
+
+
+async def switch_to_standby(cluster: ClusterClient, move: PlannedMove, *, quiet: bool) -> None:
+    """Carry out a move of which all volumes come from their standbys. An error says which copy counts."""
+    nodes = await cluster.get_node(move.from_node_id), await cluster.get_node(move.to_node_id)
+    with MoveDisplay(quiet) as display:
+        mover = VolumeMover(cluster.channel, move, nodes, {}, (), display.show)
+        try:
+            await mover.run((await moved_services(cluster, move.service_ids))[1], warn=print_warnings)
+        except CoveyError as error:
+            raise FailedPrecondition(f"{error}\n{mover.outcome}".strip()) from error
 
 
 def _old_copy_text(name: str, node: str) -> str:
     return f"The old copy of {name} stays on {node} until you remove it: covey volume rm --force --node {node} {name}"
 
 
-async def _services(cluster: ClusterClient, ids: Sequence[str]) -> tuple[list[WaitTarget], float]:
+async def moved_services(cluster: ClusterClient, ids: Sequence[str]) -> tuple[list[WaitTarget], float]:
     """Return those of these services that can be waited for, and how long the slowest may take to stop."""
     waited, stop_s = list[WaitTarget](), limits.converge_stop_margin_s
     for id in ids:
@@ -338,7 +360,7 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
             for each in left:
                 if each.superseded and each.node_id not in same_host:
                     echo(_old_copy_text(each.name, NodeNames(nodes).typed(each.node_id)))
-            return (await _services(cluster, service_ids))[0]
+            return (await moved_services(cluster, service_ids))[0]
 
     waited = run(work)
     if not detach:

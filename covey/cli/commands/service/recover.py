@@ -1,0 +1,42 @@
+"""`covey service recover`: does for one service what `covey node recover` does for all of a node."""
+
+import click
+
+from covey.cli.app import SomeFailedError, run
+from covey.cli.options import example
+from covey.cli.plan_option import plan_option
+from covey.cli.risk_option import accept_risk_option
+from covey.client.backups import BackupClient
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.derived.recovery_plan import RecoveryPlan
+
+from ..node.recover import carry_out, confirm_plan, wait_for_switched
+
+
+@click.command(epilog=example("covey service recover --plan db", "covey service recover db"))
+@click.argument("name", metavar="SERVICE")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
+@accept_risk_option
+@plan_option
+@click.pass_obj
+def recover(host: Host, name: str, yes: bool, planned: bool) -> None:
+    """Bring back the data of a service from its standby, or from its backup if that is newer.
+
+    Its node must be down or removed, or must have lost the volume. If you can start that node again, do that instead: a
+    recovery loses what was written after the snapshot or the backup. Services that share its volumes come along.
+
+    The plan is shown first, and on a terminal you confirm it. The exit code is 1 if the service still lacks its data.
+    """
+
+    async def ask() -> RecoveryPlan:
+        async with connect(host) as cluster:
+            return await BackupClient(cluster.channel).plan_recovery("", service=name)
+
+    plan = run(ask)
+    if not confirm_plan(plan, yes=yes, planned=planned):
+        return
+    skipped = any(e.skipped for e in plan.switches) or any(e.skipped and not e.is_note for e in plan.steps)
+    if run(lambda: carry_out(host, plan)) or skipped:
+        raise SomeFailedError
+    wait_for_switched(host, plan)

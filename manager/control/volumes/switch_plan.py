@@ -1,0 +1,116 @@
+"""Plans the switches to standbys after a loss: which volumes go together, or why they cannot. Nothing is written."""
+
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from covey.derived.recovery_plan import RecoverySwitch
+from covey.errors import FailedPrecondition
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, VolumeLocation, location_id
+from covey.model.standbys import is_complete
+from covey.model.states import NodeState
+from covey.model.volume_doubts import NodeNames
+from covey.model.volume_moves import PlannedMove
+from manager.store.lookup import find_node
+from manager.store.view import BY_NODE, View
+from manager.volumes.standbys import standby_of
+
+from .move_plan import (
+    VolumeBundle,
+    check_not_moving,
+    check_stoppable,
+    find_bundles,
+    left_folders,
+    name_conflict,
+)
+from .users import Room, bound_slots
+
+
+def plan_switches(view: View, node_id: str, equal_at: Mapping[str, int]) -> list[RecoverySwitch]:
+    """Plan a switch for each set of a lost node's volumes that has complete standbys. The moves have no ids yet.
+
+    `equal_at` has what the standbys' disks say, by the volumes' names. Without an entry, the switch is skipped: the
+    stored time may be days earlier.
+    """
+    room, found = Room(view), list[RecoverySwitch]()
+    for bundle in _standby_bundles(view, node_id):
+        rows = [row for each in bundle.sources if (row := standby_of(view, each))]
+        target = find_node(view, rows[0].node_id)
+        at_ns = min(equal_at.get(row.name, 0) for row in rows)
+        move = replace(bundle.planned(view, target), equal_at_ns=at_ns)
+        slots = tuple(sorted(each.name for each in bundle.slots))
+        warnings = tuple(
+            f"{slot.name} also writes to {listed(folders)}, which no standby has"
+            for slot in bundle.slots
+            if (folders := left_folders(slot))
+        )
+        switch = RecoverySwitch(move, slots, NodeNames(view.all(Node)).typed(target.id), "", warnings)
+        try:
+            if not at_ns:
+                raise FailedPrecondition(
+                    f"cannot read its standby on node {switch.node_name}; start or check that node, and run this again. "
+                    f"To go on without the standby: covey backup restore {slots[0]}"
+                )
+            _check(view, bundle, move, room)
+        except FailedPrecondition as refusal:
+            switch = replace(switch, skipped=str(refusal))
+        else:
+            room.reserve(bundle.slots, target)
+        found.append(switch)
+    return found
+
+
+def check_switch(view: View, move: PlannedMove) -> None:
+    """Refuse a switch after a loss, unless all that was checked when it was planned is still true."""
+    for bundle in _standby_bundles(view, move.from_node_id):
+        now = bundle.planned(view, find_node(view, move.to_node_id))
+        if set(now.volumes) == set(now.standby_volumes) == set(move.volumes) == set(move.standby_volumes):
+            _check(view, bundle, move, Room(view))
+            return
+    raise FailedPrecondition(
+        f"the standby of volume {listed(move.volumes)} has changed; run the command again"
+    )
+
+
+def check_lost(view: View, move: PlannedMove) -> bool:
+    """Refuse to give up the files of a source that is up and has them all. Returns whether its node is down."""
+    node = find_node(view, move.from_node_id)
+    if node.status.state is NodeState.DOWN:
+        return True
+    sources = (view.get(VolumeLocation, location_id(node.id, name)) for name in move.volumes)
+    if node.status.state is NodeState.READY and any(each is not None and each.lost for each in sources):
+        return False
+    raise FailedPrecondition(
+        f"node {node_name(node)} is not down, and its data is newer than the standby; to switch without a loss: "
+        f"covey volume move {move.volumes[0]} --to {node_name(find_node(view, move.to_node_id))}"
+    )
+
+
+def _standby_bundles(view: View, node_id: str) -> list[VolumeBundle]:
+    """Group the claimed volumes of a node that have a usable standby. Their slots may need others, too."""
+    sources = [each for each in view.find(VolumeLocation, BY_NODE, node_id) if _standby_node(view, each)]
+    found = list[VolumeBundle]()
+    for bundle in find_bundles(view, sources, bound_slots(view) if sources else (), ""):
+        target_id = _standby_node(view, bundle.sources[0])
+        kept = [each for each in bundle.sources if _standby_node(view, each) == target_id]
+        if slots := [slot for slot in bundle.slots if any(map(slot.follows, kept))]:
+            found.append(VolumeBundle(kept, slots))
+    return found
+
+
+def _standby_node(view: View, source: VolumeLocation) -> str:
+    """Return the node with a complete standby of a copy; empty if there is none, or a restored backup replaces it."""
+    row = standby_of(view, source)
+    is_replaced = source.restored_on or source.unfinished_restore or source.awaits_dump or not source.claims
+    return row.node_id if row is not None and is_complete(row) and not is_replaced else ""
+
+
+def _check(view: View, bundle: VolumeBundle, move: PlannedMove, room: Room) -> None:
+    is_down, target = check_lost(view, move), find_node(view, move.to_node_id)
+    for source in bundle.sources:
+        check_not_moving(view, source.name)
+        if not is_down:
+            check_stoppable(view, source)
+    if obstacle := room.obstacle(bundle.slots, target) or name_conflict(view, bundle, target):
+        raise FailedPrecondition(obstacle)

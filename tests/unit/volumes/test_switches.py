@@ -1,0 +1,281 @@
+"""A switch is a move to a standby: planned, or after a loss. The real planner of standbys writes their rows."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.derived.recovery_plan import RecoveryPlan
+from covey.errors import FailedPrecondition
+from covey.model.missing_data import left_data
+from covey.model.objects import Retirement, VolumeLocation
+from covey.model.specs import Mount
+from covey.model.standbys import standby_id
+from covey.model.states import Availability, MountKind, NodeState
+from covey.model.volume_moves import PlannedMove
+from covey.wording.node_recovery import plan_text, switch_warnings, to_do_text
+from manager.api.standbys.planner import StandbyPlanner
+from manager.control.node_recovery import (
+    find_lost_node,
+    find_lost_service,
+    lost_switches,
+    plan_recovery,
+    wanted_series,
+)
+from manager.control.volumes.move_plan import plan_drain, plan_moves, plan_standby_moves
+from manager.volumes import copies
+from manager.volumes.standbys import all_standbys
+from tests.support.planners.data_cluster import mount
+from tests.unit.backups.test_recovery_plan import LosingCluster
+
+SECOND_NS = 10**9
+
+
+class SwitchingCluster(LosingCluster):
+    """Its services begin on node c, and get their standbys on b. `equal_at` is what the disk of b says."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.equal_at = dict[str, int]()
+        for name in "bc":
+            self.describe(name, takes_snapshots=True)
+
+    def covered(self, name: str, *mounts: Mount, words: str = "", saved: bool = False) -> str:
+        self.only("c")
+        id = self.add(name, *mounts, words=words, saved=saved)
+        self.update(id, lambda spec: replace(spec, standby_ns=10 * SECOND_NS))
+        self.only("a", "b", "c")
+        self.run(1)
+        self.write(lambda draft: StandbyPlanner().plan(draft, self.now_ms, self.now_ns()))
+        self.send()
+        return id
+
+    def send(self, **state: bool) -> None:
+        for row in all_standbys(self.tables):
+            assert row.standby is not None
+            self.equal_at[row.name] = self.now_ns()
+            standby = replace(row.standby, equal_at_ns=self.now_ns(), **state)
+            self.write(lambda draft, row=row, standby=standby: draft.put(copies.with_standby(row, standby)))
+
+    def standbys(self) -> dict[str, tuple[str, str]]:
+        return {e.name: (e.standby.source_node_id, e.node_id) for e in all_standbys(self.tables) if e.standby}
+
+    def promote(self, move: PlannedMove) -> None:
+        """Take the steps after the beginning of a switch."""
+        self.run(1)
+        assert self.renew(move) == ""
+        with pytest.raises(FailedPrecondition, match=f"waits for node {move.to_node_id} to report"):
+            self.end(move)
+        for name in move.volumes:
+            self.volume(move.to_node_id, name, used=True)
+        assert self.end(move)
+        self.run(2)
+
+    def switch(self, planned: PlannedMove) -> None:
+        moves = list[PlannedMove]()
+        assert not self.risks_of(lambda: moves.append(self.begin_planned(planned)))
+        self.promote(moves[0])
+
+    def lose(self) -> None:
+        self.set_node("c", NodeState.DOWN)
+        self.run(2)
+
+    def recover(self, service: str = "", unreadable: str = "") -> RecoveryPlan:
+        lost = find_lost_service(self.tables, service) if service else find_lost_node(self.tables, "c")
+        switches = lost_switches(self.tables, lost, self.equal_at)
+        wanted = [] if unreadable else wanted_series(self.tables, lost, switches)
+        listed = [each for each in self.listed if each.name in wanted]
+        return plan_recovery(self.tables, lost, listed, (), switches, unreadable)
+
+    def retirement(self, name: str) -> Retirement | None:
+        old = self.location("c", name)
+        assert old is not None
+        assert old.superseded
+        return old.retirement
+
+
+@pytest.fixture
+def cluster() -> SwitchingCluster:
+    return SwitchingCluster()
+
+
+def test_a_move_to_the_standby_swaps_the_nodes(cluster: SwitchingCluster) -> None:
+    id = cluster.covered("db", mount("data"), mount("wal"))
+    (planned,) = plan_moves(cluster.tables, ["data"], "b")
+    assert planned.standby_volumes == planned.volumes == ("data", "wal")
+    move = cluster.begin_planned(planned)
+    assert cluster.renew(move) == "db.1 to stop"
+    cluster.promote(move)
+    assert (cluster.where(id), cluster.standbys()) == (["b"], {"data": ("b", "c"), "wal": ("b", "c")})
+    assert cluster.retirement("data") == Retirement(0)
+
+
+def test_a_switch_back_begins_only_once_the_old_copy_is_retired(cluster: SwitchingCluster) -> None:
+    id = cluster.covered("data")
+    cluster.switch(*plan_moves(cluster.tables, ["data"], "b"))
+    (back,) = plan_moves(cluster.tables, ["data"], "c")
+    with pytest.raises(FailedPrecondition, match="node c still has the old copy of data"):
+        cluster.begin_planned(back)
+    cluster.write(lambda draft: copies.delete(draft, copies.get_or_new(draft, "c", "data")))
+    cluster.switch(back)
+    assert (cluster.where(id), cluster.standbys()) == (["c"], {"data": ("c", "b")})
+
+
+def test_a_cancelled_switch_leaves_source_and_standby_as_they_were(cluster: SwitchingCluster) -> None:
+    id = cluster.covered("data")
+    before = cluster.tables.get(VolumeLocation, standby_id("c", "data"))
+    move = cluster.begin("b")
+    cluster.run(1)
+    cluster.volume("b", "data", used=True)
+    assert not cluster.end(move, verified=False)
+    cluster.run(2)
+    assert (cluster.where(id), all_standbys(cluster.tables)) == (["c"], [before])
+
+
+@pytest.mark.parametrize(("to", "standby"), [("a", "b"), ("b", "")])
+def test_a_move_that_copies_keeps_the_old_copy(cluster: SwitchingCluster, to: str, standby: str) -> None:
+    """That is a move to a third node, or one of a command that knows no standbys."""
+    cluster.covered("data")
+    (planned,) = plan_moves(cluster.tables, ["data"], to)
+    assert bool(planned.standby_volumes) == (to == "b")
+    cluster.complete(cluster.begin_planned(replace(planned, standby_volumes=())))
+    assert (cluster.retirement("data"), cluster.standbys()) == (None, {"data": (to, standby)})
+
+
+def test_a_drain_prefers_the_standby_and_leaves_none_on_the_node(cluster: SwitchingCluster) -> None:
+    id = cluster.covered("data")
+    cluster.deploy("load", "replicas=3 constraint=node.hostname==b", mount("other"))
+    (planned,) = plan_drain(cluster.tables, "c", {})
+    cluster.set_node("b", availability=Availability.PAUSE)
+    assert [(e.to_node_id, e.standby_volumes) for e in plan_drain(cluster.tables, "c", {})] == [("a", ())]
+    cluster.set_node("b", availability=Availability.ACTIVE)
+    cluster.switch(planned)
+    assert (cluster.where(id), cluster.standbys()) == (["b"], {"data": ("b", "")})
+
+
+def test_before_a_reboot_only_standbys_with_all_data_are_used(cluster: SwitchingCluster) -> None:
+    socket, folder = (Mount(MountKind.BIND, path, path) for path in ("/var/run/docker.sock", "/srv/files"))
+    cluster.covered("db", mount("db"), socket)
+    cluster.covered("wiki", mount("wiki"), folder)
+    cluster.only("c")
+    cluster.add("plain", saved=False)
+    cluster.only("a", "b", "c")
+    moves, notes = plan_standby_moves(cluster.tables, "c")
+    assert [(each.standby_volumes, each.to_node_id, each.leaves_node) for each in moves] == [
+        (("db",), "b", False)
+    ]
+    assert notes == ["the standby of wiki is not used: it lacks folder /srv/files of wiki.1"]
+    cluster.send(is_late=True)
+    moves, notes = plan_standby_moves(cluster.tables, "c")
+    assert (moves, notes[0]) == ([], "the standby of db is not used: its copy of volume db is not up to date")
+
+
+def test_after_a_loss_all_that_share_volumes_switch_together(cluster: SwitchingCluster) -> None:
+    ids = [cluster.covered("app", mount("files")), cluster.covered("worker", mount("files"), mount("queue"))]
+    ids.append(cluster.deploy("reader", "", mount("files", read_only=True)))
+    other = cluster.covered("other")
+    cluster.now_ms += 7_000
+    cluster.lose()
+    assert "switch to the standby on b (covey node recover c)" in cluster.waiting(ids[0])[0].status.err
+    assert "app (standby on b)" in cluster.problem("node-down:c")
+    assert len(cluster.recover().switches) == 2
+    plan = cluster.recover("app")
+    (switch,) = plan.switches
+    assert (switch.slots, plan.steps) == (("app.1", "reader.1", "worker.1"), ())
+    assert "gives up what was written after " in plan_text(plan, cluster.now_ns())
+    assert all(part in " ".join(switch_warnings(plan)) for part in ("only cut off", "separate services"))
+    cluster.switch(switch.move)
+    assert [cluster.where(id) for id in (*ids, other)] == [["b"], ["b"], ["b"], []]
+    assert not any(left_data(task) for id in ids for task in cluster.running(id))
+    assert cluster.retirement("queue") == Retirement(cluster.equal_at["queue"])
+    assert [each.slots for each in cluster.recover().switches] == [("other.1",)]
+    cluster.set_node("c", NodeState.READY)
+    cluster.run(3)
+    assert [cluster.where(id) for id in (*ids, other)] == [["b"], ["b"], ["b"], ["c"]]
+
+
+@pytest.mark.parametrize("begun", [False, True])
+def test_a_node_that_is_back_keeps_its_data(cluster: SwitchingCluster, begun: bool) -> None:
+    id = cluster.covered("data")
+    with pytest.raises(FailedPrecondition, match="is on node c, which is not down"):
+        cluster.recover("data")
+    cluster.lose()
+    move = cluster.recover().switches[0].move
+    if begun:
+        move = cluster.begin_planned(move)
+        cluster.volume("b", "data", used=True)
+    cluster.set_node("c", NodeState.READY)
+    with pytest.raises(FailedPrecondition, match="node c is not down"):
+        (cluster.end if begun else cluster.begin_planned)(move)
+    assert not cluster.end(move, verified=False)
+    cluster.run(3)
+    assert cluster.where(id) == ["c"]
+
+
+def test_a_volume_that_has_vanished_from_a_node_that_is_up(cluster: SwitchingCluster) -> None:
+    id = cluster.covered("data")
+    cluster.covered("other")
+    cluster.volume("c", "data", used=True, lost=True)
+    plan = cluster.recover("data")
+    assert "has lost a volume" in plan_text(plan, cluster.now_ns())
+    (switch,) = plan.switches
+    move = cluster.begin_planned(switch.move)
+    assert cluster.renew(move) == "data.1 to stop"
+    cluster.promote(move)
+    assert cluster.where(id) == ["b"]
+
+
+def test_the_newer_of_standby_and_backup_is_taken(cluster: SwitchingCluster) -> None:
+    cluster.covered("data", saved=True)
+    cluster.now_ms += 60_000
+    cluster.lose_c()
+    plan = cluster.recover()
+    assert (plan.switches, [bool(each.backups) for each in plan.steps]) == ((), [True])
+    assert [each.skipped for each in cluster.recover(unreadable="no route").switches] == [""]
+    cluster.send()
+    plan = cluster.recover()
+    assert ([each.skipped for each in plan.switches], plan.steps) == ([""], ())
+
+
+def test_a_standby_that_cannot_be_read_is_not_replaced_by_a_backup(cluster: SwitchingCluster) -> None:
+    """The time in the store is that of the last transition, so the backup only seems to be newer."""
+    cluster.covered("data", saved=True)
+    cluster.lose_c()
+    cluster.equal_at.clear()
+    plan = cluster.recover()
+    assert (plan.steps, switch_warnings(plan)) == ((), [])
+    assert "data.1: cannot read its standby on node b" in to_do_text(plan, [])
+
+
+def test_a_destination_that_does_not_answer_is_not_called_a_missing_backup(cluster: SwitchingCluster) -> None:
+    cluster.add("files")
+    cluster.covered("data")
+    cluster.lose_c()
+    plan = cluster.recover(unreadable="no route")
+    assert [each.skipped for each in (*plan.switches, *plan.steps)] == [
+        "",
+        "cannot read its backups: no route",
+    ]
+
+
+def test_a_volume_without_a_standby_is_restored_beside_the_others(cluster: SwitchingCluster) -> None:
+    id = cluster.covered("db", mount("data"), mount("wal"), saved=True)
+    cluster.lose_c()
+    cluster.send()
+    cluster.write(lambda draft: copies.delete(draft, copies.get_or_new_standby(draft, "c", "wal")))
+    plan = cluster.recover()
+    (switch,), (step,) = plan.switches, plan.steps
+    assert (switch.move.volumes, step.node_id, step.force, step.skipped) == (("data",), "b", False, "")
+    assert [each.split(".")[2] for each in step.backups] == ["wal"]
+    cluster.switch(switch.move)
+    assert (cluster.where(id), cluster.recover().steps) == ([], plan.steps)
+    cluster.take(step)
+    assert cluster.where(id) == ["b"]
+
+
+def test_a_standby_whose_node_cannot_run_the_tasks_is_skipped(cluster: SwitchingCluster) -> None:
+    cluster.covered("data")
+    cluster.lose()
+    move = cluster.recover().switches[0].move
+    cluster.set_node("b", availability=Availability.DRAIN)
+    assert "node b is drained" in cluster.recover().switches[0].skipped
+    with pytest.raises(FailedPrecondition, match="node b is drained"):
+        cluster.begin_planned(move)
