@@ -17,6 +17,7 @@ from tests.sim.files.world import FilesWorld
 from tests.sim.operations.release_world import ReleaseWorld
 from tests.sim.operations.world import OperatorWorld
 from tests.sim.single_containers import ContainersWorld
+from tests.sim.standbys.world import StandbysWorld
 from tests.sim.transcript import transcript
 from tests.sim.world import World
 
@@ -26,6 +27,7 @@ _OWN_WORLDS = {
     "containers": ContainersWorld,
     "releases": ReleaseWorld,
     "files": FilesWorld,
+    "standbys": StandbysWorld,
 }
 PROFILES = (
     "cluster",

@@ -129,6 +129,7 @@ class Agent:
             data_address=f"192.0.2.{name[1:]}",
             feature_level=FEATURE_LEVEL,
             boot_id="boot 0",
+            takes_snapshots=world.has_btrfs,
             networking=NodeNetworking(serves_routes=world.profile == "operator"),
         )
         self.stream: AgentStream | None = None

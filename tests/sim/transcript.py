@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from covey.model.canaries import canary_text
 from covey.model.conditions import is_unreachable
-from covey.model.objects import Node, Object, Revision, Service, Task, VolumeLocation
+from covey.model.objects import Node, Object, Revision, Service, Standby, Task, VolumeLocation
 from covey.model.schedules import schedule_text
 from covey.model.specs import ServiceSpec
 from manager.store.tables import Tables
@@ -74,6 +74,8 @@ def _describe_change(world: "World", before: Object | None, after: Object | None
             yield f"    {spec.task.container.image} {spec.update} {spec.task.placement} {spec.task.restart}"
         case Node() as node if not isinstance(before, Node) or _describe_node(node) != _describe_node(before):
             yield f"NODE {node.id}: {_describe_node(node)}"
+        case VolumeLocation(standby=Standby() as standby) as location:
+            yield f"STANDBY {location.id} on {location.node_id}: {'is gone' if after is None else standby}"
         case VolumeLocation() as location:
             facts = [name for name in ("reported", "used", "superseded", "move") if getattr(location, name)]
             slots = [f"{claim.service}.{claim.slot}" for claim in location.claims]

@@ -1,0 +1,187 @@
+"""What the operator does. Each command runs beside the others, and ends at its first error."""
+
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING
+
+from manager.control.volumes.switch_plan import plan_switches
+from msgspec.structs import replace
+
+from covey import errors
+from covey.derived.stable_revision import current_revision
+from covey.model.objects import Node, VolumeLocation
+from covey.model.specs import ServiceSpec
+from covey.model.states import Availability, NodeState
+from covey.model.volume_moves import PlannedMove
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.standbys_pb2 import PromoteStandbys
+from manager.api.standbys.passes import read_standbys
+from manager.control.nodes import remove_node, update_node
+from manager.control.services.changes import update_service
+from manager.control.volumes.move_plan import plan_drain, plan_moves
+from manager.control.volumes.moves import begin_move, end_move, renew_move, what_waits
+from manager.store.draft import Draft
+from manager.store.view import BY_NODE
+from tests.sim.operations.stack import with_constraints
+from tests.sim.operations.told import find_service
+from tests.sim.standbys.coroutines import sleep
+from tests.sim.standbys.leader import StandbyLeader
+
+if TYPE_CHECKING:
+    from tests.sim.standbys.world import StandbysWorld
+
+INTERVAL_NS = 10**9
+_WAIT_MS = 12_000
+
+Command = Callable[["StandbysWorld", StandbyLeader], Awaitable[None]]
+
+
+async def move_to_standby(world: "StandbysWorld", leader: StandbyLeader) -> None:
+    if placed := [each for each in leader.statuses() if each.node_id]:
+        chosen = world.choices.choice(placed)
+        await _switch_all(world, leader, plan_moves(leader.view, [chosen.volume], chosen.node_id))
+
+
+async def move_volumes_away(world: "StandbysWorld", leader: StandbyLeader) -> None:
+    await _switch_all(world, leader, plan_drain(leader.view, world.choices.choice(world.agents).name, {}))
+
+
+async def _switch_all(world: "StandbysWorld", leader: StandbyLeader, moves: list[PlannedMove]) -> None:
+    for move in (each for each in moves if each.volumes == each.standby_volumes):
+        await _pass(leader, move)
+        await _switch(world, leader, move)
+
+
+async def recover(world: "StandbysWorld", leader: StandbyLeader) -> None:
+    """Switch the volumes of each node that is down, even if it is only cut off."""
+    for node in [each for each in leader.view.all(Node) if each.status.state is NodeState.DOWN]:
+        for switch in plan_switches(leader.view, node.id, {}):
+            each, job = leader.chores.find(node.id, switch.move.volumes[0])
+            async with leader.holding(each.names):
+                await read_standbys(leader, job)
+        times = {
+            each.volume: each.equal_at_ns for each in leader.statuses() if each.source_node_id == node.id
+        }
+        for switch in plan_switches(leader.view, node.id, times):
+            if not switch.skipped:
+                await sleep(world.clock, world.choices.choice((0, 0, 1_500)))  # the question
+                await _switch(world, leader, switch.move)
+
+
+async def _pass(leader: StandbyLeader, move: PlannedMove) -> str:
+    each, _ = leader.chores.find(move.from_node_id, move.volumes[0])
+    async with leader.holding(each.names):
+        await leader.chores.pass_now(move.from_node_id, move.volumes[0], leader)
+        await leader.chores.plan()
+    mine = (
+        e for e in leader.statuses() if e.source_node_id == move.from_node_id and e.volume in move.volumes
+    )
+    ids = {each.snapshot_id if each.node_id == move.to_node_id else "" for each in mine}
+    if len(ids) != 1 or "" in ids:
+        raise errors.FailedPrecondition("the standby has changed")
+    return ids.pop()
+
+
+async def _switch(world: "StandbysWorld", leader: StandbyLeader, planned: PlannedMove) -> None:
+    """Do what the command and `manager/api/standbys/switches.py` do. Some are cancelled at the last moment."""
+    move = replace(planned, id=world.new_name("move"))
+    world.trace(f"$ switch {move}")
+    world.rows.reported_ns[move.id] = move.equal_at_ns
+    is_verified = False
+    await leader.update(lambda draft: begin_move(draft, move))
+    try:
+        await _wait(world, leader, move, to_end=False)
+        wanted = PromoteStandbys(names=move.volumes, not_before_ns=move.equal_at_ns)
+        wanted.snapshot_id = "" if move.equal_at_ns else await _pass(leader, move)
+        async with leader.holding(move.volumes):
+            what_waits(leader.view, move)
+            await leader.call(NodeCallRequest(node_id=move.to_node_id, promote_standbys=wanted))
+        if world.choices.random() < 0.9:
+            await _wait(world, leader, move, to_end=True)
+            is_verified = world.choices.random() < 0.9
+    except errors.CoveyError as error:
+        world.trace(f"  {move.id} fails: {error}")
+    await leader.update(lambda draft: end_move(draft, move, verified=is_verified))
+    world.seen[
+        ("switch after a loss" if move.equal_at_ns else "planned switch") if is_verified else "cancel"
+    ] += 1
+
+
+async def _wait(world: "StandbysWorld", leader: StandbyLeader, move: PlannedMove, *, to_end: bool) -> None:
+    for _ in range(_WAIT_MS // 100):
+        if not what_waits(leader.view, move, to_end=to_end):
+            await leader.update(lambda draft: renew_move(draft, move))
+            return
+        await sleep(world.clock, 100)
+    raise errors.Unavailable("the operator gives up")
+
+
+def edit(
+    world: "StandbysWorld", name: str, change: Callable[[ServiceSpec], ServiceSpec]
+) -> Callable[[Draft], None]:
+    """Return the update of a service."""
+
+    def update(draft: Draft) -> None:
+        service = find_service(draft, name)
+        spec = change(current_revision(draft, service).spec)
+        update_service(draft, service.id, service.meta.version, spec, world.choices)
+
+    return update
+
+
+async def turn_on_or_off(world: "StandbysWorld", leader: StandbyLeader) -> None:
+    name, ns = (
+        world.choices.choice(("db", "notes")),
+        world.choices.choice((0, INTERVAL_NS, INTERVAL_NS, INTERVAL_NS)),
+    )
+    world.trace(f"$ service update --standby {ns} {name}")
+    await leader.update(edit(world, name, lambda spec: replace(spec, standby_ns=ns)))
+
+
+async def exclude_node(world: "StandbysWorld", leader: StandbyLeader) -> None:
+    """Give the service with a data wait a constraint, and take it back soon."""
+    constraint = f"node.hostname!={world.choices.choice(world.agents).name}"
+    world.trace(f"$ service update --constraint-add {constraint} notes")
+    await leader.update(edit(world, "notes", lambda spec: with_constraints(spec, constraint)))
+    await sleep(world.clock, 3_000)
+    await leader.update(edit(world, "notes", with_constraints))
+
+
+def set_availability(node_id: str, availability: Availability) -> Callable[[Draft], None]:
+    """Return the update of a node."""
+
+    def update(draft: Draft) -> None:
+        if (node := draft.get(Node, node_id)) is not None:
+            update_node(draft, node.id, node.meta.version, replace(node.spec, availability=availability))
+
+    return update
+
+
+async def drain_for_a_while(world: "StandbysWorld", leader: StandbyLeader) -> None:
+    node_id = world.choices.choice(world.agents).name
+    await leader.update(set_availability(node_id, Availability.DRAIN))
+    await sleep(world.clock, 4_000)
+    await leader.update(set_availability(node_id, Availability.ACTIVE))
+
+
+async def remove_lost_node(world: "StandbysWorld", leader: StandbyLeader) -> None:
+    """Remove a node that is off, unless it has the only copy of a volume. Its disk stays as it is."""
+
+    def remove(draft: Draft) -> None:
+        claimed = [each for each in draft.find(VolumeLocation, BY_NODE, agent.name) if each.claims]
+        if not all(world.had_standby(each.name) for each in claimed):
+            raise errors.FailedPrecondition("the operator still needs it")
+        remove_node(draft, agent.name, force=True)
+
+    if len(world.agents) > 2 and (agent := next((each for each in world.agents if not each.running), None)):
+        await leader.update(remove)
+
+
+COMMANDS: dict[Command, int] = {
+    move_to_standby: 6,
+    recover: 10,
+    move_volumes_away: 2,
+    turn_on_or_off: 3,
+    exclude_node: 1,
+    drain_for_a_while: 1,
+    remove_lost_node: 1,
+}

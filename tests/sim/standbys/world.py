@@ -1,0 +1,248 @@
+"""A run of the profile "standbys".
+
+1. Clients write, and the operator types commands, while nodes, links and leaders fail.
+2. Faults and commands stop. All services must run, with standbys that are up to date, and no other snapshots be left.
+3. The writes go on, and their passes must commit nothing.
+
+`db` has two volumes, and shares one with the replicas of `web`. `notes` gets its standby later, and has a data wait.
+"""
+
+from collections import Counter
+from contextlib import suppress
+from functools import partial
+from random import Random
+
+import pytest
+from msgspec.structs import replace
+
+from covey import errors, limits
+from covey.model.objects import Cluster, Node, VolumeLocation
+from covey.model.specs import ContainerSpec, DataWait, Mount, Placement, ServiceMode, ServiceSpec, TaskSpec
+from covey.model.standbys import is_complete, standby_id
+from covey.model.states import Availability, MountKind
+from manager.control.services.changes import create_service
+from manager.store.draft import Draft
+from manager.store.tables import Tables
+from manager.store.transaction import Commit
+from manager.volumes.standbys import all_standbys
+from tests.fakes.fake_standbys import FakeStandbys
+from tests.sim.checkers import InvariantViolation, check_valid
+from tests.sim.clock import EPOCH_MS
+from tests.sim.containers import RunningContainer
+from tests.sim.operations.promise import Promise
+from tests.sim.operations.stack import with_constraints
+from tests.sim.operations.world import OperatorWorld
+from tests.sim.standbys import commands
+from tests.sim.standbys.coroutines import spawn
+from tests.sim.standbys.leader import StandbyLeader
+from tests.sim.standbys.rows import Row, RowChecker
+
+_WRITE_MS = 330
+_COMMANDS_MS = 40_000
+_MEND_MS = 120_000
+_REST_MS = 4_000
+_LIMITS = {"standby_node_down_ms": 8_000, "standby_late_ns_min": 5 * 10**9}
+
+
+def _spec(
+    name: str, volumes: str, replicas: int = 1, standby_ns: int = 0, wait_ns: int | None = None
+) -> ServiceSpec:
+    mounts = tuple(Mount(MountKind.VOLUME, each, f"/{each}") for each in volumes.split())
+    container = ContainerSpec(image="good:1", mounts=mounts, stop_grace_ns=10**9)
+    task = TaskSpec(container=container, placement=Placement(data_wait_ns=wait_ns))
+    return ServiceSpec(name=name, task=task, mode=ServiceMode(replicas=replicas), standby_ns=standby_ns)
+
+
+def _volumes(container: RunningContainer) -> list[str]:
+    return [each.source for each in container.revision.spec.task.container.mounts]
+
+
+class _Starts(Promise):
+    def on_start(self, container: RunningContainer) -> None:
+        world, has_standby = self.world, bool(container.revision.spec.standby_ns)
+        del world.containers.running[container.task.id]  # it does not have its volumes yet
+        node = world.nodes[container.node]
+        volumes = {name: node.mount(name, has_standby=has_standby) for name in _volumes(container)}
+        world.containers.running[container.task.id] = container
+        world.rows.on_start(container.task.id, container.node, volumes)
+        world.agent(container.node).list_volumes()
+
+
+class StandbysWorld(OperatorWorld):
+    """One run. `nodes` are the disks of the hosts, and `seen` counts what has happened."""
+
+    has_btrfs = True
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self.choices, self.seen = Random(f"{seed} standbys"), Counter[str]()
+        self.promises, self.rows = [_Starts(self)], RowChecker(self)
+        self.nodes = {name: self._disk(name) for name in self.new_node_ids(self.faults.nodes)}
+        self.leaders = list[StandbyLeader]()
+        self._complete = set[str]()  # the volumes that had a complete standby before the last commit
+        faults = self.faults
+        faults.interval_ms = self.choices.choice((2_500, 5_000, 9_000))
+        faults.kinds += [self._lose_power, self._lose_power, self._cut_off, faults.heal]
+        faults.kinds += [faults.isolate, faults.stall] * (faults.managers > 1)
+
+    def _disk(self, node_id: str) -> FakeStandbys:
+        def in_use(name: str) -> bool:
+            return any(
+                each.node == node_id and name in _volumes(each) for each in self.containers.running.values()
+            )
+
+        def on_volume(name: str) -> None:
+            agent = self.agent(node_id)
+            (agent.host.volumes.add if name in self.nodes[node_id].volumes else agent.host.volumes.discard)(
+                name
+            )
+            agent.list_volumes()
+
+        return FakeStandbys(partial(self.new_name, "id"), in_use, on_volume)
+
+    # --- the phases of a run ---
+
+    def _run(self) -> None:
+        with pytest.MonkeyPatch.context() as patch:
+            for name, value in _LIMITS.items():
+                patch.setattr(limits, name, value)
+            self.clock.run(2_000)
+            self._bootstrap()
+            self.clock.run(3_000)
+            self.leader().update(self._prepare, lambda _: None)
+            self._tick()
+            self.clock.after(3_000, self._type)
+            self.clock.after(4_000, self.faults.inject)
+            self.clock.run(_COMMANDS_MS)
+            self.faults_stopped = True
+            self.faults.heal_all()
+            self._come_to_rest()
+            self.rows.check_nothing_has_vanished()
+            check_valid(self.tables, at_rest=False)
+
+    def _prepare(self, draft: Draft) -> None:
+        cluster = next(iter(draft.all(Cluster)))
+        draft.put(replace(cluster, spec=replace(cluster.spec, data_wait=DataWait())))
+        db = _spec(
+            "db",
+            "rows uploads",
+            standby_ns=self.choices.choice((0, commands.INTERVAL_NS, commands.INTERVAL_NS)),
+        )
+        for spec in (db, _spec("web", "uploads", replicas=2), _spec("notes", "notes", wait_ns=2 * 10**9)):
+            create_service(draft, spec, self.choices)
+
+    def _tick(self) -> None:
+        """Give each new leader its loop, and have the containers write."""
+        self.leaders = [each for each in self.leaders if not each.has_ended()]
+        for manager in self.managers.values():
+            if manager.leading is not None and all(
+                each.leading is not manager.leading for each in self.leaders
+            ):
+                self.leaders.append(StandbyLeader(self, manager.leading))
+        for each in list(self.containers.running.values()):
+            if self.choices.random() < 0.6:
+                row = Row(int((EPOCH_MS + self.clock.now_ms) * 1e6), each.task.id, frozenset(_volumes(each)))
+                for name in row.volumes:
+                    self.nodes[each.node].volumes[name].rows |= {row}
+                self.rows.on_write(each.node, row)
+        self.clock.after(_WRITE_MS, self._tick)
+
+    def _type(self) -> None:
+        async def run(command: commands.Command, leader: StandbyLeader) -> None:
+            with suppress(errors.Refused, errors.Unavailable):
+                await command(self, leader)
+
+        if not self.faults_stopped:
+            (command,) = self.choices.choices(list(commands.COMMANDS), list(commands.COMMANDS.values()))
+            for leader in self.leaders[-1:]:
+                spawn(self.clock, run(command, leader), leader.has_ended)
+            self.clock.after(self.choices.uniform(200, 2_000), self._type)
+
+    def _lose_power(self) -> None:
+        agent = self.choices.choice(self.agents)
+        if agent.running:
+            agent.power_off()
+            self.clock.after(self.choices.choice((9_000, 20_000)), lambda: agent.running or agent.boot())
+
+    def _cut_off(self) -> None:
+        name = self.choices.choice(self.agents).name
+        self.network.cut |= {pair for each in self.managers for pair in ((name, each), (each, name))}
+
+    def _come_to_rest(self) -> None:
+        until_ms, problem = self.clock.now_ms + _MEND_MS, "nothing was checked"
+        while self.clock.now_ms < until_ms:
+            self.clock.run(self.clock.now_ms + 1_000)
+            if not (problem := self._mend() or self._problem()):
+                index = self.tables.index
+                self.clock.run(self.clock.now_ms + _REST_MS)
+                if not (
+                    problem := self._problem() or "passes write to the log" * (self.tables.index != index)
+                ):
+                    return
+        raise InvariantViolation(f"{_MEND_MS // 1000} s after the last fault, {problem}")
+
+    def _mend(self) -> str:
+        """Undo drains and constraints, ask for all standbys, and remove the old copies that data waits have left."""
+
+        def change(draft: Draft) -> None:
+            for agent in self.agents:
+                commands.set_availability(agent.name, Availability.ACTIVE)(draft)
+            for name in ("db", "notes"):
+                spec = self.history.revisions[self.service_named(name).revision_id].spec
+                if (wanted := replace(with_constraints(spec), standby_ns=commands.INTERVAL_NS)) != spec:
+                    commands.edit(self, name, lambda _, wanted=wanted: wanted)(draft)
+
+        if len(self.leaders) != 1:
+            return "there is no leader"
+        self.leaders[0].manager.update(change, lambda _: None)
+        for copy in self.tables.all(VolumeLocation):
+            if copy.name == "notes" and copy.superseded and not (copy.retirement or copy.leftover):
+                self.nodes[copy.node_id].volumes.pop(copy.name, None)
+                self.nodes[copy.node_id].on_volume(copy.name)
+        return ""
+
+    def _problem(self) -> str:
+        statuses = [each for leader in self.leaders for each in leader.statuses()]
+        if len(self.containers.running) != 4:
+            return f"{len(self.containers.running)} of 4 tasks run"
+        if len(statuses) != 3:
+            return f"{len(statuses)} of 3 volumes have a standby"
+        for each in statuses:
+            if each.fault or each.no_room or each.is_late or not 0 < each.lag_ns < 3 * commands.INTERVAL_NS:
+                return f"a standby is not up to date: {each}"
+            if "good:1" not in self.nodes[each.node_id].images:
+                return f"node {each.node_id} lacks the image"
+        for agent in self.agents:
+            node = self.nodes[agent.name]
+            sources = {each.volume for each in statuses if each.source_node_id == agent.name}
+            standbys = {each.volume for each in statuses if each.node_id == agent.name}
+            held = {name for name, snapshots in node.snapshots.items() if snapshots}
+            if (node.volumes.keys(), node.standbys.keys(), held) != (sources, standbys, sources | standbys):
+                return f"{agent.name} has the volumes {[*node.volumes]}, standbys {[*node.standbys]} and snapshots {held}"
+        return ""
+
+    # --- what the simulation and the checks look up ---
+
+    def on_commit(self, commit: Commit, tables: Tables) -> None:
+        if self.history.committed(commit, tables, self.clock.now_ms):
+            self.tables = tables
+            self.rows.on_commit(commit)
+            self._complete = {each.name for each in all_standbys(tables) if is_complete(each)}
+            for agent in [each for each in self.agents if tables.get(Node, each.name) is None]:
+                self.seen["removed node"] += 1
+                self.agents.remove(agent)
+                self.lost_agents.append(agent)
+                agent.is_lost = True
+                self.clock.after(0, agent.power_off)
+
+    def had_standby(self, volume: str) -> bool:
+        return volume in self._complete
+
+    def standby(self, source_node_id: str, volume: str) -> VolumeLocation | None:
+        return self.tables.get(VolumeLocation, standby_id(source_node_id, volume))
+
+    def holds_data(self, node: str, volume: str) -> bool:
+        return volume in self.nodes[node].volumes
+
+    def database_targets(self, task_id: str) -> tuple[str, ...]:
+        return ()
