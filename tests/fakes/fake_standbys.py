@@ -85,6 +85,7 @@ class FakeStandbys:
         found = pb.StandbyList(missing_images=[each for each in request.images if each not in self.images])
         for name in sorted(request.names or (name for name, held in self.snapshots.items() if held)):
             held = found.standbys.add(name=name, held_ids=self.snapshots.get(name, {}))
+            held.promoted = name in self.volumes and self.volumes[name].is_promoted
             if standby := self.standbys.get(name):
                 held.snapshot_id, held.equal_at_ns, held.source_node_id = standby
         return NodeCallResponse(standbys=found)

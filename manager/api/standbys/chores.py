@@ -24,7 +24,7 @@ from manager.store.view import BY_RETIRED, View
 from manager.volumes import copies
 from manager.volumes.standbys import all_standbys, standby_of
 
-from .passes import Nodes, Pass, demote, held_names, make_pass, read_standbys, remove_standbys
+from .passes import Nodes, Pass, demote, make_pass, read_held, read_standbys, remove_standbys
 from .planner import StandbyPlanner, pause_of
 from .progress import RETRY_MS, RETRY_MS_MAX
 from .sets import StandbySet, node_fault
@@ -211,9 +211,7 @@ class Chores:
         """Remove what switches have left. Only its node knows whether a volume beside a standby was made from it."""
         complete = filter(is_complete, all_standbys(view))
         beside = (view.get(VolumeLocation, location_id(each.node_id, each.name)) for each in complete)
-        spare = (
-            e for e in beside if e is not None and not (e.claims or e.move or e.restored_ns or e.retirement)
-        )
+        spare = (each for each in beside if each is not None and not each.retirement and _is_unused(each))
         for copy in (*view.find(VolumeLocation, BY_RETIRED, True), *spare):
             if not any(task.may_run for task in mounting_tasks(view, copy)):
                 yield from self._retried(copy.node_id, [copy.name], "retire", partial(self._demote, copy))
@@ -253,20 +251,31 @@ class Chores:
 
     async def _list(self, node_id: str) -> None:
         before = _expected_names(self._leader.view).get(node_id, ())
-        names = await held_names(self._nodes, node_id)
+        names = [each.name for each in await read_held(self._nodes, node_id)]
         self._expected[node_id], self._strays[node_id] = frozenset([*before, *names]), set()
 
     async def _remove(self, node_id: str, name: str) -> None:
         await self._leader.barrier()
-        if name not in _expected_names(self._leader.view).get(node_id, ()):
+        view = self._leader.view
+        if name not in _expected_names(view).get(node_id, ()):
+            copy = copies.get_or_new(view, node_id, name)
+            if _is_unused(copy) and any(
+                each.promoted for each in await read_held(self._nodes, node_id, [name])
+            ):
+                await demote(self._nodes, copy)
             await remove_standbys(self._nodes, node_id, [name])
             self._strays.get(node_id, set()).discard(name)
+
+
+def _is_unused(copy: VolumeLocation) -> bool:
+    """Tell whether a copy may be what a cancelled switch has made."""
+    return not (copy.claims or copy.move or copy.moved_by or copy.restored_ns)
 
 
 def _can_pass(view: View, each: StandbySet, node_id: str) -> bool:
     """Tell whether the loop may make a pass by itself. A volume that the standby's node still has must go first."""
     return not pause_of(view, each) and all(
-        not source.move and view.get(VolumeLocation, location_id(node_id, source.name)) is None
+        not source.move and not copies.get_or_new(view, node_id, source.name).reported
         for source in each.sources
     )
 

@@ -97,10 +97,10 @@ async def _send(nodes: Nodes, job: Pass, volume: pb.SnapshotVolume) -> None:
         await nodes.transfer(volume, job.source_node_id, job.node_id)
 
 
-async def held_names(nodes: Nodes, node_id: str) -> list[str]:
-    """Name the volumes of which a node has a standby or a snapshot."""
-    answer = await nodes.call(NodeCallRequest(node_id=node_id, read_standbys=pb.ReadStandbys()))
-    return [each.name for each in answer.standbys.standbys]
+async def read_held(nodes: Nodes, node_id: str, names: Sequence[str] = ()) -> Sequence[pb.HeldStandby]:
+    """Ask a node what it has of these volumes, or of all of which it has a standby or a snapshot."""
+    answer = await nodes.call(NodeCallRequest(node_id=node_id, read_standbys=pb.ReadStandbys(names=names)))
+    return answer.standbys.standbys
 
 
 async def remove_standbys(nodes: Nodes, node_id: str, names: Sequence[str]) -> None:

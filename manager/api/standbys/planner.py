@@ -5,8 +5,9 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.copy_state import has_local_data
 from covey.model.names import node_name
-from covey.model.objects import Node, VolumeLocation, location_id
+from covey.model.objects import Node
 from covey.model.standbys import StandbyStatus, is_complete
 from manager.control.volumes.users import Room
 from manager.store.draft import Draft
@@ -163,9 +164,9 @@ def name_conflict(view: View, each: StandbySet, node_id: str) -> str:
     """Say that a node has a volume or another standby with one of a set's names; empty if not."""
     node = name_of_node(view, node_id)
     for name in each.names:
-        there = view.get(VolumeLocation, location_id(node_id, name))
+        there = copies.get_or_new(view, node_id, name)
         # The target of a move is the standby itself, and the leader removes a retired copy.
-        if there is not None and not (there.move or there.retirement):
+        if (there.reported or has_local_data(there)) and not (there.move or there.retirement):
             remove = f"; if you do not need it: covey volume rm --force --node {node} {name}"
             return f"node {node} has a volume {name} already{'' if there.claims else remove}"
     for other in all_standbys(view):

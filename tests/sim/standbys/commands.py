@@ -3,12 +3,11 @@
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
-from manager.control.volumes.switch_plan import plan_switches
 from msgspec.structs import replace
 
 from covey import errors
 from covey.derived.stable_revision import current_revision
-from covey.model.objects import Node, VolumeLocation
+from covey.model.objects import Node, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import Availability, NodeState
 from covey.model.volume_moves import PlannedMove
@@ -19,10 +18,10 @@ from manager.control.nodes import remove_node, update_node
 from manager.control.services.changes import update_service
 from manager.control.volumes.move_plan import plan_drain, plan_moves
 from manager.control.volumes.moves import begin_move, end_move, renew_move, what_waits
+from manager.control.volumes.switch_plan import plan_switches
 from manager.store.draft import Draft
-from manager.store.view import BY_NODE
+from manager.store.view import BY_NAME, BY_NODE
 from tests.sim.operations.stack import with_constraints
-from tests.sim.operations.told import find_service
 from tests.sim.standbys.coroutines import sleep
 from tests.sim.standbys.leader import StandbyLeader
 
@@ -121,9 +120,10 @@ def edit(
     """Return the update of a service."""
 
     def update(draft: Draft) -> None:
-        service = find_service(draft, name)
+        (service,) = draft.find(Service, BY_NAME, name)
         spec = change(current_revision(draft, service).spec)
-        update_service(draft, service.id, service.meta.version, spec, world.choices)
+        if spec != current_revision(draft, service).spec:
+            update_service(draft, service.id, service.meta.version, spec, world.choices)
 
     return update
 
@@ -150,7 +150,7 @@ def set_availability(node_id: str, availability: Availability) -> Callable[[Draf
     """Return the update of a node."""
 
     def update(draft: Draft) -> None:
-        if (node := draft.get(Node, node_id)) is not None:
+        if (node := draft.get(Node, node_id)) and node.spec.availability is not availability:
             update_node(draft, node.id, node.meta.version, replace(node.spec, availability=availability))
 
     return update
@@ -178,7 +178,7 @@ async def remove_lost_node(world: "StandbysWorld", leader: StandbyLeader) -> Non
 
 COMMANDS: dict[Command, int] = {
     move_to_standby: 6,
-    recover: 10,
+    recover: 14,
     move_volumes_away: 2,
     turn_on_or_off: 3,
     exclude_node: 1,

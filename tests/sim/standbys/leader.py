@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from tests.sim.standbys.world import StandbysWorld
 
 _PLAN_MS = 400
-_WAYS_MS = (*(5.0,) * 12, 60.0, 400.0, 1_500.0)
+_WAYS_MS = (*(5.0,) * 30, 60.0, 400.0, 1_500.0)
 
 
 class StandbyLeader:

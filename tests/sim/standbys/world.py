@@ -16,6 +16,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import errors, limits
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Node, VolumeLocation
 from covey.model.specs import ContainerSpec, DataWait, Mount, Placement, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.standbys import is_complete, standby_id
@@ -25,7 +26,7 @@ from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from manager.volumes.standbys import all_standbys
-from tests.fakes.fake_standbys import FakeStandbys
+from tests.fakes.fake_standbys import FakeStandbys, TrashEntry
 from tests.sim.checkers import InvariantViolation, check_valid
 from tests.sim.clock import EPOCH_MS
 from tests.sim.containers import RunningContainer
@@ -38,7 +39,7 @@ from tests.sim.standbys.leader import StandbyLeader
 from tests.sim.standbys.rows import Row, RowChecker
 
 _WRITE_MS = 330
-_COMMANDS_MS = 40_000
+_COMMANDS_MS = 50_000
 _MEND_MS = 120_000
 _REST_MS = 4_000
 _LIMITS = {"standby_node_down_ms": 8_000, "standby_late_ns_min": 5 * 10**9}
@@ -81,7 +82,7 @@ class StandbysWorld(OperatorWorld):
         self.leaders = list[StandbyLeader]()
         self._complete = set[str]()  # the volumes that had a complete standby before the last commit
         faults = self.faults
-        faults.interval_ms = self.choices.choice((2_500, 5_000, 9_000))
+        faults.interval_ms = self.choices.choice((3_000, 7_000, 14_000))
         faults.kinds += [self._lose_power, self._lose_power, self._cut_off, faults.heal]
         faults.kinds += [faults.isolate, faults.stall] * (faults.managers > 1)
 
@@ -123,12 +124,14 @@ class StandbysWorld(OperatorWorld):
     def _prepare(self, draft: Draft) -> None:
         cluster = next(iter(draft.all(Cluster)))
         draft.put(replace(cluster, spec=replace(cluster.spec, data_wait=DataWait())))
+        for node in list(draft.all(Node)):  # the agents of managers are not simulated
+            draft.put(replace(node, description=replace(node.description, feature_level=FEATURE_LEVEL)))
         db = _spec(
             "db",
             "rows uploads",
-            standby_ns=self.choices.choice((0, commands.INTERVAL_NS, commands.INTERVAL_NS)),
+            standby_ns=self.choices.choice((0, *[commands.INTERVAL_NS] * 3)),
         )
-        for spec in (db, _spec("web", "uploads", replicas=2), _spec("notes", "notes", wait_ns=2 * 10**9)):
+        for spec in (db, _spec("web", "uploads", replicas=2), _spec("notes", "notes", wait_ns=4 * 10**9)):
             create_service(draft, spec, self.choices)
 
     def _tick(self) -> None:
@@ -156,7 +159,7 @@ class StandbysWorld(OperatorWorld):
             (command,) = self.choices.choices(list(commands.COMMANDS), list(commands.COMMANDS.values()))
             for leader in self.leaders[-1:]:
                 spawn(self.clock, run(command, leader), leader.has_ended)
-            self.clock.after(self.choices.uniform(200, 2_000), self._type)
+            self.clock.after(self.choices.uniform(100, 1_500), self._type)
 
     def _lose_power(self) -> None:
         agent = self.choices.choice(self.agents)
@@ -188,16 +191,19 @@ class StandbysWorld(OperatorWorld):
             for agent in self.agents:
                 commands.set_availability(agent.name, Availability.ACTIVE)(draft)
             for name in ("db", "notes"):
-                spec = self.history.revisions[self.service_named(name).revision_id].spec
-                if (wanted := replace(with_constraints(spec), standby_ns=commands.INTERVAL_NS)) != spec:
-                    commands.edit(self, name, lambda _, wanted=wanted: wanted)(draft)
+                commands.edit(
+                    self, name, lambda spec: replace(with_constraints(spec), standby_ns=commands.INTERVAL_NS)
+                )(draft)
 
         if len(self.leaders) != 1:
             return "there is no leader"
         self.leaders[0].manager.update(change, lambda _: None)
         for copy in self.tables.all(VolumeLocation):
             if copy.name == "notes" and copy.superseded and not (copy.retirement or copy.leftover):
-                self.nodes[copy.node_id].volumes.pop(copy.name, None)
+                if self.nodes[copy.node_id].in_use(copy.name):
+                    return "an old copy is in use"
+                if old := self.nodes[copy.node_id].volumes.pop(copy.name, None):
+                    self.nodes[copy.node_id].trash.append(TrashEntry(copy.name, old.rows, is_permanent=True))
                 self.nodes[copy.node_id].on_volume(copy.name)
         return ""
 
