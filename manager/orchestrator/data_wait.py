@@ -48,7 +48,7 @@ from manager.volumes.copies import get_or_new
 from manager.volumes.inventory import lost_volumes
 from manager.volumes.rejoined_hosts import rejoined_text
 from manager.volumes.sharing import VolumeSharing
-from manager.volumes.standbys import has_standby
+from manager.volumes.standbys import binds_for_ever
 
 from .service_context import ServiceContext
 from .slots import Slot
@@ -233,7 +233,7 @@ def _wait_ns(ctx: ServiceContext, task: Task, missing: MissingData) -> int:
 def _lost_wait_ns(ctx: ServiceContext, task: Task) -> int:
     """Return the longest wait of the services that claim a task's lost volumes: if one starts empty, all do."""
     draft = ctx.plan.draft
-    if any(has_standby(draft, copy) for copy in lost_volumes(draft, task)):
+    if any(binds_for_ever(draft, copy) for copy in lost_volumes(draft, task)):
         return FOREVER_NS
     names = sorted({claim.service for copy in lost_volumes(draft, task) for claim in copy.claims})
     services = (ctx.service, *(each for name in names for each in draft.find(Service, BY_NAME, name)))

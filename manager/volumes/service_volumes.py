@@ -39,7 +39,7 @@ from manager.store.lookup import find_cluster
 from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
 from .sharing import VolumeSharing
-from .standbys import has_standby
+from .standbys import binds_for_ever
 
 _ANY_NODE = Node()
 _ANY_TASK = Task()
@@ -370,7 +370,7 @@ class ServiceVolumes:
 
         A copy with a standby is never left that way: its task waits until somebody moves it.
         """
-        if not (constraints := self.spec.task.placement.constraints) or has_standby(self._view, location):
+        if not (constraints := self.spec.task.placement.constraints) or binds_for_ever(self._view, location):
             return False
         claim = self.binding_claim(location, task)
         if claim is None and location.name in self.sharing.gathered:
@@ -392,7 +392,7 @@ class ServiceVolumes:
         A task whose volume is in doubt waits for ever, unless the service sets a data wait of its own. A member that
         has no data yet waits for the volumes of others like any replica. With a standby, no wait ends by itself.
         """
-        if any(has_standby(self._view, copy) for copies in data.copies for copy in copies):
+        if any(binds_for_ever(self._view, copy) for copies in data.copies for copy in copies):
             return FOREVER_NS
         spec = self.sharing.spec_for_waits
         if spec.task.placement.data_wait_ns is None and self.copies_in_doubt(data):

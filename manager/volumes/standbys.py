@@ -22,6 +22,15 @@ def has_standby(view: View, source: VolumeLocation) -> bool:
     return is_complete(standby_of(view, source))
 
 
+def binds_for_ever(view: View, source: VolumeLocation) -> bool:
+    """Tell whether only a person can send slots away from a copy.
+
+    That begins before its standby is complete: after each switch, the new one is empty at first.
+    """
+    standby = standby_of(view, source)
+    return standby is not None and bool(standby.node_id)
+
+
 def all_standbys(view: View) -> list[VolumeLocation]:
     """List the standbys of all volumes."""
     return list(view.find(VolumeLocation, BY_STANDBY, True))

@@ -8,7 +8,7 @@ from covey.model.standbys import covered_mounts, uncovered_mounts
 from manager.store.view import BY_NAME, BY_SERVICE, View
 from manager.volumes.claims import satisfied
 from manager.volumes.sharing import VolumeSharing
-from manager.volumes.standbys import has_standby
+from manager.volumes.standbys import binds_for_ever
 
 
 def standby_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
@@ -20,7 +20,7 @@ def standby_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) 
     )
     for copy in view.find(VolumeLocation, BY_SERVICE, spec.name) if new else ():
         node = view.get(Node, copy.node_id)
-        if node is not None and has_standby(view, copy) and satisfied(new, node) != new:
+        if node is not None and binds_for_ever(view, copy) and satisfied(new, node) != new:
             texts.append(
                 f"the constraints exclude node {node_name(node)}, which has volume {copy.name}, so new tasks of "
                 f"{spec.name} wait until you move it: covey volume move {copy.name} --to NODE"

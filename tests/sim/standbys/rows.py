@@ -51,23 +51,23 @@ class RowChecker:
             if not isinstance(copy, VolumeLocation) or not copy.claims:
                 continue
             if self._current.setdefault(copy.name, copy.node_id) != copy.node_id:
-                self._on_new_node(copy)
+                self._on_new_node(copy, copy.moved_by if before and before.move else "")
             if is_restarting(copy) and not is_restarting(before):
                 self.world.seen["restart"] += 1
                 self._restarts[copy.name] += 1
                 if self._restarts[copy.name] > 1:
                     raise InvariantViolation(f"the tasks of volume {copy.name} are restarted again")
 
-    def _on_new_node(self, copy: VolumeLocation) -> None:
+    def _on_new_node(self, copy: VolumeLocation, move_id: str) -> None:
         name, self._current[copy.name] = copy.name, copy.node_id
-        if at_ns := self.reported_ns.get(copy.moved_by):
+        if at_ns := self.reported_ns.get(move_id):
             has = self.world.nodes[copy.node_id].volumes[name].rows
             kept = {row for row in self._committed[name] if row.at_ns < at_ns or row in has}
             self.world.seen["rows given up"] += kept != self._committed[name]
             self._committed[name] = kept
-        elif not copy.moved_by and self.world.had_standby(name):
+        elif not move_id and self.world.had_standby(name):
             raise InvariantViolation(f"the slots of volume {name} start empty, although it has a standby")
-        elif not copy.moved_by:  # its data wait has ended
+        elif not move_id:  # its data wait has ended
             self._committed[name], self._written[name], self._restarts[name] = set(), set(), 0
 
     def on_start(self, task_id: str, node_id: str, volumes: Mapping[str, FakeVolume]) -> None:

@@ -199,7 +199,11 @@ class StandbysWorld(OperatorWorld):
             return "there is no leader"
         self.leaders[0].manager.update(change, lambda _: None)
         for copy in self.tables.all(VolumeLocation):
-            if copy.name == "notes" and copy.superseded and not (copy.retirement or copy.leftover):
+            if (
+                copy.name == "notes"
+                and (copy.superseded or not copy.used)
+                and not (copy.standby or copy.claims or copy.retirement or copy.leftover)
+            ):
                 if self.nodes[copy.node_id].in_use(copy.name):
                     return "an old copy is in use"
                 if old := self.nodes[copy.node_id].volumes.pop(copy.name, None):
