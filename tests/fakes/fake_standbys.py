@@ -128,8 +128,6 @@ class FakeStandbys:
                 raise Conflict("the standby has changed")
             if id not in self.snapshots.get(name, {}):
                 raise NotFound("the snapshot was not received")
-            if name in self.volumes and not self.volumes[name].is_promoted:
-                raise AlreadyExists("the node has a volume of that name")
         for name in sorted(request.expected):
             old, equal_at_ns = self.standbys.get(name), request.equal_at_ns
             if (

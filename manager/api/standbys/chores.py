@@ -97,7 +97,7 @@ class Chores:
         for each in self.planner.sets(view):
             if (job := self._job(each)) is None:
                 continue
-            if _can_pass(view, each, job.node_id):
+            if not (pause_of(view, each) or any(source.move for source in each.sources)):
                 if min(progress.due_ms for progress in job.progress.values()) <= now_ms + EARLY_MS:
                     yield Chore(each.names, partial(self._pass_or_note, each, job), job)
                 yield from self._pulls(each, job)
@@ -270,14 +270,6 @@ class Chores:
 def _is_unused(copy: VolumeLocation) -> bool:
     """Tell whether a copy may be what a cancelled switch has made."""
     return not (copy.claims or copy.move or copy.moved_by or copy.restored_ns)
-
-
-def _can_pass(view: View, each: StandbySet, node_id: str) -> bool:
-    """Tell whether the loop may make a pass by itself. A volume that the standby's node still has must go first."""
-    return not pause_of(view, each) and all(
-        not source.move and not copies.get_or_new(view, node_id, source.name).reported
-        for source in each.sources
-    )
 
 
 def _expected_names(view: View) -> dict[str, Sequence[str]]:

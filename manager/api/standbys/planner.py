@@ -103,7 +103,8 @@ class StandbyPlanner:
         others = sorted((node for node in view.all(Node) if node.id != each.source_node_id), key=node_name)
         obstacles = [
             node_fault(view, node.id)
-            or name_conflict(view, each, node.id)
+            or _standby_conflict(view, each, node.id)
+            or _volume_conflict(view, each, node.id)
             or self._room(view, each).obstacle(each.slots, node)
             for node in others
         ]
@@ -145,7 +146,7 @@ class StandbyPlanner:
     def _lack_of_room(self, view: View, each: StandbySet, node_id: str) -> str:
         room, node = self._room(view, each), view.get(Node, node_id)
         assert node is not None, "it is ready"
-        if not (obstacle := room.obstacle(each.slots, node)):
+        if not (obstacle := _volume_conflict(view, each, node_id) or room.obstacle(each.slots, node)):
             room.reserve(each.slots, node)
         return obstacle
 
@@ -157,11 +158,11 @@ def pause_of(view: View, each: StandbySet) -> str:
     nodes = {row.node_id if (row := standby_of(view, source)) else "" for source in each.sources}
     if len(nodes) > 1 or not (node_id := nodes.pop()):
         return "no node has been chosen for it"
-    return node_fault(view, node_id) or name_conflict(view, each, node_id)
+    return node_fault(view, node_id) or _standby_conflict(view, each, node_id)
 
 
-def name_conflict(view: View, each: StandbySet, node_id: str) -> str:
-    """Say that a node has a volume or another standby with one of a set's names; empty if not."""
+def _volume_conflict(view: View, each: StandbySet, node_id: str) -> str:
+    """Say that a node has a volume that is in the way of a switch; empty if it has none."""
     node = name_of_node(view, node_id)
     for name in each.names:
         there = copies.get_or_new(view, node_id, name)
@@ -169,8 +170,13 @@ def name_conflict(view: View, each: StandbySet, node_id: str) -> str:
         if (there.reported or has_local_data(there)) and not (there.move or there.retirement):
             remove = f"; if you do not need it: covey volume rm --force --node {node} {name}"
             return f"node {node} has a volume {name} already{'' if there.claims else remove}"
+    return ""
+
+
+def _standby_conflict(view: View, each: StandbySet, node_id: str) -> str:
+    """Say that a node has the standby of another volume with one of a set's names; empty if not."""
     for other in all_standbys(view):
         is_foreign = other.standby is not None and other.standby.source_node_id != each.source_node_id
         if is_foreign and other.node_id == node_id and other.name in each.names:
-            return f"node {node} has the standby of another volume {other.name}"
+            return f"node {name_of_node(view, node_id)} has the standby of another volume {other.name}"
     return ""
