@@ -17,6 +17,9 @@ ALLOWED = {
     "known_series.py: series.source": "a `BackupSource`",
     "planner.py: old.source": "a `BackupSource`",
     "rebalancer.py: task": "a `Task`",
+    "standby.py: endpoint": "an `Endpoint`",
+    "standby.py: holder": "an `Endpoint`",
+    "silent_addresses.py: endpoint": "an `Endpoint`",
     "nodes.py: each": "describes a deleted copy to the caller",
     "orchestrator.py: before": "is only compared",
 }

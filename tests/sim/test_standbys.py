@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from covey.model.objects import Retirement
-from manager.api.standbys.progress import Progress
+from manager.api.standbys.progress import StandbyProgress
 from manager.control.volumes import moves
 from manager.volumes import service_volumes
 from tests.fakes.fake_standbys import FakeStandbys
@@ -39,8 +39,10 @@ def test_each_kind_of_event_happens_in_some_run() -> None:
 
 
 def understate_the_lag(patch: pytest.MonkeyPatch) -> None:
-    note_held = Progress.note_held
-    patch.setattr(Progress, "note_held", lambda self, id, at_ns: note_held(self, id, at_ns and at_ns + 10**9))
+    note_held = StandbyProgress.note_held
+    patch.setattr(
+        StandbyProgress, "note_held", lambda self, id, at_ns: note_held(self, id, at_ns and at_ns + 10**9)
+    )
 
 
 def switch_before_the_tasks_stop(patch: pytest.MonkeyPatch) -> None:

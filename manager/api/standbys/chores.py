@@ -35,7 +35,7 @@ EARLY_MS = 500  # the loop wakes once a second, so a pass may begin so much befo
 log = logging.getLogger(__name__)
 
 
-class Leadership(Protocol):
+class ChoreLeader(Protocol):
     """What the chores need of the leader."""
 
     @property
@@ -74,7 +74,7 @@ class Chore(NamedTuple):
 class Chores:
     """Each term has a new one."""
 
-    def __init__(self, leader: Leadership, nodes: Nodes) -> None:
+    def __init__(self, leader: ChoreLeader, nodes: Nodes) -> None:
         self.planner = StandbyPlanner()
         self._leader = leader
         self._nodes = nodes

@@ -11,7 +11,7 @@ from covey.model.standbys import is_complete
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 
-from .progress import Progress
+from .progress import StandbyProgress
 
 
 class Nodes(Protocol):
@@ -32,7 +32,7 @@ class Pass(NamedTuple):
     source_node_id: str
     node_id: str
     rows: Mapping[str, VolumeLocation]
-    progress: Mapping[str, Progress]
+    progress: Mapping[str, StandbyProgress]
     images: Sequence[str]
 
 

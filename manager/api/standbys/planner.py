@@ -34,7 +34,9 @@ class StandbyPlanner:
         self._sets: tuple[int, Sequence[StandbySet]] = -1, ()
         self._down_since_ms = dict[str, int]()
         self._check_at_ms = 0
-        self._rooms = dict[str, Room]()  # by source node, whose sets all switch together; for one plan
+        self._checked: tuple[int, list[str]] = -1, []  # the index, and the nodes that were given up
+        self._nodes: Room | None = None  # for one plan
+        self._reserved = list[StandbySet]()  # the sets of one source, which would all switch together
 
     def sets(self, view: View) -> Sequence[StandbySet]:
         """Return the sets of a committed state."""
@@ -59,8 +61,13 @@ class StandbyPlanner:
         self.progress.keep_only(stored)
         down = {each.node_id for each in stored if not is_ready(draft, each.node_id)}
         self._down_since_ms = {id: self._down_since_ms.get(id, now_ms) for id in down}
-        if checks := now_ms >= self._check_at_ms:
-            self._check_at_ms = now_ms + CHECK_PERIOD_MS
+        given_up = sorted(
+            id for id, ms in self._down_since_ms.items() if now_ms - ms >= limits.standby_node_down_ms
+        )
+        renews = now_ms >= self._check_at_ms
+        checks = renews and self._checked != (draft.index, given_up)
+        if renews:
+            self._check_at_ms, self._checked = now_ms + CHECK_PERIOD_MS, (draft.index, given_up)
         wanted = {
             copies.get_or_new_standby(draft, e.node_id, e.name).id for each in sets for e in each.sources
         }
@@ -68,23 +75,24 @@ class StandbyPlanner:
             if copy.id not in wanted:
                 copies.delete(draft, copy)
         for each in sets:
-            continue_restart(draft, each, renews=checks)
+            continue_restart(draft, each, renews=renews)
             if any(source.move for source in each.sources):
                 for row in filter(None, (standby_of(draft, source) for source in each.sources)):
                     self.progress.of(row, now_ns).note_pause()
-            elif self._place(draft, each, now_ms, checks=checks):
+            elif self._place(draft, each, given_up, checks=checks):
                 self._update(draft, each, now_ns, checks=checks)
-        self._rooms.clear()
+        self._nodes, self._reserved = None, []
 
-    def _place(self, draft: Draft, each: StandbySet, now_ms: int, *, checks: bool) -> bool:
+    def _place(self, draft: Draft, each: StandbySet, given_up: Sequence[str], *, checks: bool) -> bool:
         """Give all standbys of a set one node, if possible. Returns whether they had it before."""
         rows = [copies.get_or_new_standby(draft, source.node_id, source.name) for source in each.sources]
-        node_id = max(rows, key=lambda row: (is_complete(row), row.node_id)).node_id
+        node_id = max(
+            rows, key=lambda row: (is_ready(draft, row.node_id), is_complete(row), row.node_id)
+        ).node_id
         fault = next(filter(None, (source_fault(draft, source) for source in each.sources)), "")
         if fault and any(row.node_id for row in rows):
             return True
-        is_given_up = now_ms - self._down_since_ms.get(node_id, now_ms) >= limits.standby_node_down_ms
-        if not node_id or is_given_up:
+        if not node_id or node_id in given_up:
             if not checks and all(row.standby and row.standby.fault for row in rows):
                 return bool(node_id)
             chosen, fault = ("", fault) if fault else self._choose(draft, each)
@@ -118,13 +126,15 @@ class StandbyPlanner:
         return self._room(view, each).choose(each.slots, feasible).id, ""
 
     def _room(self, view: View, each: StandbySet) -> Room:
-        if each.source_node_id not in self._rooms:
-            self._rooms[each.source_node_id] = Room(view)
-        return self._rooms[each.source_node_id]
+        """Return the room that is left for a set. Sets come in the order of their sources."""
+        self._nodes = self._nodes or Room(view)
+        while self._reserved and self._reserved[-1].source_node_id != each.source_node_id:
+            self._nodes.release(self._reserved.pop().slots)
+        return self._nodes
 
     def _update(self, draft: Draft, each: StandbySet, now_ns: int, *, checks: bool) -> None:
         """Store the transitions of a set's standbys, and begin the restart that a pass has asked for."""
-        pause, no_room = pause_of(draft, each), None
+        pause, lack = pause_of(draft, each), None
         for source in each.sources:
             row = standby_of(draft, source)
             if row is None or row.standby is None or not row.node_id:
@@ -132,22 +142,24 @@ class StandbyPlanner:
             progress, stored = self.progress.of(row, now_ns), row.standby
             if pause:
                 progress.note_pause()
-            if checks and no_room is None and is_ready(draft, row.node_id):
-                no_room = self._lack_of_room(draft, each, row.node_id) or progress.image_error
+            if checks and is_ready(draft, row.node_id):
+                lack = progress.lack_of_room = (
+                    self._lack_of_room(draft, each, row.node_id) if lack is None else lack
+                )
             if progress.needs_restart:
                 if waits := restart_obstacle(draft, each, source, has_restarted=stored.has_restarted):
                     progress.error, progress.needs_restart = waits, False  # the next pass asks again
                 else:
                     begin_restart(draft, source)
                     stored = replace(stored, has_restarted=True)
-            state = progress.state(stored, each.interval_ns, pause, now_ns)
-            draft.put(copies.with_standby(row, state if no_room is None else replace(state, no_room=no_room)))
+            draft.put(copies.with_standby(row, progress.state(stored, each.interval_ns, pause, now_ns)))
 
     def _lack_of_room(self, view: View, each: StandbySet, node_id: str) -> str:
         room, node = self._room(view, each), view.get(Node, node_id)
         assert node is not None, "it is ready"
         if not (obstacle := _volume_conflict(view, each, node_id) or room.obstacle(each.slots, node)):
             room.reserve(each.slots, node)
+            self._reserved.append(each)
         return obstacle
 
 

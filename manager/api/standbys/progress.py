@@ -17,7 +17,7 @@ FAULT_KEPT_MS = 60_000  # errors may differ each time, and each new text costs a
 
 
 @dataclass(slots=True)
-class Progress:
+class StandbyProgress:
     """One standby on one node. `equal_at_ns` is None until this leader has read that node's disk."""
 
     watched_since_ns: int
@@ -29,6 +29,7 @@ class Progress:
     error_since_ms: int = 0
     needs_restart: bool = False
     image_error: str = ""
+    lack_of_room: str | None = None  # until this leader has checked
 
     def note_held(self, snapshot_id: str, equal_at_ns: int) -> None:
         """The node has said what it has."""
@@ -57,6 +58,8 @@ class Progress:
         is_late = lag_ns > late_after_ns(interval_ns) or (stored.is_late and not is_known)
         is_shown = is_late or (not equal_at_ns and (bool(pause) or self.failures >= FAILURES_SHOWN))
         state = replace(stored, is_late=is_late, fault=(pause or self.error) if is_shown else "")
+        if self.lack_of_room is not None:
+            state = replace(state, no_room=self.lack_of_room or self.image_error)
         if state != stored or bool(equal_at_ns) != bool(stored.equal_at_ns):
             state = replace(state, equal_at_ns=equal_at_ns)
         return replace(state, has_restarted=False) if self.due_ms and not self.failures else state
@@ -87,11 +90,11 @@ class ProgressTable:
     """The progress of all standbys. One that gets another node begins anew."""
 
     def __init__(self) -> None:
-        self._rows = dict[tuple[str, str], Progress]()
+        self._rows = dict[tuple[str, str], StandbyProgress]()
 
-    def of(self, copy: VolumeLocation, now_ns: int) -> Progress:
+    def of(self, copy: VolumeLocation, now_ns: int) -> StandbyProgress:
         """Return the progress of a standby."""
-        return self._rows.setdefault((copy.id, copy.node_id), Progress(now_ns))
+        return self._rows.setdefault((copy.id, copy.node_id), StandbyProgress(now_ns))
 
     def keep_only(self, copies: Iterable[VolumeLocation]) -> None:
         """Forget the standbys that are not among these."""

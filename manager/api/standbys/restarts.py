@@ -7,7 +7,8 @@ until the mark is gone. The first of those makes the subvolume.
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
-from covey.model.objects import Node, VolumeLocation, VolumeMove
+from covey.model.error_limits import open_watch
+from covey.model.objects import Node, Service, VolumeLocation, VolumeMove
 from covey.model.standbys import is_restarting
 from covey.model.states import Availability
 from manager.control.volumes.move_plan import check_stoppable
@@ -29,6 +30,10 @@ def restart_obstacle(view: View, each: StandbySet, source: VolumeLocation, *, ha
         check_stoppable(view, source)
     except FailedPrecondition as error:
         return f"{need}, but {error}"
+    if watched := next(
+        filter(open_watch, view.all(Service)), None
+    ):  # the restart's errors would roll a release back
+        return f"{need}, after the errors of {watched.name} have been watched"
     node = view.get(Node, source.node_id)
     assert node is not None, "it has just answered"
     if node.spec.availability is Availability.PAUSE:  # it takes back the tasks that a move has stopped

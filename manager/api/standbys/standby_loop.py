@@ -26,8 +26,8 @@ STANDBY_PLAN_PERIOD_S = 1.0  # the end of a chore does not wait for it
 log = logging.getLogger(__name__)
 
 
-class _StoreLeadership:
-    """Implements `chores.Leadership`."""
+class _StoreLeader:
+    """Implements `chores.ChoreLeader`."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -55,7 +55,7 @@ class StandbyLoop:
     def __init__(self, store: Store, node_calls: NodeCallServer) -> None:
         self.nodes = NodeLink(store, node_calls, is_urgent=True)
         self._store = store
-        self._chores = Chores(_StoreLeadership(store), NodeLink(store, node_calls))
+        self._chores = Chores(_StoreLeader(store), NodeLink(store, node_calls))
         self._running = dict[asyncio.Task[None], Chore]()
         self._locked = set[str]()
         self._wanted = list[Collection[str]]()  # the locks that switches wait for

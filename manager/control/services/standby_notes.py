@@ -5,6 +5,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import covered_mounts, uncovered_mounts
+from covey.parse.labelled_options import STANDBY
 from manager.store.view import BY_NAME, BY_SERVICE, View
 from manager.volumes.claims import satisfied
 from manager.volumes.sharing import VolumeSharing
@@ -12,9 +13,14 @@ from manager.volumes.standbys import binds_for_ever
 
 
 def standby_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Say what a new `--standby` will do or lacks, and that a new constraint makes the tasks of a standby wait."""
+    """Say what a new `--standby` will do or lacks, that one ends, and that a new constraint makes its tasks wait."""
     is_new = spec.standby_ns and not (before and before.standby_ns)
     texts = _of_new_standby(view, spec) if is_new else []
+    if before and before.standby_ns and not spec.standby_ns:
+        texts.append(f"{spec.name} no longer asks for one; unless another service does, it goes to the trash")
+    had = before.task.container.labels if before else {}
+    if STANDBY.label in spec.task.container.labels and not (spec.standby_ns or STANDBY.label in had):
+        texts.append(f"label {STANDBY.label} has no effect on containers; make it a label of a service")
     new = tuple(
         e for e in spec.task.placement.constraints if before and e not in before.task.placement.constraints
     )

@@ -150,8 +150,7 @@ class Room:
                 self.reserve([slot], node)
             return ""
         finally:
-            for slot in coming:
-                self._nodes.observe_reservation(slot.name, None)
+            self.release(coming)
 
     def _rejection(self, slot: BoundSlot, node: Node) -> str:
         """Say which filter rejects a node for one slot, and the remedy; empty if none does."""
@@ -182,6 +181,11 @@ class Room:
                 generic = info.pick_generic(demand.generic)
                 reservation = Reservation(node.id, slot.group.service.id, slot.number, True, demand, generic)
                 self._nodes.observe_reservation(slot.name, reservation)
+
+    def release(self, slots: Iterable[BoundSlot]) -> None:
+        """Undo `reserve`."""
+        for slot in slots:
+            self._nodes.observe_reservation(slot.name, None)
 
     def choose(self, slots: Sequence[BoundSlot], nodes: Sequence[Node]) -> Node:
         """Choose among `nodes`, which all fit these slots, as the scheduler would for the first slot with a live task."""

@@ -23,7 +23,7 @@ _WAYS_MS = (*(5.0,) * 30, 60.0, 400.0, 1_500.0)
 
 
 class StandbyLeader:
-    """Implements `Leadership` and `Nodes`. A call that is under way is carried out even if its leader is gone."""
+    """Implements `ChoreLeader` and `Nodes`. A call that is under way is carried out even if its leader is gone."""
 
     def __init__(self, world: "StandbysWorld", leading: SimulatedLeader) -> None:
         self.world, self.leading, self.manager = world, leading, leading.manager
@@ -70,7 +70,7 @@ class StandbyLeader:
         finally:
             self._locked.difference_update(names)
 
-    # --- Leadership ---
+    # --- ChoreLeader ---
 
     def now_ms(self) -> int:
         return int(self.manager.now_ms)

@@ -25,7 +25,7 @@ INTERVAL_NS = 10 * 10**9
 
 
 class _Leader:
-    """Implements `Leadership` and `Nodes`."""
+    """Implements `ChoreLeader` and `Nodes`."""
 
     def __init__(self, cluster: "StandbyCluster") -> None:
         self._cluster = cluster

@@ -74,6 +74,15 @@ def test_a_new_option_says_what_will_happen(btrfs: str, text: str) -> None:
     assert text in warning
 
 
+def test_a_standby_that_ends_or_is_asked_of_a_container_gets_a_warning() -> None:
+    view, without = StandbyCluster().tables, replace(COVERED, standby_ns=0)
+    assert "no longer asks for one" in standby_warnings(view, without, COVERED)[0]
+    container = replace(without.task.container, labels={STANDBY.label: "on"})
+    labelled = replace(without, task=replace(without.task, container=container))
+    assert "no effect on containers" in standby_warnings(view, labelled, without)[0]
+    assert standby_warnings(view, labelled, labelled) == []
+
+
 # --- passes ---
 
 
@@ -198,6 +207,18 @@ def test_lack_of_room_and_of_images_is_a_problem_but_the_node_stays() -> None:
         [],
         True,
     )
+
+
+@pytest.mark.parametrize(("second_source", "crowded"), [("c", 1), ("a", 0)])
+def test_only_the_sets_of_one_source_need_room_together(second_source: str, crowded: int) -> None:
+    cluster = StandbyCluster()
+    for name, source in (("db", "c"), ("mail", second_source)):
+        cluster.add(
+            name, f"cpus=1 constraint=node.hostname!={'a' if source == 'c' else 'c'}", mount(name), on=source
+        )
+    cluster.describe("b", nano_cpus=10**9)
+    cluster.keep(6)
+    assert ([each.node_id for each in cluster.statuses()], len(troubles(cluster))) == (["b", "b"], crowded)
 
 
 def test_another_node_is_chosen_after_an_hour_and_the_first_one_is_cleaned_up() -> None:
