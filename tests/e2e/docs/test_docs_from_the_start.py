@@ -18,6 +18,7 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 # `test_managers_lost.py`, `test_faults.py`, `test_templates_and_resources.py` and `test_awaited_backups.py`.
 SLOW = (
     "first-cluster.md",
+    "keep-a-standby.md",
     "recover-a-cluster.md",
     "recover-from-lost-quorum.md",
     "run-several-managers.md",

@@ -11,6 +11,7 @@ from covey.cli.hosts import volume_disk
 from covey.cli.hosts.remote_host import RemoteHost, parse_login
 from covey.errors import FailedPrecondition, InvalidArgument
 from tests.fakes.fake_hosts import FakeHosts
+from tests.support.commands.pages import BLOCK, ROOT
 from tests.support.waiting import TIMEOUT_S
 
 pytestmark = pytest.mark.root
@@ -104,6 +105,28 @@ def test_a_kernel_that_cannot_mount_it_leaves_no_file_and_no_line(host: Host, tm
     with pytest.raises(FailedPrecondition, match="unknown filesystem type"):
         provide()
     assert host.run("find /var/lib/covey -type f; cat /etc/fstab") == "# no line break"
+
+
+def test_the_steps_of_the_guide_keep_the_volumes_and_grow_the_file(host: Host, tmp_path: Path) -> None:
+    guide = (ROOT / "docs/how-to/keep-a-standby.md").read_text()
+    steps = "".join(
+        each["text"] for each in BLOCK.finditer(guide) if "deploy/test_volume_disk" in each["info"]
+    )
+    for name in ("systemctl", "coveyd"):
+        (tmp_path / "bin" / name).write_text("#!/bin/sh\n")
+        (tmp_path / "bin" / name).chmod(0o755)
+    provide()
+    written = "cat /etc/udev/rules.d/90-covey-volumes.rules; grep btrfs /etc/fstab"
+    by_the_option = host.run(written)
+    host.run(f"umount {VOLUMES}; rm {FILE} /etc/udev/rules.d/90-covey-volumes.rules; : >/etc/fstab")
+    host.run(f"mkdir {VOLUMES}/db; echo mine >{VOLUMES}/db/file")
+    host.run(steps.replace("50G", "1G").replace("100G", "2G"))
+    assert host.run(written) == by_the_option
+    assert host.run(f"cat {VOLUMES}/db/file; findmnt -bno FSTYPE,SIZE {VOLUMES}").split() == [
+        "mine",
+        "btrfs",
+        str(2 * GIB),
+    ]
 
 
 def test_a_size_without_a_unit_is_refused() -> None:

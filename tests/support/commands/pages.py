@@ -135,6 +135,12 @@ EXPECTED = {
         r"exit code 1",
         r"fails\.0 .*Failed",
     ),
+    "keep-a-standby.md": (
+        r"w1 +data .* w2, .* behind",
+        r"w2 +data .* w1, .* behind",
+        r"gives up what was written",
+        r"unsent-writes +never",
+    ),
     "keep-data.md": (r"w1 +data +local ", r"(db\.1\..* \| .*20\d\d\n){2}"),
     "check-health.md": (r"site\.1 .*\(healthy\)", r"unhealthy: .*cannot reach the database"),
     "use-a-registry.md": (r"no such image or tag", r"demo/web +2 .* m1, w1, w2"),
