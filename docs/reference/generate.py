@@ -454,22 +454,23 @@ def single_containers_page() -> str:
 
 # --- performance -----------------------------------------------------------------------------------
 
-_RESULTS = HERE / "performance.json"
 _RESULTS_NOTE = _NOTE.format(source="docs/reference/performance.json")
 
 
 def performance_page() -> str:
-    """The figures of the last `make bench`."""
+    """The figures of the last `make bench`: the summary, and the sections that other pages link to."""
     from tests.bench import pages
 
-    return pages.performance_page(pages.read(_RESULTS), _RESULTS_NOTE)
+    others = {*ROOT.glob("*.md"), *HERE.parent.rglob("*.md")} - {ROOT / "README.md", HERE / "performance.md"}
+    cited = pages.cited([readme(), *(page.read_text() for page in others)])
+    return pages.performance_page(pages.read(pages.RESULTS), _RESULTS_NOTE, cited)
 
 
 def readme() -> str:
     """The README, with the main figures of the same run."""
     from tests.bench import pages
 
-    return pages.readme(pages.read(_RESULTS), (ROOT / "README.md").read_text(), _RESULTS_NOTE)
+    return pages.readme(pages.read(pages.RESULTS), (ROOT / "README.md").read_text(), _RESULTS_NOTE)
 
 
 PAGES: dict[str, Callable[[], str]] = {

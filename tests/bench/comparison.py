@@ -1,7 +1,7 @@
 """The rows that compare Covey with peers. The figures decide whether a row is among those that Covey wins."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from tests.bench.figures import COVEY, DOCKER, NOMAD, Benchmark, Figure, median, table_row
@@ -9,15 +9,12 @@ from tests.bench.figures import COVEY, DOCKER, NOMAD, Benchmark, Figure, median,
 
 @dataclass(frozen=True)
 class Row:
-    """Where the figures of one row are found. `row` and `other` are regular expressions; `words` may use row's groups."""
+    """Where the figures of one row are found. `row` is a regular expression, whose groups `words` may use."""
 
     file: str
     row: str
     words: str
     column: str = "{}"  # of a product, from its name
-    ours: str = ""  # how Covey's column begins, in a table with another peer
-    other: str = ""  # that peer's column
-    more_is_better: bool = False
     is_headline: bool = False  # the README shows it
 
 
@@ -25,6 +22,13 @@ _AHEAD, _CLOSE, _BEHIND = "Covey is ahead", "Covey is level: the ranges overlap"
 _ONE, _THREE, _MANAGERS = "test_one_node.py", "test_three_nodes.py", "test_managers.py"
 _SINGLE, _ROUTES, _BY_DOCKER = "test_single_containers.py", "test_route_speed.py", "`docker` on {}"
 _AGED, _RUN = "test_aged_node.py", "`docker run --rm IMAGE true`"
+# The tables with another peer than Docker Swarm or Nomad: patterns for Covey's column, and for the peer's.
+_OTHER_PEERS = {
+    _ROUTES: (f"{COVEY}.*", "Traefik.*"),
+    "test_image_speed.py": ("`covey image load`", "A registry.*"),
+    "test_backup_speed.py": (COVEY, "`tar` piped to `restic`"),
+}
+_MORE_IS_BETTER = re.compile("per second|that succeed")  # all other rows with a peer are costs
 ROWS = (
     Row(_ONE, r"create (\d+) tasks", r"start \1 containers on one node", is_headline=True),
     Row(
@@ -44,9 +48,7 @@ ROWS = (
     Row(_THREE, "idle, default settings", "CPU time at rest, a default worker with 1 task"),
     Row(_ONE, "idle, 1 task", "CPU time at rest, one node with 1 task", "{}: CPU time", is_headline=True),
     Row(_MANAGERS, "CPU time of an idle manager node.*", "CPU time at rest, one of three managers"),
-    Row(
-        _MANAGERS, "services created per second, one client", r"\g<0>", more_is_better=True, is_headline=True
-    ),
+    Row(_MANAGERS, "services created per second, one client", r"\g<0>", is_headline=True),
     Row(
         _AGED,
         _RUN,
@@ -68,23 +70,17 @@ ROWS = (
         "test_image_speed.py",
         "`docker save` archive: time",
         "an image of 200 MB, until it runs on three nodes",
-        ours="`covey image load`",
-        other="A registry.*",
     ),
-    Row(_ROUTES, "HTTP/1.1", "CPU time of an HTTPS request to a route", ours=COVEY, other="Traefik.*"),
+    Row(_ROUTES, "HTTP/1.1", "CPU time of an HTTPS request to a route"),
     Row(
         _ROUTES,
         "with a full handshake by X25519",
         "CPU time of a TLS handshake by X25519, as browsers make it",
-        ours=COVEY,
-        other="Traefik.*",
     ),
     Row(
         _ROUTES,
         "with a full handshake by P-384",
         "CPU time of a TLS handshake by P-384",
-        ours=COVEY,
-        other="Traefik.*",
     ),
 )
 
@@ -93,10 +89,10 @@ ROWS = (
 class Compared:
     """The figures of one row. `peers` has at least one, by `DOCKER`, `NOMAD`, or "" for another."""
 
+    file: str
     words: str
     ours: Figure
     peers: dict[str, Figure]
-    more_is_better: bool
 
     def side(self) -> str:
         """Covey is ahead if it beats every peer, and behind if one beats it."""
@@ -106,7 +102,7 @@ class Compared:
 
     def _beats(self, one: Figure, other: Figure) -> bool:
         """Where the ranges overlap, the next run may have the medians the other way round."""
-        low, high = (other, one) if self.more_is_better else (one, other)
+        low, high = (other, one) if _MORE_IS_BETTER.search(one.row) else (one, other)
         return max(low.values) < min(high.values)
 
 
@@ -122,19 +118,42 @@ def compare(row: Row, benchmarks: Iterable[Benchmark]) -> Compared | None:
     def find(column: str) -> Figure | None:
         return next((each for each in figures if re.fullmatch(column, each.column)), None)
 
-    ours = find(f"{re.escape(row.ours)}.*" if row.ours else re.escape(row.column.format(COVEY)))
-    columns = {name: re.escape(row.column.format(name)) for name in (DOCKER, NOMAD)} | {"": row.other}
+    our_column, other = _OTHER_PEERS.get(row.file, (re.escape(row.column.format(COVEY)), ""))
+    ours = find(our_column)
+    columns = {name: re.escape(row.column.format(name)) for name in (DOCKER, NOMAD)} | {"": other}
     peers = {name: figure for name, column in columns.items() if (figure := find(column))}
     if ours is None or not peers:
         return None
-    return Compared(re.sub(row.row, row.words, ours.row, count=1), ours, peers, row.more_is_better)
+    return Compared(row.file, re.sub(row.row, row.words, ours.row, count=1), ours, peers)
 
 
-def tables(benchmarks: Sequence[Benchmark]) -> list[str]:
-    """Return a table for each side that has rows."""
+def tables(benchmarks: Sequence[Benchmark], names: Mapping[str, str]) -> list[str]:
+    """Return a table for each side that has rows. `names` has the name of each file's benchmark."""
     found = [each for row in ROWS if (each := compare(row, benchmarks))]
     sides = {side: [each for each in found if each.side() == side] for side in (_AHEAD, _CLOSE, _BEHIND)}
-    return [_table(title, rows) for title, rows in sides.items() if rows]
+    return [_table(title, rows, names) for title, rows in sides.items() if rows]
+
+
+def remaining_behind(benchmarks: Sequence[Benchmark], names: Mapping[str, str]) -> str:
+    """Return a table of all figures that a peer beats and `ROWS` lacks, or "": choosing rows must hide no loss."""
+    chosen = [each.ours for row in ROWS if (each := compare(row, benchmarks))]
+    found = [
+        compared
+        for each in sorted(benchmarks, key=lambda each: list(names).index(each.file))
+        for figure in each.figures
+        if (compared := compare(_row_of(each.file, figure), [each]))
+        and compared.ours is figure
+        and figure not in chosen
+        and compared.side() == _BEHIND
+    ]
+    return _table("", found, names) if found else ""
+
+
+def _row_of(file: str, figure: Figure) -> Row:
+    """The words are those of the figure's table, with what its column says besides the product."""
+    column = "{}" if file in _OTHER_PEERS else figure.column.replace(COVEY, "{}")
+    detail = re.sub(r"( on )?\{\}[:, ]*", "", column)
+    return Row(file, re.escape(figure.row), rf"\g<0> ({detail})" if detail else r"\g<0>", column)
 
 
 def headlines(benchmarks: Sequence[Benchmark]) -> str:
@@ -150,12 +169,13 @@ def headlines(benchmarks: Sequence[Benchmark]) -> str:
     return "\n".join(lines)
 
 
-def _table(title: str, rows: Sequence[Compared]) -> str:
-    peers = [DOCKER, NOMAD] + [""] * any("" in each.peers for each in rows)
-    lines = [table_row(title, COVEY, *(peer or "Another peer" for peer in peers))]
-    lines.append("|---" * (2 + len(peers)) + "|")
+def _table(title: str, rows: Sequence[Compared], names: Mapping[str, str]) -> str:
+    peers = [peer for peer in (DOCKER, NOMAD, "") if any(peer in each.peers for each in rows)]
+    lines = [table_row(title, COVEY, *(peer or "Another peer" for peer in peers), "Benchmark")]
+    lines.append("|---" * (3 + len(peers)) + "|")
     lines += [
-        table_row(each.words, median(each.ours), *(_cell(each, peer) for peer in peers)) for each in rows
+        table_row(each.words, median(each.ours), *(_cell(each, peer) for peer in peers), names[each.file])
+        for each in rows
     ]
     return "\n".join(lines)
 

@@ -57,13 +57,16 @@ class Run(Struct):
     versions: dict[str, str] = field(default_factory=dict)
     benchmarks: list[Benchmark] = field(default_factory=list)
 
+    def origin(self) -> str:
+        """Return the words that tell this run from others."""
+        return f"{self.date}, commit `{self.commit}`, load average {self.load:.1f}"
+
     def keep_others(self, earlier: "Run") -> None:
         """Take from an earlier run the tables of the files that are not part of this one."""
         files = {each.file for each in self.benchmarks}
-        origin = f"{earlier.date}, commit `{earlier.commit}`, load average {earlier.load:.1f}"
         others = [each for each in earlier.benchmarks if each.file not in files]
         if others and not earlier.quick:
-            self.benchmarks += [replace(each, origin=each.origin or origin) for each in others]
+            self.benchmarks += [replace(each, origin=each.origin or earlier.origin()) for each in others]
             self.versions = earlier.versions | self.versions
 
 

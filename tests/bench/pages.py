@@ -1,18 +1,32 @@
 """Writes docs/reference/performance.md and the README's figures from the JSON of one run. `make docs` calls it.
 
 The text here has no measured numbers. Each table's workload is described by the test that measures it.
+The page has only the sections that other pages link to. Run as a module, this prints all of them.
 """
 
 import re
 import textwrap
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 import msgspec
 from msgspec.structs import replace
 
 from tests.bench import comparison
-from tests.bench.figures import COVEY, DOCKER, NOMAD, SKIPPED, Benchmark, Figure, Run, median, table
+from tests.bench.figures import (
+    COVEY,
+    DOCKER,
+    NOMAD,
+    SKIPPED,
+    Benchmark,
+    Figure,
+    Run,
+    median,
+    table,
+    table_row,
+)
 
+RESULTS = Path(__file__).parents[2] / "docs/reference/performance.json"
 _NOMAD_FILE = "test_nomad.py"  # a run without it is complete
 
 # The files of the benchmarks, in the order in which they run, each with its heading and what follows its tables.
@@ -46,7 +60,7 @@ SECTIONS = {
     ),
     "test_large_configs.py": (
         "Large configs on slow links",
-        "[Slow links and disks](../explanation/replication.md#slow-links-and-disks) says what the managers bear.",
+        "[Slow links and disks](../explanation/replication.md#slow-links-and-disks) says what the managers tolerate.",
     ),
     _NOMAD_FILE: (
         "Nomad",
@@ -65,7 +79,7 @@ SECTIONS = {
     ),
     "test_short_outages.py": (
         "Short outages",
-        "Docker Swarm bears longer outages because it takes longer to notice a dead node. Covey does the same with "
+        "Docker Swarm tolerates longer outages because it takes longer to notice a dead node. Covey does the same with "
         "[a longer heartbeat period](../explanation/liveness.md#short-outages).",
     ),
     "test_placing_speed.py": (
@@ -97,17 +111,26 @@ SECTIONS = {
     "test_stalls.py": ("A busy leader", ""),
 }
 
+_INTRODUCTION = (
+    "This page has a summary, with every row in which Covey is behind, and the tables that other pages cite. "
+    "[performance.json](performance.json) has every measurement with its workload, and [Runs](#runs) says when each "
+    "benchmark ran. [Where time and memory go](../explanation/costs.md) explains the figures."
+)
+_REMAINING = (
+    "Covey is also behind in these rows. The figures of an aged node are its CPU time, without the client's. The large "
+    "node has 300 services and 500 exited containers, and the small one a tenth of that."
+)
 _COMMANDS = """\
 ```
 make bench                          # as root, on an idle machine: measure, then write this page and the README's figures
 COVEY_BENCH_QUICK=1 make bench      # small workloads, to try the benchmarks themselves
 make bench ONLY=tests/bench/test_one_node.py                  # measure some files again, and keep the other tables
-.venv/bin/python -m pytest -s tests/bench/test_one_node.py    # print the tables of one file, and write nothing
+.venv/bin/python -m pytest -s tests/bench/test_one_node.py    # measure one file, print its tables, and write nothing
+.venv/bin/python -m tests.bench.pages                         # print all stored tables, with their workloads
 ```"""
 _METHOD = (
-    "A cell has the median and, in brackets, the range. No benchmark asserts a time.",
-    "Tables of different runs may be from machines that differ threefold in speed. Compare only within a table.",
-    "[Where time and memory go](../explanation/costs.md) says what the figures consist of.",
+    "A cell has the median and, below the summary, the range in brackets. No benchmark asserts a time.",
+    "Different runs may be from machines that differ threefold in speed. Compare only within a benchmark.",
     "All nodes of a cluster share the one machine, so three nodes are not three times as fast as one.",
     "**Every figure of Docker Swarm was measured side by side**: both clusters run at the same time, and the same code "
     "measures them in turn, through Docker's API, each once both are idle. An empty cell was not measured. The Docker "
@@ -132,34 +155,30 @@ def read(file: Path) -> Run:
     return msgspec.json.decode(file.read_bytes(), type=Run)
 
 
-def performance_page(run: Run, note: str) -> str:
-    """Return the whole page. `note` says that it is generated."""
-    versions = ", ".join(f"{name} {version}" for name, version in run.versions.items())
-    blocks = [
-        "# Performance",
-        note,
-        _wrap(
-            f"Unless a table says otherwise, figures are from one run of {run.minutes:.0f} minutes on {run.date}, "
-            f"at commit `{run.commit}`; "
-            f"[performance.json](performance.json) has every measurement. The machine: {run.machine}; its load average "
-            f"was {run.load:.1f} before the run. Versions: {versions}."
-        ),
-        *_warnings(run),
-        _COMMANDS,
-        "\n".join(_wrap(f"- {point}", "  ") for point in _METHOD),
-    ]
+def cited(texts: Iterable[str]) -> set[str]:
+    """Return the files of the benchmarks whose sections these pages link to."""
+    anchors = {anchor for text in texts for anchor in re.findall(r"\bperformance\.md#([\w-]+)", text)}
+    return {file for file in SECTIONS if _anchor(file) in anchors}
+
+
+def performance_page(run: Run, note: str, shown: Collection[str] = tuple(SECTIONS)) -> str:
+    """Return the page, with the sections of the files in `shown`. `note` says that it is generated."""
     benchmarks = side_by_side(run)
-    blocks += ["## Where Covey is ahead, and behind", *comparison.tables(benchmarks)]
-    for file, (heading, remark) in SECTIONS.items():
-        found = [each for each in benchmarks if each.file == file]
-        blocks.append(f"## {heading}")
-        if file == _NOMAD_FILE and all(each.problem == SKIPPED for each in found):
-            blocks.append("Nomad was not measured in this run.")
-            continue
-        blocks += [block for each in found for block in _blocks(each)]
-        blocks += [] if found else [f"**Missing**: `tests/bench/{file}` was not part of this run."]
-        blocks += [_wrap(remark)] if remark else []
-    return "\n\n".join(blocks) + "\n"
+    names = {
+        file: f"[{heading}](#{_anchor(file)})" if file in shown else heading
+        for file, (heading, _) in SECTIONS.items()
+    }
+    blocks = ["# Performance", note, _wrap(_INTRODUCTION), *_warnings(run), *_problems(benchmarks)]
+    blocks += ["## Where Covey is ahead, and behind", *comparison.tables(benchmarks, names)]
+    if remaining := comparison.remaining_behind(benchmarks, names):
+        blocks += [_wrap(_REMAINING), remaining]
+    blocks += ["## Method", _COMMANDS, "\n".join(_wrap(f"- {point}", "  ") for point in _METHOD)]
+    blocks += ["## Runs", *_runs(run)]
+    blocks += [block for file in SECTIONS if file in shown for block in _section(file, benchmarks)]
+    page = "\n\n".join(blocks) + "\n"
+    for file in SECTIONS.keys() - shown:  # a workload may refer to one that is left out
+        page = page.replace(f"](#{_anchor(file)})", "](performance.json)")
+    return page
 
 
 def side_by_side(run: Run) -> list[Benchmark]:
@@ -184,7 +203,7 @@ def readme(run: Run, text: str, note: str) -> str:
             "([what else differs](docs/reference/performance.md#nomad))."
         )
     about += (
-        " An empty cell was not measured. See [all figures, with their workloads](docs/reference/performance.md), and "
+        " An empty cell was not measured. See [more figures, and the method](docs/reference/performance.md), and "
         "[what they consist of](docs/explanation/costs.md)."
     )
     blocks = [note, _wrap(about), *_warnings(run), comparison.headlines(side_by_side(run))]
@@ -217,20 +236,55 @@ def _warnings(run: Run) -> list[str]:
     return found
 
 
-def _blocks(benchmark: Benchmark) -> list[str]:
-    blocks = []
-    if benchmark.problem:
-        what = "Incomplete" if benchmark.figures else "Missing"
-        blocks.append(
-            f"**{what}**: `{benchmark.test}` in `tests/bench/{benchmark.file}`: {benchmark.problem}."
-        )
-    origin = f" From another run: {benchmark.origin}." if benchmark.origin else ""
-    if benchmark.figures:
-        measured = _how_often(benchmark)
-        blocks += [_wrap(f"{benchmark.workload} {measured}{origin}"), "\n".join(table(benchmark))]
-    elif benchmark.beside and not benchmark.problem:
-        blocks.append(_wrap(benchmark.workload + origin))
-    return blocks
+def _anchor(file: str) -> str:
+    return re.sub(r"[^\w -]", "", SECTIONS[file][0].lower()).replace(" ", "-")
+
+
+def _problems(benchmarks: list[Benchmark]) -> list[str]:
+    """Name what failed or did not run, whether or not its section is shown."""
+    ran = {each.file for each in benchmarks} | {_NOMAD_FILE}
+    failed = [
+        f"**{'Incomplete' if each.figures else 'Missing'}**: `{each.test}` in `tests/bench/{each.file}`: {each.problem}."
+        for each in benchmarks
+        if each.problem and (each.file, each.problem) != (_NOMAD_FILE, SKIPPED)
+    ]
+    return failed + [
+        f"**Missing**: `tests/bench/{file}` was not part of this run." for file in SECTIONS if file not in ran
+    ]
+
+
+def _runs(run: Run) -> list[str]:
+    """Name each run once, with what it measured: whole files, or single tests where a file's runs differ."""
+    measured: dict[str, list[str]] = {}
+    for file, (heading, _) in SECTIONS.items():
+        found = [each for each in run.benchmarks if each.file == file and each.figures]
+        for origin in dict.fromkeys(each.origin for each in found):
+            tests = [f"`{each.test}`" for each in found if each.origin == origin]
+            part = "" if len(tests) == len(found) else f": {', '.join(tests)}"
+            measured.setdefault(origin or run.origin(), []).append(f"{heading} (`{file}`{part})")
+    versions = ", ".join(f"{name} {version}" for name, version in run.versions.items())
+    lines = [table_row("Run", "Benchmarks, and their files in `tests/bench`"), "|---|---|"]
+    lines += [table_row(origin, "; ".join(measured[origin])) for origin in sorted(measured, reverse=True)]
+    about = (
+        f"The machine of the latest run, at commit `{run.commit}`: {run.machine}. The versions last used: {versions}. "
+        "A load average is that of the minute before the run."
+    )
+    return [_wrap(about), "\n".join(lines)]
+
+
+def _section(file: str, benchmarks: list[Benchmark]) -> list[str]:
+    heading, remark = SECTIONS[file]
+    found = [each for each in benchmarks if each.file == file]
+    blocks = [f"## {heading}"]
+    if file == _NOMAD_FILE and all(each.problem == SKIPPED for each in found):
+        return [*blocks, "Nomad was not measured in this run."]
+    for each in found:
+        if each.figures:
+            incomplete = " **This table is incomplete.**" if each.problem else ""
+            blocks += [_wrap(f"{each.workload} {_how_often(each)}{incomplete}"), "\n".join(table(each))]
+        elif each.beside and not each.problem:
+            blocks.append(_wrap(each.workload))
+    return [*blocks, _wrap(remark)] if remark else blocks
 
 
 def _how_often(benchmark: Benchmark) -> str:
@@ -249,3 +303,7 @@ def _how_often(benchmark: Benchmark) -> str:
 
 def _wrap(text: str, indent: str = "") -> str:
     return textwrap.fill(text, 120, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+
+
+if __name__ == "__main__":
+    print(performance_page(read(RESULTS), "All sections are printed here."))

@@ -1,7 +1,6 @@
 """The page and the README say what a run of the benchmarks measured, and what it did not."""
 
 import re
-from pathlib import Path
 
 import msgspec
 import pytest
@@ -59,8 +58,8 @@ def test_the_figures_of_nomad_stand_once_beside_the_others() -> None:
 @pytest.mark.parametrize(("nomad_s", "side"), [(50.0, "ahead"), (6.0, LEVEL), (1.5, LEVEL), (0.95, "behind")])
 def test_covey_is_ahead_only_if_it_beats_every_peer_every_time(nomad_s: float, side: str) -> None:
     row = f"| start 100 containers on one node | 2.0 s | 24.0 s | {nomad_s} s |"
-    table = f"| Covey is {side} | Covey | Docker Swarm | Nomad |\n|---|---|---|---|\n{row}\n\n"
-    assert table in pages.performance_page(with_nomad(nomad_s), "")
+    table = f"| Covey is {side} | Covey | Docker Swarm | Nomad | Benchmark |\n|---|---|---|---|---|\n{row} One node |\n\n"
+    assert table in pages.performance_page(with_nomad(nomad_s), "", ())
     assert f"{row} {side.partition(':')[0]} |" in pages.readme(with_nomad(nomad_s), README, "")
 
 
@@ -76,8 +75,8 @@ def test_a_lower_rate_is_behind_and_another_peer_is_named() -> None:
         of_file(run, file).add(row, column, "", value)
     summary = pages.performance_page(run, "").partition("## One node")[0]
     behind = summary.partition("| Covey is behind |")[2]
-    assert f"| {WRITES} | 38 | 86 | | |" in behind
-    assert "| 187 | | | Traefik 3: 114 |" in behind
+    assert f"| {WRITES} | 38 | 86 | | [Three managers](#three-managers) |" in behind
+    assert "| 187 | | Traefik 3: 114 |" in behind
     assert "999" not in summary, "without a peer, a row is on neither side"
 
 
@@ -91,7 +90,7 @@ def test_a_run_is_complete_without_nomad_but_not_if_it_failed(problem: str, miss
 
 def test_each_row_of_the_readme_is_found_in_the_published_run() -> None:
     """Else a row that a benchmark has renamed would silently leave the README."""
-    run = pages.read(Path(__file__).parents[2] / "docs/reference/performance.json")
+    run = pages.read(pages.RESULTS)
     benchmarks = [each for each in pages.side_by_side(run) if not each.problem]
     for row in comparison.ROWS:
         ran = [each for each in benchmarks if each.file == row.file]
@@ -107,12 +106,51 @@ def test_what_failed_or_did_not_run_is_named_and_the_rest_stays() -> None:
     of_file(run, "test_three_nodes.py").test = "test_later"
     of_file(run, "test_three_nodes.py").problem = NOT_RUN
     absent = run.benchmarks.pop()
-    page = pages.performance_page(run, "")
+    page = pages.performance_page(run, "", ["test_one_node.py"])
     assert "**Incomplete**: `test_start` in `tests/bench/test_one_node.py`: it failed (TimeoutError)." in page
     assert "| create 100 tasks | 2.0 s" in page
     assert "**Missing**: `test_later` in `tests/bench/test_three_nodes.py`: the run ended before it." in page
     assert f"`tests/bench/{absent.file}` was not part of this run" in page
     assert "Figures are missing in: One node; Three nodes;" in pages.readme(run, README, "")
+
+
+def test_only_the_sections_that_other_pages_cite_are_shown() -> None:
+    run = complete_run()
+    of_file(run, "test_requests_lost.py").workload = "As on [one node](#one-node)."
+    links = [
+        "[a](../reference/performance.md#requests-lost)",
+        "[b](performance.md#the-covey-command) [c](costs.md#dns)",
+    ]
+    page = pages.performance_page(run, "", pages.cited(links))
+    assert re.findall("## (.*)", page.partition("## Runs")[2]) == ["Requests lost", "The `covey` command"]
+    assert "As on [one node](performance.json)." in page
+
+
+def test_every_row_in_which_covey_is_behind_is_shown_once_without_its_section() -> None:
+    run = with_nomad(0.5)
+    for file, row, ours, peer in (
+        ("test_aged_node.py", "a new cost", f"{COVEY}, large", f"{DOCKER}, large"),
+        ("test_backup_speed.py", "a new backup", COVEY, "`tar` piped to `restic`"),
+        ("test_managers.py", "new things per second", COVEY, DOCKER),
+    ):
+        of_file(run, file).add(row, ours, "", 9)
+        of_file(run, file).add(row, peer, "", 3)
+    page = pages.performance_page(run, "", ())
+    assert "| a new cost (large) | 9 | 3 | | An aged node |" in page
+    assert "| a new backup | 9 | | `tar` piped to `restic`: 3 | Scheduled backups |" in page
+    assert "new things" not in page
+    assert page.count("0.50 s") == 1
+
+
+def test_tables_of_one_file_from_different_runs_are_told_apart() -> None:
+    run = complete_run()
+    run.benchmarks.append(
+        older := Benchmark("test_one_node.py", "test_stop", problem="", origin="2025-12-31")
+    )
+    older.add("stop", COVEY, "s", 1.0)
+    page = pages.performance_page(run, "", ())
+    assert "| 2025-12-31 | One node (`test_one_node.py`: `test_stop`) |" in page
+    assert "`abc`, load average 0.0 | One node (`test_one_node.py`: `test_start`);" in page
 
 
 def test_a_quick_run_is_marked() -> None:
@@ -134,12 +172,13 @@ def test_a_run_of_some_files_keeps_the_other_tables_and_names_their_run(was_quic
     page = " ".join(pages.performance_page(run, "").split())
     assert "0 of 200" in page
     assert "0 of 100" not in page
-    assert re.findall(r"From another run: \S+ commit `(\w+)`", page) == ([] if was_quick else ["abc"])
+    runs = re.findall(r"commit `(\w+)`, load average 0.0 \| ([\w ]+) ", page)
+    assert runs == [("ghi", "Requests lost")] + [("abc", "One node")] * (not was_quick)
     assert bool(pages.missing(run)) == was_quick
 
 
 def test_the_rows_of_the_readme_were_measured_three_times_on_each_side() -> None:
-    run = pages.read(Path(__file__).parents[2] / "docs/reference/performance.json")
+    run = pages.read(pages.RESULTS)
     for row in (each for each in comparison.ROWS if each.is_headline):
         found = comparison.compare(row, pages.side_by_side(run))
         assert found, row
