@@ -135,7 +135,9 @@ class OciRuntime:
         self._under_way: set[asyncio.Task[Any]] = set()
         by_systemd = self._preparation.by_systemd
         self._programs = OciPrograms(self._host.layout, self._runtime_root, by_systemd=by_systemd)
-        self._executor = Executor(self._host, self._programs, self._run_to_completion, self._place_conmon)
+        self._executor = Executor(
+            self._host, self._programs, self._run_to_completion, self._place_conmon, holders.entering
+        )
         parts = (self._programs, self._memory_files, self._volume_mounts)
         self._traces = TraceRemover(
             self._host, self._runtime_root, *parts, state_dir / "leftovers", self.trash
@@ -395,7 +397,6 @@ class OciRuntime:
             raise FailedPrecondition(f"container {container_id} is paused; unpause it first")
         # The command gets the same profile, so it must be loaded.
         await asyncio.to_thread(self._preparation.apparmor.profile)
-        await self.volumes.holders.wait_thawed(handle)
         return handle
 
     async def _check_running(self, handle: ContainerHandle) -> None:

@@ -50,6 +50,7 @@ from tests.support.data.standby_bed import (
     task,
     volumes_of,
 )
+from tests.support.faults.disk_images import place_for_disks, take_image
 from tests.support.faults.small_disk import immutable, mounted, run
 from tests.support.runs.leftovers import prefix
 from tests.support.waiting import wait_until_async
@@ -226,6 +227,18 @@ async def test_a_task_with_several_volumes_is_copied_as_of_one_moment(
         assert (first - second in (0, 2), is_frozen(a, id)) == (True, is_paused)
     await a.restart()
     assert is_frozen(a, id)
+    await a.runtime.remove(id)
+
+
+@with_agents
+async def test_no_command_fails_because_a_freeze_begins_while_it_starts(a: ContainerBed) -> None:
+    id = await start(a, "sleep 600", BOTH)
+    for delay_ms in range(0, 20, 4):
+        command = asyncio.create_task(a.runtime.exec(id, ["true"], 60))
+        await asyncio.sleep(delay_ms / 1000)
+        async with a.runtime.volumes.holders.frozen(BOTH, 2, 60):
+            await asyncio.wait([command], timeout=0.2)
+        assert ((await command).code, command.result().reason) == (0, "")
     await a.runtime.remove(id)
 
 
@@ -418,6 +431,21 @@ async def test_a_bad_stream_leaves_the_standby_as_it_is(a: ContainerBed, b: Cont
 
 
 @with_agents
+async def test_a_difference_that_cannot_be_made_asks_for_a_whole_copy(
+    a: ContainerBed, b: ContainerBed
+) -> None:
+    await task(a, "echo 1 > /db/f")
+    await make_pass(a, b)
+    write(data_of(a) / "large", 1)
+    (volume,) = (await take(a, b)).volumes
+    run("btrfs", "property", "set", volumes_of(a) / ".standby/db" / volume.parent_id / "data", "ro", "false")
+    with pytest.raises(Corrupt):
+        await stream_of(a, volume)
+    volume.parent_id = ""
+    await b.runtime.standbys.receive(volume, a.runtime.standbys.send(volume))
+
+
+@with_agents
 async def test_snapshots_fill_neither_disk(
     a: ContainerBed, b: ContainerBed, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -453,15 +481,9 @@ async def test_snapshots_fill_neither_disk(
 
 @pytest.mark.campaign
 def test_a_power_loss_at_any_step_leaves_a_complete_standby(a: ContainerBed, tmp_path: Path) -> None:
-    """The standby's disk is a file on a file system that is frozen for each copy, so the copies lack what is cached."""
-
     def cut_power(*allowed: dict[str, str]) -> None:
         image = tmp_path / f"cut{len(cuts)}.img"
-        run("fsfreeze", "--freeze", below)
-        try:
-            run("cp", "--sparse=always", below / "b.img", image)
-        finally:
-            run("fsfreeze", "--unfreeze", below)
+        run("cp", "--sparse=always", take_image(below / "b.img", image.name), image)
         cuts.append((image, allowed))
 
     async def interrupted(stream: bytes, old: dict[str, str]) -> AsyncIterator[bytes]:
@@ -492,7 +514,7 @@ def test_a_power_loss_at_any_step_leaves_a_complete_standby(a: ContainerBed, tmp
 
     cuts = list[tuple[Path, tuple[dict[str, str], ...]]]()
     with (
-        mounted(tmp_path / "below", "500M", "ext4") as below,
+        place_for_disks(tmp_path / "below", "2G") as below,
         btrfs_bed(tmp_path / "b", f"{prefix()}sb", below / "b.img") as b,
     ):
         with_agents(lambda **_: copy())(a=a, b=b)

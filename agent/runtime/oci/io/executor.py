@@ -17,7 +17,7 @@ import asyncio
 import os
 import subprocess
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Sequence
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing, suppress
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -63,7 +63,8 @@ _CANNOT_RUN, _NOT_THERE = 126, 127  # exit codes, as shells and Docker have them
 class Executor:
     """Runs commands in containers. `run_to_completion` runs a coroutine to its end, even if the caller is cancelled.
 
-    `place` moves the OCI runtime of a detached command to where it outlives the agent.
+    `place` moves the OCI runtime of a detached command to where it outlives the agent. `entering` keeps a container
+    from being frozen while a command starts.
     """
 
     PREFIX = _PREFIX
@@ -74,11 +75,13 @@ class Executor:
         programs: OciPrograms,
         run_to_completion: Callable[[Coroutine[Any, Any, None]], Any],
         place: Callable[[int], None],
+        entering: Callable[[str], AbstractAsyncContextManager[None]],
     ) -> None:
         self._host = host
         self._programs = programs
         self._run_to_completion = run_to_completion
         self._place = place
+        self._entering = entering
         self._tree = cgroups.exec_hierarchy(host.trees)
         self._slots = asyncio.Semaphore(EXEC_STARTS_AT_ONCE)
         self._numbers = count(1)
@@ -106,7 +109,7 @@ class Executor:
         kills = cgroups.oom_kills(self._host.trees, cgroup)
         try:
             async with self._attempt(bundle, cgroup) as (attempt, runtime):
-                async with self._slots:
+                async with self._entering(bundle.id), self._slots:
                     with output.follow() as writing:
                         attempt.spawn(runtime, process, (subprocess.DEVNULL, writing, writing))
                     await attempt.wait_started()
@@ -134,7 +137,7 @@ class Executor:
             console = attempt.console if terminal else None
             streams = CommandStreams(interactive=command.interactive, console=console)
             try:
-                async with self._slots:
+                async with self._entering(bundle.id), self._slots:
                     attempt.spawn_direct(runtime, process, streams.given, terminal=terminal)
                     streams.close_given()
                     await attempt.wait_started()
@@ -167,7 +170,7 @@ class Executor:
         self._active.add(attempt.cgroup)
         started = False
         try:
-            async with self._slots:
+            async with self._entering(bundle.id), self._slots:
                 runtime = (program, "--log", str(log), *options)
                 attempt.spawn(runtime, process, (subprocess.DEVNULL, subprocess.DEVNULL, subprocess.DEVNULL))
                 self._place(attempt.runtime_pid)

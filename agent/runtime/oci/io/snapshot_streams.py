@@ -38,7 +38,7 @@ class SnapshotStreams:
                 await process.wait()
 
     async def send(self, data: Path, parent: Path | None) -> AsyncGenerator[bytes, None]:
-        """Yield a snapshot, or its difference to a parent."""
+        """Yield a snapshot, or its difference to a parent. After `Corrupt`, the whole snapshot may still be readable."""
         arguments = ("send", *(("-p", str(parent)) if parent else ()), str(data))
         async with self._run(arguments, subprocess.DEVNULL, subprocess.PIPE) as process:
             while True:
@@ -48,7 +48,7 @@ class SnapshotStreams:
                     break
                 yield piece
             if fault := await self._finish(process):
-                raise Unavailable(f"the snapshot cannot be read: {fault}")
+                raise Corrupt(f"the snapshot cannot be read: {fault}")
 
     async def receive(
         self, folder: Path, pieces: AsyncIterator[bytes], require_room: Callable[[], Awaitable[None]]

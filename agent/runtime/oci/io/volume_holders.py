@@ -33,6 +33,7 @@ class VolumeHolders:
     def __init__(self, handles: Mapping[str, ContainerHandle], host: HostInfo) -> None:
         self._handles, self._host = handles, host
         self._freezes = dict[asyncio.Event, Callable[[ContainerHandle], bool]]()  # each with whom it concerns
+        self._entered = Counter[str]()  # by container: the commands that are being started
         self.starting = Counter[str]()
 
     async def is_held(self, name: str, data: Path) -> bool:
@@ -53,6 +54,17 @@ class VolumeHolders:
             await over.wait()
 
     @asynccontextmanager
+    async def entering(self, container_id: str) -> AsyncIterator[None]:
+        """Start a command in this block. OCI runtimes refuse a frozen container, so no freeze begins meanwhile."""
+        if (handle := self._handles.get(container_id)) is not None:
+            await self.wait_thawed(handle)
+        self._entered[container_id] += 1
+        try:
+            yield
+        finally:
+            self._entered -= Counter([container_id])
+
+    @asynccontextmanager
     async def frozen(self, names: Collection[str], least: int, most_s: float) -> AsyncIterator[None]:
         """Freeze the containers that have at `least` so many of these volumes.
 
@@ -68,9 +80,13 @@ class VolumeHolders:
         over, poll = asyncio.Event(), Poll(_CHECK_S, limits.one_off_pause_s)
         self._freezes[over] = concerns
         try:
-            while in_phase(RecordedPhase.STARTING):
+            while in_phase(RecordedPhase.STARTING) or any(
+                self._entered[each.record.id] for each in in_phase(RecordedPhase.RUNNING)
+            ):
                 if not await poll.again():
-                    raise Unavailable("a task of the volumes is just starting; try again")
+                    raise Unavailable(
+                        "a task of the volumes, or a command in it, is just starting; try again"
+                    )
             async with self._freezing(in_phase(RecordedPhase.RUNNING), most_s):
                 yield
         finally:
