@@ -15,7 +15,7 @@ After a restore of the cluster, a task first waits while some node may have newe
 Tasks that have no data yet prefer the nodes with a copy that no slot of their service claims, one task for each node.
 The rule `away` outranks such a copy if it is empty.
 The other tasks are spread as usual. A service with one replica starts on a node on which the services that share its
-volumes can run, too (`volume_partners`).
+volumes can run, too (`volume_partners`), and which has Btrfs if one of them asks for a standby.
 
 Replicas that share a volume (`manager.volumes.sharing`) stay together, and the first one serves before the others start.
 """
@@ -323,13 +323,18 @@ class DataPlacer:
             *self._partners.suitable_nodes(self._volumes.spec),
             *self._volumes.sharing.preferred_nodes(),
         ]
-        if not suitable:
+        is_spread = self._volumes.spec.mode.replicas > 1 and not self._volumes.sharing.gathered
+        able = [] if is_spread else list(filter(None, self._partners.snapshot_nodes(self._volumes.spec)))
+        if not suitable and not able:
             return False
         nodes = frozenset(id for id in self._nodes.nodes if self._rejection(id) is None)
         others = nodes - self._volumes.nodes_with_old_copies(task)
-        for preferred in (*self._spare_nodes(task), *suitable, others):
+        for preferred in (*self._spare_nodes(task), *suitable, others, *able):
             nodes = nodes & preferred or nodes
-        return self._try(task, _NO_DATA, nodes, "the services that share its volumes can run there")
+        shares = "the services that share its volumes can run there"
+        return self._try(
+            task, _NO_DATA, nodes, shares if suitable else "it suits its volumes and their standby best"
+        )
 
     def _place_unbound(self, tasks: list[Task]) -> None:
         """Place tasks without data: on nodes whose unclaimed copy has files, then where it is empty, then anywhere.

@@ -45,6 +45,11 @@ class VolumePartners:
         for each in copies:  # now empty copies count too: a user, or a task that only reads, has created them
             yield frozenset(copy.node_id for copy in each if not copy.superseded)
 
+    def snapshot_nodes(self, spec: ServiceSpec) -> Iterator[frozenset[str]]:
+        """Yield the nodes that take snapshots, if a service or one of its partners asks for a standby."""
+        if any(each.standby_ns for each in self._find_partners(spec)[0]):
+            yield frozenset(node.id for node in self._view.all(Node) if node.description.takes_snapshots)
+
     def _find_partners(self, spec: ServiceSpec) -> tuple[list[ServiceSpec], list[Sequence[VolumeLocation]]]:
         """Return a service's partners, including the service itself, and the copies of each volume that they mount.
 

@@ -3,11 +3,11 @@
 # shell: calls nodes, and passes on what they send
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, nullcontext
 
 from covey import limits
-from covey.errors import CoveyError, Unavailable
+from covey.errors import CoveyError, ResourceExhausted, Unavailable
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from manager.api.node_calls import NodeCallServer
@@ -32,6 +32,17 @@ class NodeLink:
             self._whole = asyncio.Semaphore(limits.standby_whole_copies_at_once)
             self._differences = asyncio.Semaphore(limits.standby_differences_at_once)
 
+    @asynccontextmanager
+    async def _on(
+        self, node_id: str, responses: AsyncGenerator[NodeCallResponse, None]
+    ) -> AsyncIterator[AsyncIterator[NodeCallResponse]]:
+        """End a call after the block, and say whose disk is full: both nodes have their volumes at the same path."""
+        try:
+            async with aclosing(responses):
+                yield responses
+        except ResourceExhausted as error:
+            raise ResourceExhausted(f"node {name_of_node(self._view, node_id)}: {error}") from error
+
     async def call(self, request: NodeCallRequest) -> NodeCallResponse:
         """Make a call without input, and return its last response."""
         last = NodeCallResponse()
@@ -39,7 +50,7 @@ class NodeLink:
             limits.standby_first_snapshot_s if request.HasField("take_snapshot") else limits.standby_stall_s
         )
         try:
-            async with aclosing(self._node_calls.call_for_manager(request)) as responses:
+            async with self._on(request.node_id, self._node_calls.call_for_manager(request)) as responses:
                 while True:
                     async with asyncio.timeout(most_s):
                         response = await anext(responses, None)
@@ -56,7 +67,7 @@ class NodeLink:
         send = NodeCallRequest(node_id=from_node_id, send_snapshot=pb.SendSnapshot(volume=volume))
 
         async def read(stall: asyncio.Timeout) -> None:
-            async with aclosing(self._node_calls.call_for_manager(send)) as responses:
+            async with self._on(from_node_id, self._node_calls.call_for_manager(send)) as responses:
                 async for response in responses:
                     await pieces.put(response.data)
                     if not stall.expired():
@@ -73,7 +84,9 @@ class NodeLink:
             try:
                 async with asyncio.timeout(limits.standby_stall_s) as stall, asyncio.TaskGroup() as group:
                     group.create_task(read(stall), name="snapshot of a volume")
-                    async with aclosing(self._node_calls.call_with_input(requests())) as responses:
+                    async with self._on(
+                        to_node_id, self._node_calls.call_with_input(requests())
+                    ) as responses:
                         async for _ in responses:
                             pass
             except ExceptionGroup as errors:  # in Python 3.11.2, `except*` would wrap the error again

@@ -123,7 +123,9 @@ class StandbyPlanner:
             )
             reasons = "; ".join(text for _, text in able_first[:_OBSTACLES_SHOWN])
             return "", f"no other node can keep it: {reasons or 'add a node'}"
-        return self._room(view, each).choose(each.slots, feasible).id, ""
+        # `--move-volumes` drains a node only after its moves, so the one that a switch has just left comes last.
+        staying = [e for e in feasible if not copies.get_or_new(view, e.id, each.names[0]).retirement]
+        return self._room(view, each).choose(each.slots, staying or feasible).id, ""
 
     def _room(self, view: View, each: StandbySet) -> Room:
         """Return the room that is left for a set. Sets come in the order of their sources."""

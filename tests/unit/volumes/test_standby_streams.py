@@ -7,7 +7,7 @@ from typing import cast
 import pytest
 
 from covey import limits
-from covey.errors import Corrupt, CoveyError, NotFound, Unavailable
+from covey.errors import Corrupt, CoveyError, NotFound, ResourceExhausted, Unavailable
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.standbys_pb2 import SnapshotVolume
 from manager.api.node_calls import NodeCallServer
@@ -71,6 +71,13 @@ def test_a_fault_ends_both_calls_and_the_stream_never_looks_complete(
         asyncio.run(agents.link.transfer(SnapshotVolume(), "a", "b"))
     assert (agents.open, "end_of_input" in agents.received) == (0, False)
     assert agents.sent <= 4 + PIECES_BUFFERED
+
+
+@pytest.mark.parametrize("faulty", ["sender", "receiver"])
+def test_a_full_disk_is_named_by_its_node(faulty: str) -> None:
+    link = Agents(faulty, ResourceExhausted("the disk is full")).link
+    with pytest.raises(ResourceExhausted, match=f"node {faulty}: the disk is full"):
+        asyncio.run(link.transfer(SnapshotVolume(), "sender", "receiver"))
 
 
 def test_slow_whole_copies_hold_up_no_difference() -> None:

@@ -180,6 +180,20 @@ def test_without_btrfs_the_service_runs_on_and_has_a_problem(btrfs: str) -> None
     assert (len(cluster.tasks(id)), cluster.where(id)) == (1, ["c"])
 
 
+@pytest.mark.parametrize("plain", "abc")
+@pytest.mark.parametrize("first", ["db", "partner"])
+def test_new_volumes_begin_on_a_node_with_btrfs(plain: str, first: str) -> None:
+    cluster = StandbyCluster("abc".replace(plain, ""))
+    cluster.create(spec_with(FRESH, ["replicas=4", f"constraint=node.hostname!={plain}"]))
+    cluster.run(1)
+    spec = replace(COVERED, labels={"com.docker.stack.namespace": "shop"})
+    ids = [cluster.create(replace(spec, name="app", standby_ns=0))] if first == "partner" else []
+    ids.append(cluster.create(spec))
+    cluster.run(2)
+    (node,) = {cluster.where(id)[0] for id in ids}
+    assert node != plain
+
+
 def test_data_on_several_nodes_has_no_standby() -> None:
     cluster = StandbyCluster()
     cluster.set_standby(cluster.deploy("db", "replicas=2", mount("data-{{.Task.Slot}}")), INTERVAL_NS)

@@ -151,6 +151,18 @@ def test_a_drain_prefers_the_standby_and_leaves_none_on_the_node(cluster: Switch
     assert (cluster.where(id), cluster.standbys()) == (["b"], {"data": ("b", "")})
 
 
+@pytest.mark.parametrize(("has_btrfs", "chosen"), [(True, "a"), (False, "c")])
+def test_the_node_that_is_being_drained_gets_the_standby_only_if_no_other_can(
+    cluster: SwitchingCluster, has_btrfs: bool, chosen: str
+) -> None:
+    cluster.covered("data")
+    cluster.describe("a", takes_snapshots=has_btrfs)
+    cluster.deploy("load", "replicas=3 constraint=node.hostname==a", mount("other"))
+    cluster.switch(*plan_drain(cluster.tables, "c", {}))
+    cluster.write(lambda draft: StandbyPlanner().plan(draft, cluster.now_ms, cluster.now_ns()))
+    assert cluster.standbys() == {"data": ("b", chosen)}
+
+
 def test_before_a_reboot_only_standbys_with_all_data_are_used(cluster: SwitchingCluster) -> None:
     socket, folder = (Mount(MountKind.BIND, path, path) for path in ("/var/run/docker.sock", "/srv/files"))
     cluster.covered("db", mount("db"), socket)
