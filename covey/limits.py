@@ -504,6 +504,7 @@ standby_differences_at_once = 8  # that it carries beside those
 standby_stall_s = 120.0  # a call for a standby fails if nothing moves for so long
 standby_first_snapshot_s = 900.0  # the same for taking a snapshot, which may first have to copy the volume
 standby_freeze_s = 10.0  # how long a task with several volumes may be frozen for their snapshot
+standby_unfit_retry_s = 900.0  # until a snapshot that did not fit is sent again, unless there is more room
 standby_free_percent = 10  # with less of its disk free, a node takes and receives no snapshots
 standby_free_bytes_max = 5 * 1024**3  # on a large disk, this much is enough
 volume_node_answer_s = 15.0  # for one node to answer; the others do not wait for it

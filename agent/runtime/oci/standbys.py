@@ -66,6 +66,8 @@ class Standbys:
         self._changing = asyncio.Lock()  # held for no stream
         self._busy = list[Path]()  # the folders that streams read
         self._was_used = asyncio.Event()
+        # By volume and parent: how many bytes did not fit, and until when that counts.
+        self._unfit = dict[tuple[str, str], tuple[int, float]]()
         self._is_open = False
         self._images = frozenset[str]()
         self._failures = RepeatFilter()
@@ -209,10 +211,35 @@ class Standbys:
             with self._using(self._folders.data(name, volume.parent_id or id).parent), _disk_errors():
                 await self._locked(begin)
                 await self._require_room()
-                await self._streams.receive(folders[0], pieces, self._require_room)
+                await self._receive_if_it_may_fit(volume, folders[0], pieces)
                 await self._locked(add)
         finally:
             await uncancelled(self._locked(end))
+
+    async def _receive_if_it_may_fit(
+        self, volume: pb.SnapshotVolume, folder: Path, pieces: AsyncIterator[bytes]
+    ) -> None:
+        """A stream has no known size. One that did not fit is not repeated soon: it would fill the disk each time."""
+        key, received = (volume.name, volume.parent_id), 0
+
+        async def counted() -> AsyncIterator[bytes]:
+            nonlocal received
+            async for piece in pieces:
+                received += len(piece)
+                yield piece
+
+        self._unfit = {k: e for k, e in self._unfit.items() if time.monotonic() < e[1]}
+        least, _ = self._unfit.get(key, (0, 0))
+        if least and await asyncio.to_thread(self._lack, least + least // 10):
+            raise ResourceExhausted(
+                f"the snapshot of volume {volume.name} needs more than {data_size(least)}, which the disk of "
+                f"{self._volumes.directory} cannot spare; free some space, or enlarge it"
+            )
+        try:
+            await self._streams.receive(folder, counted(), self._require_room)
+        except ResourceExhausted:
+            self._unfit[key] = received, time.monotonic() + limits.standby_unfit_retry_s
+            raise
 
     async def commit(self, request: pb.CommitStandbys) -> None:
         """See `CommitStandbys`."""
@@ -335,10 +362,10 @@ class Standbys:
             await self._streams.abort(lack)
             await self._locked(give_up)
 
-    def _lack(self) -> ResourceExhausted | None:
+    def _lack(self, needed: int = 0) -> ResourceExhausted | None:
         total, free = subvolumes.total_and_free(self._volumes.directory)
         reserve = min(total * limits.standby_free_percent // 100, limits.standby_free_bytes_max)
-        if free >= reserve:
+        if free - needed >= reserve:
             return None
         return ResourceExhausted(
             f"the disk of {self._volumes.directory} has less than {data_size(reserve)} free, which snapshots leave to "

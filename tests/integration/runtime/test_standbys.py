@@ -464,6 +464,11 @@ async def test_snapshots_fill_neither_disk(
     with pytest.raises(ResourceExhausted, match="leave to tasks"):
         await b.runtime.standbys.receive(volume, a.runtime.standbys.send(volume))
     assert (len(snapshots_of(b)), await standby_files(b)) == (1, {"f": "1"})
+    leave(b, 10)
+    with pytest.raises(ResourceExhausted, match="cannot spare"):
+        await b.runtime.standbys.receive(volume, a.runtime.standbys.send(volume))
+    leave(b, 50)
+    await b.runtime.standbys.receive(volume, a.runtime.standbys.send(volume))
 
     leave(a, 15)
     watching = asyncio.create_task(a.runtime.standbys.run())
