@@ -12,7 +12,7 @@ from typing import NamedTuple, TypeVar
 from covey import limits
 from covey.archives.entry import ArchivedKind, ArchiveEntry
 from covey.archives.tar_headers import END, header
-from covey.errors import CoveyError, FailedPrecondition, Unavailable
+from covey.errors import Corrupt, CoveyError, FailedPrecondition, ResourceExhausted, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
@@ -43,6 +43,10 @@ class MoveStep(NamedTuple):
     total_bytes: int = -1
 
 
+class StandbyNotUpdated(FailedPrecondition):
+    """A move has not begun, because its standby cannot be brought up to date."""
+
+
 class VolumeMover:
     """One move. `volumes` are those of the source by name, and `leftovers` name those that fill the target's disk."""
 
@@ -71,7 +75,11 @@ class VolumeMover:
     ) -> None:
         """Stop the tasks, copy and verify the files, and make the copies count. Whatever fails calls the move off."""
         if self._move.standby_volumes and not self._move.equal_at_ns:
-            await self._transfer_standby(f"updating the standby on {node_name(self._target)}", last=False)
+            standby = f"the standby on {node_name(self._target)}"
+            try:
+                await self._transfer_standby(f"updating {standby}", last=False)
+            except (FailedPrecondition, ResourceExhausted, Corrupt) as error:
+                raise StandbyNotUpdated(f"cannot update {standby}: {error}") from error
         try:
             await self._cluster.begin_volume_move(self._move, warn=warn)
         except (Unavailable, asyncio.CancelledError):

@@ -19,7 +19,7 @@ from covey.cli.wait_for import WaitTarget, stop_target, wait_for
 from covey.client.cluster import ClusterClient, connect, metadata_of
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
-from covey.client.volume_moves import VolumeMover
+from covey.client.volume_moves import StandbyNotUpdated, VolumeMover
 from covey.client.volumes import NodeVolume, find_volumes, volume_from
 from covey.derived.copy_state import OLD, CopyState, copy_state
 from covey.errors import CoveyError, FailedPrecondition, NotFound
@@ -214,7 +214,20 @@ async def _plan(host: Host, names: Sequence[str], target: str, source: str) -> _
 
 
 def _carry_out(host: Host, move: PlannedMove, disks: Mapping[str, Disk], quiet: bool) -> list[WaitTarget]:
-    """Carry out one move, and return the services to wait for."""
+    """Carry out one move, and return the services to wait for. A faulty standby keeps no volume on a full disk."""
+    try:
+        return _attempt(host, move, disks, quiet)
+    except StandbyNotUpdated as error:
+        copying = replace(move, standby_volumes=())
+        if unfit_targets([copying], disks):
+            raise
+        print_warnings(
+            [f"{error}. All files are copied instead, while the tasks are stopped; Ctrl-C cancels"]
+        )
+    return _attempt(host, copying, disks, quiet)
+
+
+def _attempt(host: Host, move: PlannedMove, disks: Mapping[str, Disk], quiet: bool) -> list[WaitTarget]:
     source, target = disks[move.from_node_id], disks[move.to_node_id]
     movers = list[VolumeMover]()
     copied = [name for name in move.volumes if name not in move.standby_volumes]
