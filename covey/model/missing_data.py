@@ -113,14 +113,17 @@ def waiting_text(
     return f"{begin} volume {volume} is on node {node} ({obstacle}); hint: {hint}"
 
 
-def lost_text(service: str, missing: MissingData, wait_ns: int) -> str:
+def lost_text(service: str, missing: MissingData, wait_ns: int, *, has_standby: bool = False) -> str:
     """Say that a task waits for a volume whose files have vanished from its node, and the ways out."""
     volume, node = missing.volume, missing.node_name
+    restore = f"restore a backup (covey volume restore --node {node} {volume} FILE)"
+    if has_standby:
+        restore = f"switch to the standby (covey service recover {service})"
     return (
         f"{_waits(wait_ns)} the files of volume {volume} have vanished from node {node}, or their directory "
         "was replaced (covey volume ls shows which); hint: if you have copied them there, accept them (covey "
-        f"volume use {volume} --node {node}); otherwise mount their disk, or restore a backup (covey volume "
-        f"restore --node {node} {volume} FILE), or start empty (covey service start --empty {service})"
+        f"volume use {volume} --node {node}); otherwise mount their disk, or {restore}, "
+        f"or start empty (covey service start --empty {service})"
     )
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, VolumeLocation, location_id
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
+from covey.model.states import NodeState
 
 from .facts import ProblemFacts
 
@@ -30,13 +31,24 @@ def of_standbys(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         yield _problem(facts, service, copies)
 
 
+def _remedy(facts: ProblemFacts, copy: VolumeLocation) -> str:
+    assert copy.standby is not None, "it is a standby"
+    source, keeper = (facts.view.get(Node, id) for id in (copy.standby.source_node_id, copy.node_id))
+    if source is not None and source.status.state is NodeState.DOWN:
+        if not copy.standby.equal_at_ns:
+            return f"start {node_name(source)}; if it is lost, look in `covey trash ls` for the copy from before a switch"
+    elif keeper is not None and keeper.status.state is NodeState.DOWN:
+        return f"start {node_name(keeper)}; if it is lost, another node gets the standby once it is removed"
+    return "`covey volume ls` shows its state"
+
+
 def _problem(facts: ProblemFacts, service: str, copies: list[VolumeLocation]) -> ClusterProblem:
     worst = min(copies, key=lambda each: (each.standby.equal_at_ns if each.standby else 0, each.name))
     state = worst.standby
     assert state is not None, "it is a standby"
     volumes = f"volume {listed(sorted({each.name for each in copies}))}"
     node = node_name(facts.view.get(Node, worst.node_id) or Node(id=worst.node_id))
-    remedy, detail = "`covey volume ls` shows its state", state.fault
+    remedy, detail = _remedy(facts, worst), state.fault
     if not worst.node_id:
         kind, title = ProblemKind.STANDBY_MISSING, f"Service {service} has no standby"
         cause, detail = f"{volumes} has no standby: {state.fault}", ""

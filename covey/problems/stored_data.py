@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from covey import limits
 from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
+from covey.derived.lost_data import standby_node
 from covey.model.image_copies import available_holders, copies_needed, shortage_words
 from covey.model.names import node_name
 from covey.model.objects import Node, VolumeLocation
@@ -44,6 +45,8 @@ def emptied_volumes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 "check that the node's disk is mounted, or restore a backup: `covey backup ls` lists them"
             )
             if copy.lost:
+                if service and standby_node(facts.view, copy):
+                    remedy = f"mount their disk, or switch to the standby: `covey service recover {service}`"
                 title = f"Volume {copy.name} is missing or was replaced"
                 cause += ", or their directory was replaced, so new tasks wait for them"
                 remedy = (

@@ -47,6 +47,12 @@ def _of_new_standby(view: View, spec: ServiceSpec) -> list[str]:
         ]
     if sum(each.description.takes_snapshots for each in view.all(Node)) < 2:
         return [f"{spec.name} runs without one until two nodes have {need}"]
+    wanted = spec.task.placement.constraints
+    if sum(e.description.takes_snapshots and satisfied(wanted, e) == wanted for e in view.all(Node)) < 2:
+        return [
+            f"{spec.name} runs without one until its constraints ({listed(wanted)}) allow two nodes with Btrfs; it "
+            "needs no constraint to stay with its data"
+        ]
     texts = [f"the tasks that use the volumes of {spec.name} may restart once, in a moment"] if nodes else []
     service = next(iter(view.find(Service, BY_NAME, spec.name)), Service(name=spec.name))
     sharing, covered = VolumeSharing(view, service, spec), {each.source for each in covered_mounts(spec)}

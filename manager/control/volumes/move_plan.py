@@ -291,10 +291,7 @@ def _check_sources(view: View, bundle: VolumeBundle) -> None:
             )
         if text := node_refusal(VOLUME_MOVES, node):
             raise FailedPrecondition(text)
-        if not source.reported:
-            raise FailedPrecondition(
-                f"node {node_name(node)} has not created volume {name} yet; try again once its task has started"
-            )
+        _check_files(view, source, node)
         check_stoppable(view, source)
     for slot in bundle.slots:
         for mount in filter(depends_on_node, local_mounts(slot.group.revision.spec)):
@@ -302,6 +299,18 @@ def _check_sources(view: View, bundle: VolumeBundle) -> None:
                 f"{slot.name} mounts {mount.source}, which has another name on each node; copy it under the name that it "
                 "has on the other node: covey volume backup NAME | covey volume restore --node NODE OTHER_NAME"
             )
+
+
+def _check_files(view: View, source: VolumeLocation, node: Node) -> None:
+    if source.lost and source.claims and has_standby(view, source):
+        raise FailedPrecondition(
+            f"the files of volume {source.name} have vanished from node {node_name(node)}; mount their disk, or "
+            f"switch to the standby: covey service recover {source.claims[0].service}"
+        )
+    if not source.reported:
+        raise FailedPrecondition(
+            f"node {node_name(node)} has not created volume {source.name} yet; try again once its task has started"
+        )
 
 
 def check_not_moving(view: View, name: str) -> None:

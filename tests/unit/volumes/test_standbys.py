@@ -74,6 +74,13 @@ def test_a_new_option_says_what_will_happen(btrfs: str, text: str) -> None:
     assert text in warning
 
 
+def test_a_service_that_is_pinned_to_its_node_is_told_that_it_gets_no_standby() -> None:
+    view = StandbyCluster().tables
+    (warning,) = standby_warnings(view, with_constraints(COVERED, "node.hostname==c"), None)
+    assert "runs without one until its constraints" in warning
+    assert standby_warnings(view, with_constraints(COVERED, "node.hostname!=c"), None) == []
+
+
 def test_a_standby_that_ends_or_is_asked_of_a_container_gets_a_warning() -> None:
     view, without = StandbyCluster().tables, replace(COVERED, standby_ns=0)
     assert "no longer asks for one" in standby_warnings(view, without, COVERED)[0]
@@ -192,6 +199,23 @@ def test_new_volumes_begin_on_a_node_with_btrfs(plain: str, first: str) -> None:
     cluster.run(2)
     (node,) = {cluster.where(id)[0] for id in ids}
     assert node != plain
+
+
+def test_a_node_of_an_earlier_release_needs_an_upgrade_and_not_another_disk() -> None:
+    cluster = StandbyCluster("c")
+    cluster.describe("b", feature_level=6)
+    cluster.add()
+    assert ["upgrade" in text and "node b needs Btrfs" not in text for text in troubles(cluster)] == [True]
+
+
+@pytest.mark.parametrize(("lost", "remedy"), [("c", "covey trash ls"), ("b", "once it is removed")])
+def test_a_loss_before_the_first_copy_is_complete_has_a_remedy(lost: str, remedy: str) -> None:
+    cluster = StandbyCluster("bc")
+    cluster.errors["whole"] = Unavailable("cut off")
+    cluster.add()
+    cluster.set_node(lost, NodeState.DOWN)
+    cluster.keep(2)
+    assert [remedy in e.remedy for e in problems_of(cluster) if e.kind.startswith("standby")] == [True]
 
 
 def test_data_on_several_nodes_has_no_standby() -> None:
@@ -362,6 +386,21 @@ def test_the_source_cannot_be_removed(state: NodeState, remedy: str) -> None:
     cluster.set_node("c", state)
     with pytest.raises(FailedPrecondition, match=remedy):
         cluster.write(lambda draft: remove_node(draft, "c", force=True))
+
+
+def test_all_advice_about_a_vanished_volume_leads_to_its_standby() -> None:
+    cluster = StandbyCluster("bc")
+    id = cluster.add()
+    cluster.volume("c", "data", used=True, lost=True)
+    cluster.crash(id)
+    cluster.keep(10)
+    with pytest.raises(FailedPrecondition, match="covey service recover db"):
+        cluster.begin("b")
+    (task,) = cluster.waiting(id)
+    assert "covey service recover db" in task.status.err
+    assert [
+        "covey service recover db" in e.remedy for e in problems_of(cluster) if e.kind == "data-left"
+    ] == [True]
 
 
 @pytest.mark.parametrize("how", ["off", "removed"])
