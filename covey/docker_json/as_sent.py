@@ -6,6 +6,7 @@ import msgspec
 from msgspec.structs import replace
 
 from covey.model.objects import Revision
+from covey.parse.exposed_ports import single_ports
 
 from .common import DockerPart
 from .container_wording import CPU_FIELDS, is_default_swap, nano_cpus_of, wording_in
@@ -23,7 +24,12 @@ def config_as_sent(own: DockerContainerConfig, revision: Revision) -> DockerCont
     names = {each.partition("=")[0] for each in sent}
     present = {each.partition("=")[0]: each for each in own.Env}
     inherited = (present[name] for name in wording.image_env if name in present and name not in names)
-    return replace(_with_fields(own, wording.config), Env=(*sent, *inherited))
+    shown = _with_fields(own, wording.config)
+    # Docker keeps a number without a protocol as it was sent.
+    ports = (
+        port for key in shown.ExposedPorts for port in ([key] if key.isdecimal() else single_ports([key]))
+    )
+    return replace(shown, Env=(*sent, *inherited), ExposedPorts={each: {} for each in ports})
 
 
 def host_config_as_sent(own: DockerHostConfig, revision: Revision) -> DockerHostConfig:

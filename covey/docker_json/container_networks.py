@@ -16,6 +16,7 @@ from covey.model.objects import Endpoint, Network
 from covey.model.one_offs import follows_docker
 from covey.model.specs import NetworkAttachmentSpec, PortConfig
 from covey.model.states import PublishMode
+from covey.parse.exposed_ports import single_ports
 
 from .common import DockerPart, always
 from .container_wording import ContainerWording, wording_in
@@ -233,7 +234,7 @@ def bindings(container: NodeContainer) -> PortBindings:
     """Return where the container's ports are open now, with those that its image names."""
     wording = wording_in(container.revision)
     exposed = (*container.exposed_ports, *wording.config.get("ExposedPorts", ()))
-    found: PortBindings = dict.fromkeys(map(_with_protocol, exposed))
+    found: PortBindings = dict.fromkeys(single_ports(exposed))
     has_no_network = predefined.kind_of(container.revision.spec.task.networks) == predefined.NONE
     if container.phase is not ContainerStage.RUNNING or has_no_network:
         return {} if follows_docker(container.revision.spec) else found
@@ -257,8 +258,7 @@ def published_ports(container: NodeContainer) -> tuple[DockerPublishedPort, ...]
     found = []
     for name, opened in bindings(container).items():
         number, _, protocol = name.partition("/")
-        # Images can also name ranges, which lists have no form for.
-        inside = int(number) if number.isdecimal() else 0
+        inside = int(number)
         if opened is None:
             found.append(DockerPublishedPort(PrivatePort=inside, Type=protocol or "tcp"))
         else:

@@ -10,6 +10,7 @@ from covey.model.sidecars import CONTAINER
 from covey.model.specs import ContainerSpec, ServiceSpec
 from covey.model.states import HealthState, RestartCondition
 from covey.model.swarm_labels import swarm_labels
+from covey.parse.exposed_ports import single_ports
 
 from .as_sent import config_as_sent, host_config_as_sent
 from .common import NEVER, DockerPart, always, date
@@ -409,7 +410,7 @@ def _config(container: NodeContainer) -> DockerContainerConfig:
     entrypoint, health = container.entrypoint, container.health
     begins = container.argv[: len(entrypoint)] == entrypoint
     command = container.argv[len(entrypoint) :] if begins else container.argv
-    ports = (*container.exposed_ports, *(port_name(each) for each in node_ports(container)))
+    ports = (*single_ports(container.exposed_ports), *(port_name(each) for each in node_ports(container)))
     check = health.check if health is not None else None
     return replace(  # with what the image and the node have made of the spec
         DockerContainerConfig(**to_docker(spec, DockerContainerConfig)),

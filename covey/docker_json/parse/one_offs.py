@@ -34,6 +34,7 @@ from covey.model.template import escaped
 from covey.parse import addresses, mounts, ports
 from covey.parse.container import restart_policy
 from covey.parse.devices import device_of, namespace_mode
+from covey.parse.exposed_ports import single_ports
 from covey.parse.security import security_option
 from covey.validation.user_namespace import userns_mode
 
@@ -369,7 +370,7 @@ def _in_brackets(address: str) -> str:
 def _ports(wanted: DockerContainerCreate, exposed: Sequence[str]) -> tuple[PortConfig, ...]:
     config = wanted.HostConfig
     bound = dict[str, Any](config.PortBindings)
-    for port in (*exposed, *wanted.ExposedPorts) if config.PublishAllPorts else ():
+    for port in (*single_ports(exposed), *wanted.ExposedPorts) if config.PublishAllPorts else ():
         bound.setdefault(port if "/" in port else f"{port}/tcp", None)
     found = list[PortConfig]()
     for port, bindings in bound.items():

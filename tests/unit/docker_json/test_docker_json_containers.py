@@ -93,6 +93,17 @@ def test_a_listed_container() -> None:
     }
 
 
+def test_a_range_of_exposed_ports_is_shown_as_single_ports() -> None:
+    container = replace(WEB, exposed_ports=("80-81/tcp", "53/UDP", "8080:90/tcp", "http/tcp", "1-99999"))
+    found, wanted = (
+        shown(docker_json.inspected_container(container)),
+        ["80/tcp", "81/tcp", "53/udp", "90/tcp"],
+    )
+    assert list(found["Config"]["ExposedPorts"]) == list(found["NetworkSettings"]["Ports"]) == wanted
+    listed = shown(docker_json.listed_container(container, NOW))["Ports"]
+    assert {each["PrivatePort"] for each in listed} == {80, 81, 53, 90}
+
+
 def test_an_inspected_container() -> None:
     found = shown(docker_json.inspected_container(replace(WEB, health=SICK)))
     front = found["NetworkSettings"]["Networks"]["front"]
