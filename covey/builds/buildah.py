@@ -19,12 +19,13 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed
 from covey.parse.build_options import familiar_name, is_remote
 
-from .buildah_steps import BuildahSteps, StageBase
-from .buildah_syntax import REMEDIES, REMEDIES_ON_MANAGER
+from .buildah_steps import BuildahSteps
+from .buildah_syntax import OTHER_BUILDER
 from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, tell
 from .cache_generations import CacheGenerations
 from .contexts import ContextCopy, ignore_rules
 from .dockerfile import BuildStep, Dockerfile, parse
+from .stage_state import StageBase
 
 SETTINGS_VARIABLE = "CONTAINERS_REGISTRIES_CONF"
 _OPEN_FILES = 1_048_576
@@ -62,7 +63,6 @@ class Buildah:
         self._bases = bases
         self._build, self._what, self._folder, self._quiet = build, what, folder, quiet
         self._environment = with_auth_file(environment, folder)
-        self._remedies = REMEDIES_ON_MANAGER if build.for_docker_client else REMEDIES
         if settings := registry_settings(environment, forwards):
             self._environment[SETTINGS_VARIABLE] = self._write("registries.conf", settings)
         self._images, self._stage_ids = dict[tuple[str, str], StageBase](), dict[str, str]()
@@ -97,7 +97,7 @@ class Buildah:
                 self,
                 version,
                 generations,
-                self._remedies,
+                for_docker_client=build.for_docker_client,
             )
             target = steps.add(index)
         except OSError as error:
@@ -131,6 +131,7 @@ class Buildah:
                 tuple(config.get("OnBuild", ())),
                 has_history=bool(described.get("history")),
                 alias=given,
+                user=config.get("User", ""),
             )
         return self._images[name, platform]
 
@@ -166,12 +167,17 @@ class Buildah:
         if build.secrets_of:
             triggers = (each for image in self._images.values() for each in image.triggers)
             options += [f"--secret={each}" for each in build.secrets_of("\n".join((steps.text(), *triggers)))]
-        lacks = (
-            f"buildah {self._version} lacks {listed(steps.lacks, 20)}; {self._remedies}"
-            if steps.lacks
-            else ""
-        )
-        return self._run_build([*build.arguments(), *options, contexts[""]], lacks)
+        return self._run_build([*build.arguments(), *options, contexts[""]], self._remedy(steps))
+
+    def _remedy(self, steps: BuildahSteps) -> str:
+        if steps.lacks:
+            return f"buildah {self._version} lacks {listed(steps.lacks, 20)}; or else {steps.other_builder}"
+        if steps.wildcard_lines:
+            return (
+                f"fix the build error above; if a wildcard of COPY --from (line {listed(steps.wildcard_lines)}) matched "
+                f"nothing, which only Docker allows, remove it, or {steps.other_builder}"
+            )
+        return ""
 
     def _build_remote(self) -> str:
         """Build a context that buildah fetches. Nothing here sees its steps, so none is taken from the cache."""
@@ -183,7 +189,7 @@ class Buildah:
             "files that .dockerignore names; to avoid both, build from a folder"
         )
         options = [*([f"--file={path}"] if path else []), *(["--pull=always"] if build.pull else [])]
-        remedy = f"fix the build error above; if the builder does not support the syntax, {REMEDIES}"
+        remedy = f"fix the build error above; if the builder does not support the syntax, {OTHER_BUILDER}"
         return self._run_build([*build.arguments(), *options, build.context], remedy)
 
     def _run_build(self, arguments: Sequence[str], remedy: str) -> str:

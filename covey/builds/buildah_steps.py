@@ -4,9 +4,9 @@ buildah's cache knows a step by its text, and a COPY also by its files. It overl
 that a RUN mounts, and the configuration of the base image. The name of an ARG is a part of the text, so a step with such
 inputs gets `ARG COVEY_KEY_<their digest>=` before it.
 
-Steps read copies of the contexts. Beyond that only plain cases are rewritten: `--link` is dropped, the targets of mounts
-become absolute, VOLUME goes to the end of its stage, a stage repeats the ARGs of the one that it is built on, and stages
-that the target does not need are left out.
+Steps read copies of the contexts. `buildah_copies` and `buildah_mounts` rewrite what buildah would read in another way.
+Beyond that, `--link` is dropped, WORKDIR creates its folder at once, EXPOSE names single ports, VOLUME goes to the end of
+its stage, a stage repeats the ARGs of the one that it is built on, and stages that the target does not need are left out.
 
 A value that cannot be worked out for certain keeps a `$`. A step whose mount or base depends on one is left as it was
 written, and gets a random key: it is built without the cache.
@@ -18,39 +18,39 @@ import posixpath
 import re
 import uuid
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
 from covey.errors import InvalidArgument
 from covey.io.architecture import architecture
 from covey.model.names import listed
+from covey.parse.exposed_ports import single_ports
 
-from .buildah_syntax import ADDS_GIT, GIT_SOURCE, REMEDIES, Version, lacking
+from .buildah_copies import PREPARED, PreparedFiles, take_sources, through_stage
+from .buildah_mounts import mount_flag, through_links, translated
+from .buildah_syntax import (
+    ADDS_GIT,
+    EXCLUDES,
+    GIT_SOURCE,
+    NEWER_BUILDAH,
+    OTHER_BUILDER,
+    OTHER_BUILDER_ON_MANAGER,
+    Version,
+    lacking,
+)
 from .cache_generations import CacheGenerations
 from .contexts import ContextCopy, ignore_rules
-from .dockerfile import BuildStep, Dockerfile, declared, doubt, expand, read_steps
+from .dockerfile import BuildStep, Dockerfile, declared, expand, mount_options, read_steps
+from .patterns import has_wildcards, is_within
+from .stage_state import StageBase, StageState
 
+_KEEPS_TARGETS: Version = (1, 29)
 _KEEPS_VOLUMES: Version = (1, 37)
 _IMAGE_PREFIXES = ("docker-image://", "container-image://", "docker://")
-_OPTION_NAMES = {"src": "source", "dst": "target", "destination": "target", "readwrite": "rw"}
-
-
-@dataclass(frozen=True, slots=True)
-class StageBase:
-    """What a stage begins with, and what it leaves to those that are built on it. Only an image has an `id`.
-
-    An image that buildah does not know by its name is called by its `alias`.
-    """
-
-    id: str = ""
-    environment: Mapping[str, str] = field(default_factory=dict[str, str])
-    directory: str = "/"
-    volumes: tuple[str, ...] = ()
-    triggers: tuple[str, ...] = ()
-    has_history: bool = True
-    argument_steps: tuple[BuildStep, ...] = ()
-    alias: str = ""
+_PORTS_PER_STEP = 5000  # buildah reads lines of up to 64 KiB
+_VARIABLE_NAME = re.compile(r"\$\{?(\w+)")
 
 
 class BuilderStore(Protocol):
@@ -65,29 +65,12 @@ class BuilderStore(Protocol):
         ...
 
 
-@dataclass(slots=True)
-class _StageState:
-    """A stage while its steps are gone through. `inputs` are those of the next step that the cache overlooks."""
-
-    index: int
-    platform: str
-    has: StageBase
-    escape: str
-    arguments: dict[str, str] = field(default_factory=dict[str, str])
-    inputs: list[object] = field(default_factory=list[object])
-
-    def expand(self, word: str) -> str:
-        return expand(word, self.values()) + doubt(word, self.escape)
-
-    def values(self) -> dict[str, str]:
-        return {**self.arguments, **self.has.environment}
-
-
 class BuildahSteps:
     """The Dockerfile and the contexts for one build. `add` fills them in.
 
     `contexts` are paths or addresses by their names in `from=`; the main one has the empty name, and its copy is `main`.
-    `warnings` say where the image may not be Docker's, and `lacks` why the build may fail.
+    `warnings` say where the image may not be Docker's, and `lacks` why the build may fail. So it does if the wildcards
+    of one of the `wildcard_lines` match nothing.
     """
 
     def __init__(
@@ -100,9 +83,12 @@ class BuildahSteps:
         store: BuilderStore,
         version: Version,
         generations: CacheGenerations | None = None,
-        remedies: str = REMEDIES,
+        *,
+        for_docker_client: bool = False,
     ) -> None:
-        self._remedies = remedies
+        self._for_docker_client = for_docker_client
+        self.other_builder = OTHER_BUILDER_ON_MANAGER if for_docker_client else OTHER_BUILDER
+        self._remedies = f"{NEWER_BUILDAH}, or {self.other_builder}"
         self._file, self._store, self._version, self._platform = dockerfile, store, version, platform
         self._named, self._given, self._generations = contexts, arguments, generations
         automatic = _platform_arguments(platform)
@@ -110,7 +96,8 @@ class BuildahSteps:
         self._lines = [f"# escape={dockerfile.escape}", *map(str, dockerfile.head)]
         self._added = dict[int, StageBase]()
         self._copies = {"": main}
-        self.warnings, self.lacks = list[str](), list[str]()
+        self._prepared = PreparedFiles(main.path.with_name("prepared"))
+        self.warnings, self.lacks, self.wildcard_lines = list[str](), list[str](), list[str]()
         self.can_use_cache = True
 
     def text(self) -> str:
@@ -120,6 +107,7 @@ class BuildahSteps:
     def contexts(self) -> dict[str, str]:
         """Return the contexts, with the copies in the place of folders."""
         others = {name: each for name, each in self._named.items() if not os.path.isdir(each)}
+        others |= {PREPARED: str(self._prepared.path)} if self._prepared.path.exists() else {}
         return others | {name: str(copy.path) for name, copy in self._copies.items()}
 
     def add(self, index: int) -> str:
@@ -141,25 +129,25 @@ class BuildahSteps:
         state.has = replace(state.has, argument_steps=(), triggers=())
         known = len(state.inputs)
         for trigger in read_steps(triggers):
-            self._step(trigger, state)
+            self._trigger(replace(trigger, line=stage.start.line), state)
         self.can_use_cache &= len(state.inputs) == known  # no key can stand before an ONBUILD step
-        lines, last = [f"{start} AS {name}"], list[str]()
+        steps, last = list[BuildStep](), list[BuildStep]()
         for step in (*inherited, *stage.steps):
             changed = self._step(step, state)
             if state.inputs:
                 digest = hashlib.sha256(ascii(state.inputs).encode()).hexdigest()
-                lines.append(f"ARG COVEY_KEY_{digest[:24]}=")
+                steps.append(BuildStep(step.line, "ARG", rest=f"COVEY_KEY_{digest[:24]}="))
                 state.inputs.clear()
-            (last if step.instruction == "VOLUME" and "$" not in step.rest else lines).append(str(changed))
+            (last if step.instruction == "VOLUME" and "$" not in step.rest else steps).extend(changed)
         volumes = (word for step in stage.steps if step.instruction == "VOLUME" for word in step.words())
         self._added[index] = replace(
             state.has, id="", volumes=(*state.has.volumes, *map(state.expand, volumes))
         )
-        self._lines += (*lines, *last)
-        self.lacks += lacking(stage.steps, self._version)
+        self._lines += (f"{start} AS {name}", *map(str, (*steps, *last)))
+        self.lacks += lacking(steps, self._version)
         return name
 
-    def _begin(self, index: int) -> tuple[str, _StageState]:
+    def _begin(self, index: int) -> tuple[str, StageState]:
         """Return the FROM of a stage, without its name."""
         start = self._file.stages[index].start
         written = "".join(start.words()[:1])
@@ -167,13 +155,14 @@ class BuildahSteps:
         platform = (
             "" if own == self._globals["BUILDPLATFORM"] and not self._platform else own or self._platform
         )
-        state = _StageState(
+        state = StageState(
             index, platform, StageBase(), self._file.escape, inputs=[platform] if platform else []
         )
         if "$" in name:  # it may be any stage, or any image
             for earlier in range(index):
                 self.add(earlier)
-            name = written
+            names = _VARIABLE_NAME.findall(" ".join(str(s) for each in self._file.stages for s in each.steps))
+            name, state.has = written, StageBase(unknown=tuple(names))
             state.inputs.append(uuid.uuid4())
         elif (parent := self._stage_called(name, index)) is not None:
             name, state.has = self.add(parent), self._added[parent]
@@ -182,17 +171,30 @@ class BuildahSteps:
             name = state.has.alias or name
             state.inputs.append(state.has.id)
             if not state.has.has_history and self._version < (1, 29):
-                self.lacks.append(f"support for a base image without history (line {start.line})")
+                self.lacks.append(
+                    f"support for a base image without history (line {start.line}: {NEWER_BUILDAH})"
+                )
         elif name in self._named and os.path.isdir(self._named[name]):
-            self.lacks.append(f"FROM with a folder (line {start.line})")
+            self.lacks.append(f"FROM with a folder (line {start.line}: COPY it into FROM scratch)")
         return " ".join(("FROM", *([f"--platform={own}"] if own else []), name)), state
 
-    def _step(self, step: BuildStep, state: _StageState) -> BuildStep:
+    def _trigger(self, step: BuildStep, state: StageState) -> None:
+        """Note what an ONBUILD step of the base reads and sets. buildah runs it as it was written."""
+        if step.instruction in ("COPY", "ADD"):
+            _note_arguments(step, state)
+            if context := self._source(step, state)[1]:
+                take_sources(step, context, state)
+        else:
+            self._step(step, state)
+        self._warn_unchanged(step, state, "it is an ONBUILD step of the base; move it to this stage")
+        self.lacks += lacking([step], self._version)
+
+    def _step(self, step: BuildStep, state: StageState) -> list[BuildStep]:
         """Note what a step reads and sets, and return it as buildah gets it."""
         has, values = state.has, state.values()
         if step.instruction == "RUN":
             self._warn_of_volumes(step, state)
-            return replace(step, flags=tuple(self._mount(flag, state) for flag in step.flags))
+            return self._run(step, state)
         if step.instruction == "ARG":
             outer = {name: self._globals[name] for name in step.words() if name in self._globals}
             found = declared(step, {**outer, **self._given}, values, state.escape)
@@ -202,75 +204,122 @@ class BuildahSteps:
             state.has = replace(
                 has, environment={**has.environment, **both}, argument_steps=(*has.argument_steps, step)
             )
-            return step
-        used = sorted(state.arguments.keys() & re.findall(r"\$\{?(\w+)", str(step)))
-        state.inputs += ((name, state.arguments[name]) for name in used)
+            return [step]
+        _note_arguments(step, state)
         if step.instruction == "ENV":
             state.has = replace(
                 has, environment={**has.environment, **declared(step, {}, values, state.escape)}
             )
         elif step.instruction == "WORKDIR":
-            state.has = replace(has, directory=posixpath.join(has.directory, state.expand(step.rest)))
+            directory = posixpath.join(has.directory, state.expand(step.rest))
+            state.has = replace(has, directory=directory, made=(*has.made, partial(is_within, directory)))
+            return [step, self._prepared.working_directory(step.line, has.user)]
+        elif step.instruction == "USER":
+            state.has = replace(has, user=state.expand(step.rest))
+        elif step.instruction == "EXPOSE":
+            return _exposing(step, state)
         elif step.instruction == "ONBUILD":
             state.has = replace(has, triggers=(*has.triggers, step.rest))
         elif step.instruction == "VOLUME" and "$" in step.rest:
             state.has = replace(has, volumes=(*has.volumes, *map(state.expand, step.words())))
         elif step.instruction in ("COPY", "ADD"):
-            return self._copy(step, state)
-        return step
+            step, context = self._source(step.without("link"), state)
+            steps = self._copy(step, context, state)
+            made = (self._prepared.made_by(each, context, state) for each in steps)
+            state.has = replace(has, made=(*has.made, *made))
+            return steps
+        return [step]
 
-    def _copy(self, step: BuildStep, state: _StageState) -> BuildStep:
-        flags = [each for each in step.flags if each.partition("=")[0] != "--link"]
-        name = expand(step.flag("from"), {**self._globals, **state.arguments})
+    def _copy(self, step: BuildStep, context: ContextCopy | None, state: StageState) -> list[BuildStep]:
+        if context:
+            if (steps := self._prepared.steps(step, context, state)) is not None:
+                return steps
+            take_sources(step, context, state)
+        else:
+            if any(has_wildcards(state.expand(each)) for each in step.sources()):
+                self.wildcard_lines.append(str(step.line))
+            own = f"covey-exclude-{len(self._lines)}"
+            can_exclude = step.flag("exclude") and self._version >= EXCLUDES
+            if can_exclude and (split := through_stage(step, own, state, self._version)):
+                self._lines += (f"FROM scratch AS {own}", str(split[0]))
+                return [split[1]]
+        self._warn_unchanged(
+            step, state, "Covey cannot work out its files; write it without variables and --parents"
+        )
+        return [step]
+
+    def _source(self, step: BuildStep, state: StageState) -> tuple[BuildStep, ContextCopy | None]:
+        """Return a COPY or an ADD with the `--from` that buildah knows, and its context if it reads a folder."""
+        name, context = expand(step.flag("from"), {**self._globals, **state.arguments}), None
         if (index := self._stage_called(name, state.index)) is not None:
-            flags = [f"--from={self.add(index)}" if each.startswith("--from=") else each for each in flags]
-        elif context := self._context_called(name):
-            for source in map(state.expand, step.words()[:-1]):
-                context.take("" if "$" in source else source)
-        elif (image := self._image_called(name)) and (
-            alias := self._store.image(image, state.platform).alias
-        ):
-            flags = [f"--from={alias}" if each.startswith("--from=") else each for each in flags]
+            name = self.add(index)
+        elif not (context := self._context_called(name)) and (image := self._image_called(name)):
+            name = self._store.image(image, state.platform).alias or name
+        flags = (f"--from={name}" if f.startswith("--from=") and "$" not in name else f for f in step.flags)
         if step.instruction == "ADD" and self._version < ADDS_GIT and re.search(GIT_SOURCE, str(step)):
             self.warnings.append(
                 f"line {step.line}: this buildah downloads the address, where Docker clones the repository; "
                 f"{self._remedies}"
             )
-        return replace(step, flags=tuple(flags))
+        return replace(step, flags=tuple(flags)), context
 
-    def _mount(self, flag: str, state: _StageState) -> str:
+    def _warn_unchanged(self, step: BuildStep, state: StageState, reason: str) -> None:
+        """Say how buildah may misread a step that cannot be rewritten."""
+        if step.flag("exclude") and self._version >= EXCLUDES:
+            result = "copy what --exclude names"
+        elif step.instruction != "RUN" and any(
+            each.expands and "\\" in each.text for each in step.documents()
+        ):
+            result = "keep the backslashes of the here-document"
+        elif step.instruction == "WORKDIR" and state.has.user not in ("", "0", "root"):
+            result = "give a new WORKDIR to root"
+        else:
+            return
+        self.warnings.append(f"line {step.line}: buildah may {result}, as {reason}, or {self.other_builder}")
+
+    def _run(self, step: BuildStep, state: StageState) -> list[BuildStep]:
+        found = [(flag, self._mount(flag, state)) for flag in step.flags]
+        mounts, before = [options for _, options in found if options], list[BuildStep]()
+        changed, links = through_links(mounts, state.has)
+        if links and self._version < _KEEPS_TARGETS:
+            mounts, before = changed, [self._prepared.links(step.line, links)]
+        others = (flag for flag, options in found if not options)
+        return [*before, replace(step, flags=(*others, *map(mount_flag, mounts)))]
+
+    def _mount(self, flag: str, state: StageState) -> dict[str, str]:
+        """Return the options of a mount; nothing for a flag that stays as it is."""
         if not flag.startswith("--mount="):
-            return flag
-        pairs = (each.partition("=") for each in state.expand(flag.removeprefix("--mount=")).split(","))
-        options = {"type": "bind"} | {_OPTION_NAMES.get(key, key): value for key, _, value in pairs}
+            return {}
+        options = mount_options(state.expand(flag.removeprefix("--mount=")))
         if "$" in "".join((*options, *options.values())):  # it may be anything
             self._copies[""].take("")
             state.inputs.append(uuid.uuid4())
-            return flag
-        if "target" in options and "$" not in state.has.directory:
-            options["target"] = posixpath.normpath(posixpath.join(state.has.directory, options["target"]))
+            return {}
+        options = translated(options, state.has.directory)
         if options["type"] == "bind":
-            writes = options.pop("rw", "false") != "false"
-            writes |= "false" in (options.pop("ro", ""), options.pop("readonly", ""))
-            source = self._bound(options.pop("from", ""), options.get("source", ""), writes, state)
-            options |= ({"from": source} if source else {}) | ({"rw": ""} if writes else {})
+            name, writes = options.pop("from", ""), bool(options.pop("rw", ""))
+            source = self._bound(name, options.get("source", ""), writes, state)
+            if (context := self._copies.get(source)) and "source" in options:
+                for match in context.find(options["source"], is_literal=True):
+                    options["source"] = match.path or "."
+                if context.leads_out(options["source"]):  # 1.28 would mount the host's files
+                    raise InvalidArgument(
+                        f"the source {options['source']} of a mount points outside the build context; name a path in it"
+                    )
+            options |= ({"from": source} if source else {}) | ({"rw": "true"} if writes else {})
         elif (index := self._stage_called(options.get("from", ""), state.index)) is not None:
             options["from"] = self._built(index)
-        text = ",".join(f"{key}={value}" if value else key for key, value in options.items())
-        return f'--mount="{text}"' if " " in text else f"--mount={text}"
+        return options
 
-    def _bound(self, name: str, source: str, writes: bool, state: _StageState) -> str:
+    def _bound(self, name: str, source: str, writes: bool, state: StageState) -> str:
         """Return the `from=` of a bind mount. What a step may write to is a copy for it alone."""
         own = f"covey-rw-{len(self._copies)}-{len(self._lines)}"
         if context := self._context_called(name):
+            context.check_sent(source)
             if writes:
                 context = ContextCopy(str(context.original), context.rules, self._new_folder())
                 self._copies[name := own] = context
-            state.inputs.append(context.digest(context.take(source)))
-            if context.leads_out(source):  # 1.28 would mount the host's files
-                raise InvalidArgument(
-                    f"the source {source} of a mount points outside the build context; name a path in it"
-                )
+            state.inputs.append(context.digest(context.take(source, is_literal=True)))
             return name
         if (index := self._stage_called(name, state.index)) is not None:
             name = self._built(index)
@@ -290,7 +339,7 @@ class BuildahSteps:
         name = self.add(index)
         return self._store.stage_id(self, name) or name
 
-    def _warn_of_volumes(self, step: BuildStep, state: _StageState) -> None:
+    def _warn_of_volumes(self, step: BuildStep, state: StageState) -> None:
         if state.has.volumes and self._version < _KEEPS_VOLUMES:
             self.warnings.append(
                 f"line {step.line}: this buildah drops what RUN steps change in the VOLUME {listed(state.has.volumes)}, "
@@ -303,7 +352,8 @@ class BuildahSteps:
 
     def _context_called(self, name: str) -> ContextCopy | None:
         if name not in self._copies and os.path.isdir(path := self._named.get(name, "")):
-            self._copies[name] = ContextCopy(path, ignore_rules(path), self._new_folder())
+            rules = ignore_rules(path, only_dockers=self._for_docker_client)
+            self._copies[name] = ContextCopy(path, rules, self._new_folder())
         return self._copies.get(name)
 
     def _image_called(self, name: str) -> str:
@@ -314,6 +364,24 @@ class BuildahSteps:
 
     def _new_folder(self) -> Path:
         return self._copies[""].path.with_name(f"context-{len(self._copies)}")
+
+
+def _note_arguments(step: BuildStep, state: StageState) -> None:
+    used = sorted(state.arguments.keys() & _VARIABLE_NAME.findall(str(step)))
+    state.inputs += ((name, state.arguments[name]) for name in used)
+
+
+def _exposing(step: BuildStep, state: StageState) -> list[BuildStep]:
+    """Return an EXPOSE with single ports. One that has them already, or is not understood, stays as it is."""
+    words = " ".join(map(state.expand, step.words())).split()
+    is_plain = all(re.fullmatch(r"[1-9]\d*(/[a-z]+)?", each) for each in words) and len(words) == len(
+        step.words()
+    )
+    if is_plain or not all("$" not in each and single_ports([each]) for each in words):
+        return [step]
+    ports = single_ports(words)
+    starts = range(0, len(ports), _PORTS_PER_STEP)
+    return [replace(step, rest=" ".join(ports[at : at + _PORTS_PER_STEP])) for at in starts]
 
 
 def _beginning(base_id: str, steps: Sequence[BuildStep]) -> str:

@@ -7,34 +7,49 @@ from .dockerfile import BuildStep
 
 Version = tuple[int, int]
 
-REMEDIES = "install a newer buildah, or build with Docker: COVEY_BUILDER=docker"
-REMEDIES_ON_MANAGER = "install a newer buildah on the manager, or build elsewhere and use `docker load`"
+OTHER_BUILDER = "build with Docker: COVEY_BUILDER=docker"
+OTHER_BUILDER_ON_MANAGER = "build elsewhere and use `docker load`"
+NEWER_BUILDAH = "use the buildah of Debian 13"
 GIT_SOURCE = r"\s(git@|git://|ssh://|https?://\S+\.git[#\s])"
 ADDS_GIT: Version = (1, 38)
+EXCLUDES: Version = (1, 38)
+_OF_DEBIAN_13: Version = (1, 39)
+_NONE: Version = (2, 0)
 
-_SYNTAX: tuple[tuple[str, str, Version], ...] = (
-    ("a here-document", r".*\n", (1, 34)),
-    ("RUN --network", r"RUN .*--network=", (1, 31)),
-    ("RUN --security", r"RUN .*--security=", (2, 0)),
-    ("a secret with env=", r"RUN .*--mount=(?=\S*type=secret)\S*\benv=", (1, 44)),
-    ("--parents", r"COPY .*--parents", (1, 40)),
-    ("--exclude", r"(COPY|ADD) .*--exclude=", (1, 38)),
-    ("--chmod with letters", r"(COPY|ADD) .*--chmod=[ugoa+=-]", (1, 44)),
-    ("ADD --checksum", r"ADD .*--checksum=", (1, 33)),
-    ("ADD --keep-git-dir", r"ADD .*--keep-git-dir", (2, 0)),
-    ("ADD --unpack", r"ADD .*--unpack", (2, 0)),
-    ("ADD of a Git repository", rf"ADD.*{GIT_SOURCE}", ADDS_GIT),
-    ("HEALTHCHECK --start-interval", r"HEALTHCHECK .*--start-interval", (1, 38)),
+_SYNTAX: tuple[tuple[str, str, Version, str], ...] = (
+    ("a here-document", r".*\n", (1, 34), "put the text into a file"),
+    ("RUN --network", r"RUN .*--network=", (1, 31), "give --network to the whole build"),
+    ("RUN --security", r"RUN .*--security=", _NONE, "leave it out"),
+    (
+        "a secret with env=",
+        r"RUN .*--mount=(?=\S*type=secret)\S*\benv=",
+        (1, 44),
+        "write NAME=$(cat /run/secrets/ID) in the command",
+    ),
+    ("--parents for this source", r"COPY .*--parents", (1, 40), "write a COPY for each folder"),
+    (
+        "--exclude for this source",
+        r"(COPY|ADD) .*--exclude=",
+        EXCLUDES,
+        "remove the files in an earlier stage",
+    ),
+    ("--chmod with letters", r"(COPY|ADD) .*--chmod=[ugoa+=-]", (1, 44), "write a number such as 755"),
+    ("ADD --checksum", r"ADD .*--checksum=", (1, 33), "run sha256sum -c"),
+    ("ADD --keep-git-dir", r"ADD .*--keep-git-dir", _NONE, "run git clone"),
+    ("ADD --unpack", r"(COPY|ADD) .*--unpack", _NONE, "run tar to unpack, and use COPY not to"),
+    ("ADD of a Git repository", rf"ADD.*{GIT_SOURCE}", ADDS_GIT, "run git clone"),
+    ("HEALTHCHECK --start-interval", r"HEALTHCHECK .*--start-interval", (1, 38), "leave it out"),
 )
-"""What it is called, how a step with it begins, and from which version on it is not blamed. It refuses no build."""
+"""Its name, how a step with it begins, from which version on it is not blamed, and a remedy. It refuses no build."""
 
 
 def lacking(steps: Iterable[BuildStep], version: Version) -> list[str]:
-    """Return what this version of buildah lacks of these steps, each with its first line."""
-    found = dict[str, int]()
+    """Return what this version of buildah lacks of these steps, each with its first line and a remedy."""
+    found = dict[str, str]()
     for step in steps:
         text = " ".join((step.instruction, *step.flags, "" if step.instruction == "RUN" else step.rest))
-        for name, pattern, since in _SYNTAX:
+        for name, pattern, since, instead in _SYNTAX:
             if version < since and re.match(pattern, text + ("\n" if step.body else "")):
-                found.setdefault(name, step.line)
-    return [f"{name} (line {line})" for name, line in found.items()]
+                newer = f", or {NEWER_BUILDAH}" if since <= _OF_DEBIAN_13 else ""
+                found.setdefault(name, f"{name} (line {step.line}: {instead}{newer})")
+    return list(found.values())

@@ -32,7 +32,7 @@ class Builder:
     """
 
     program: str
-    environment: Mapping[str, str]
+    environment: Mapping[str, str] = field(repr=False)
     base_ids: set[str] = field(default_factory=set[str])
 
     def build(

@@ -1,6 +1,7 @@
 """What a builder is told, and how its process is run and ended."""
 
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -9,6 +10,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import IO
 
@@ -133,11 +135,12 @@ def run_builder(
 
     Its output goes to standard error; if `quiet`, only when it fails. `answer` takes its standard output.
     """
+    is_buildah = argv[0] == "buildah" and shutil.which("buildah", path=environment.get("PATH"))
     with tempfile.TemporaryFile() as held:
         output = held if quiet else sys.stderr
         try:
             process = subprocess.Popen(
-                argv,
+                [*_with_own_mounts(), *argv] if is_buildah else argv,
                 stdin=None if reads_input else subprocess.DEVNULL,
                 stdout=answer or output,
                 stderr=output,
@@ -153,6 +156,21 @@ def run_builder(
             held.seek(0)
             sys.stderr.write(held.read().decode(errors="replace"))
     return code
+
+
+@cache
+def _with_own_mounts() -> tuple[str, ...]:
+    """Return the command that runs buildah in a mount namespace, which the kernel clears when buildah ends.
+
+    buildah leaves some stages mounted, and all of them if it is killed. Whoever may not create the namespace cannot
+    mount on the host either: buildah then makes one itself.
+    """
+    if not (program := shutil.which("unshare", path=os.defpath)):
+        return ()
+    prefix = (program, "--mount", "--propagation=slave")
+    return (
+        () if subprocess.run([*prefix, "/bin/true"], capture_output=True, check=False).returncode else prefix
+    )
 
 
 def _end(process: subprocess.Popen[bytes]) -> None:

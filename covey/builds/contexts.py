@@ -3,62 +3,29 @@
 import hashlib
 import os
 import posixpath
-import re
 import shutil
 import stat
-from collections.abc import Iterator, Sequence
-from fnmatch import fnmatchcase
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
-from covey.errors import FailedPrecondition, InvalidArgument
+from covey.errors import FailedPrecondition
+
+from .patterns import IgnoreRules, has_wildcards, name_pattern, path_parts
 
 _MAX_LINKS = 40  # in one path, as in Linux
-_PATTERN_PIECE = re.compile(r"\*\*/?|\[(?:\\.|[^\]\\])+\]|\\.|.")
 
 
 class IncompleteContext(FailedPrecondition):
     """A build needs more than the paths that its Dockerfile names. It can be repeated with the whole context."""
 
 
-class IgnoreRules:
-    """The patterns of a `.dockerignore`. The last one that matches a path, or a folder above it, decides."""
+@dataclass(frozen=True, slots=True)
+class SourceMatch:
+    """What a source calls `name` is at `path`, which has no links."""
 
-    def __init__(self, text: str = "", source: str = ".dockerignore") -> None:
-        self._rules = list[tuple[re.Pattern[str], bool]]()
-        self._exceptions = list[str]()  # of each, what comes before its first wildcard
-        for line in text.removeprefix("\ufeff").splitlines():
-            if line.startswith("#") or not (pattern := line.strip().removeprefix("!").strip()):
-                continue
-            pattern, ignores = posixpath.normpath(pattern).lstrip("/"), not line.strip().startswith("!")
-            try:
-                expression = re.compile("".join(_expression(pattern)) + "(/.*)?", re.DOTALL)
-            except re.error as error:
-                raise InvalidArgument(f"{line!r} in {source} is not a valid pattern: {error.msg}") from error
-            self._rules.append((expression, ignores))
-            if not ignores:
-                self._exceptions.append(re.split(r"[*?[\\]", pattern)[0])
-
-    def ignores(self, path: str) -> bool:
-        """Return whether a path, relative to the context, is left out."""
-        return next((ignores for rule, ignores in reversed(self._rules) if rule.fullmatch(path)), False)
-
-    def ignores_all_in(self, folder: str) -> bool:
-        """Return whether a folder need not be looked into."""
-        inside = f"{folder}/"
-        excepted = any(each.startswith(inside) or inside.startswith(each) for each in self._exceptions)
-        return self.ignores(folder) and not excepted
-
-
-def _expression(pattern: str) -> Iterator[str]:
-    for match in _PATTERN_PIECE.finditer(pattern):
-        piece = match[0]
-        if piece.startswith("**"):
-            is_suffix = match.span() == (0, 2) and not re.search(r"[*?[\\]", pattern[2:])  # as `**.pem`
-            yield ".*" if is_suffix or match.end() == len(pattern) else "(.*/)?"
-        elif piece.startswith("["):
-            yield "[" + piece[1:].replace("[", r"\[")
-        else:
-            yield {"*": "[^/]*", "?": "[^/]"}.get(piece, re.escape(piece[-1]))
+    name: str
+    path: str
 
 
 def ignore_rules(context: str, dockerfile: str = "", *, only_dockers: bool = False) -> list[IgnoreRules]:
@@ -89,27 +56,79 @@ class ContextCopy:
     ) -> None:
         self._named_paths = named_paths
         self.original, self.rules, self.path = Path(original), rules, path
-        self._folders, self._files = {""}, set[str]()
+        self._copy = _FolderCopy(self.original, path)
         path.mkdir()
         self._own = path.parent.stat()  # with TMPDIR in the context, the copies are in it too
 
-    def take(self, source: str) -> list[str]:
-        """Copy a source of COPY or of a mount, which may have wildcards, with what links on its way point at.
+    def check_sent(self, source: str) -> None:
+        """Raise `IncompleteContext` if the original may lack files of a source."""
+        if self._named_paths is not None and "/".join(path_parts(source)) not in self._named_paths:
+            raise IncompleteContext(f"the build needs {source or '.'} of its context, which was not sent")
+
+    def take(self, source: str, *, is_literal: bool = False) -> list[str]:
+        """Copy a source of COPY or of a mount, with the links on its way.
 
         Returns the paths that it consists of. Raises `OSError` and `IncompleteContext`.
         """
-        if self._named_paths is not None and "/".join(_parts(source)) not in self._named_paths:
-            raise IncompleteContext(f"the build needs {source or '.'} of its context, which was not sent")
-        taken = list(self._find("", _parts(source), _MAX_LINKS))
-        for path in taken:
-            self._copy(path)
-        for folder in self._folders:  # afterwards, as they may be read-only
-            shutil.copystat(self.original / folder, self.path / folder)
+        self.check_sent(source)
+        taken = list[str]()
+        for match in self.find(source, taken, is_literal=is_literal):
+            taken += (posixpath.join(match.path, each) for each in self.below(match.path))
+        self._copy.add(taken)
+        shutil.copystat(self.original, self.path)
         return taken
+
+    def copy_to(self, target: Path, folder: str, paths: Iterable[str]) -> None:
+        """Copy paths that are relative to a folder of the original, and the folders above them, into an empty folder."""
+        _FolderCopy(self.original / folder, target).add(paths)
+
+    def matches(self, source: str) -> list[SourceMatch]:
+        """Return what a whole source means. Raises `IncompleteContext`."""
+        self.check_sent(source)
+        return self.find(source)
+
+    def find(
+        self, source: str, way: list[str] | None = None, *, is_literal: bool = False
+    ) -> list[SourceMatch]:
+        """Return what a path with wildcards means, and add all that leads there to `way`.
+
+        As in BuildKit, links are followed before the first wildcard and at the end, but not in between.
+        """
+        parts, way = path_parts(source), [] if way is None else way
+        wild = (at for at, part in enumerate(parts) if has_wildcards(part) or "\\" in part)
+        first = len(parts) if is_literal else next(wild, len(parts))
+        if (start := self._resolve(parts[:first], way)) is None:
+            return []
+        found = [("/".join(parts[:first]), start)]
+        for pattern in map(name_pattern, parts[first:]):
+            found = [
+                (posixpath.join(name, each), posixpath.join(path, each))
+                for name, path in found
+                for each in self._names_in(path)
+                if pattern.fullmatch(each)
+            ]
+        ends = (
+            (name, path if path == start else self._resolve(path.split("/"), way)) for name, path in found
+        )
+        return [SourceMatch(name, path) for name, path in ends if path is not None]
+
+    def below(self, folder: str, enters: Callable[[str], bool] = bool) -> Iterator[str]:
+        """Yield all in a folder that is not ignored, relative to it. Links are not followed."""
+        waiting = self._names_in(folder)[::-1]
+        while waiting:
+            path = posixpath.join(folder, inner := waiting.pop())
+            if self._is_kept(path):
+                yield inner
+            if enters(inner):
+                waiting += (f"{inner}/{each}" for each in reversed(self._names_in(path)))
+
+    def is_folder(self, path: str) -> bool:
+        """Return whether a path of the original is a folder, and no link to one."""
+        return not path or stat.S_ISDIR(self.mode(path))
 
     def leads_out(self, source: str) -> bool:
         """Return whether this host would follow a link from a source that was taken to a file outside the copy."""
-        return not Path(os.path.realpath(self.path.joinpath(*_parts(source)))).is_relative_to(
+        return not Path(os.path.realpath(self.path.joinpath(*path_parts(source)))).is_relative_to(
             self.path.resolve()
         )
 
@@ -127,43 +146,59 @@ class ContextCopy:
                     digest.update(hashlib.file_digest(file, "sha256").digest())
         return digest.hexdigest()
 
-    def _find(self, folder: str, parts: Sequence[str], links: int) -> Iterator[str]:
-        """Yield what `parts` mean in a folder. Without any, that is all in it, and links are not followed."""
-        levels = [self._find_in(folder, parts, links)]
-        while levels:
-            found = next(levels[-1], None)
-            if found is None:
-                levels.pop()
-            elif isinstance(found, str):
-                yield found
-            else:
-                levels.append(self._find_in(*found))
+    def _resolve(self, parts: Sequence[str], way: list[str]) -> str | None:
+        """Follow the links of a path as if the context were the root. Returns None if it is missing or ignored."""
+        path, waiting, links = "", list(reversed(parts)), 0
+        while waiting:
+            if (part := waiting.pop()) in ("", ".", ".."):
+                path = posixpath.dirname(path) if part == ".." else path
+                continue
+            path = posixpath.join(path, part)
+            if links > _MAX_LINKS or not (self._is_kept(path) or any(self.below(path))):
+                return None
+            way.append(path)
+            if stat.S_ISLNK(self.mode(path)):
+                target, links = os.readlink(self.original / path), links + 1
+                path = "" if target.startswith("/") else posixpath.dirname(path)
+                waiting += reversed(target.split("/"))
+        return path
 
-    def _find_in(
-        self, folder: str, parts: Sequence[str], links: int
-    ) -> Iterator[str | tuple[str, Sequence[str], int]]:
-        """Yield the matches in one folder and, instead of recursing, the arguments for further folders."""
-        for name in sorted(os.listdir(self.original / folder)):
-            if parts and name != parts[0] and not fnmatchcase(name, parts[0].replace("[^", "[!")):
-                continue
-            path = posixpath.join(folder, name)
-            status = (self.original / path).lstat()
-            if stat.S_ISSOCK(status.st_mode) or os.path.samestat(status, self._own):
-                continue
-            if is_kept := not any(each.ignores(path) for each in self.rules):
-                yield path
-            if stat.S_ISDIR(status.st_mode):
-                if not any(each.ignores_all_in(path) for each in self.rules):
-                    yield path, parts[1:], links
-            elif stat.S_ISLNK(status.st_mode) and is_kept and parts and links:
-                target = posixpath.join("/", folder, os.readlink(self.original / path), *parts[1:])
-                yield "", _parts(target), links - 1
+    def _names_in(self, path: str) -> list[str]:
+        if not self.is_folder(path) or (path and any(each.ignores_all_in(path) for each in self.rules)):
+            return []
+        return sorted(os.listdir(self.original / path))
+
+    def _is_kept(self, path: str) -> bool:
+        return bool(self.mode(path)) and not any(each.ignores(path) for each in self.rules)
+
+    def mode(self, path: str) -> int:
+        """Return the mode of a path; 0 if it is missing, or is never copied."""
+        try:
+            status = os.lstat(f"{self.original}/{path}")
+        except (FileNotFoundError, NotADirectoryError):
+            return 0
+        return 0 if stat.S_ISSOCK(status.st_mode) or os.path.samestat(status, self._own) else status.st_mode
+
+
+class _FolderCopy:
+    """Copies single paths of one folder into another, each once."""
+
+    def __init__(self, source: Path, target: Path) -> None:
+        self._source, self._target = source, target
+        self._folders, self._files = set[str](), set[str]()
+
+    def add(self, paths: Iterable[str]) -> None:
+        for path in paths:
+            missing = [path]
+            while missing[-1] and missing[-1] not in self._folders and missing[-1] not in self._files:
+                missing.append(posixpath.dirname(missing[-1]))
+            for each in reversed(missing[:-1]):
+                self._copy(each)
+        for folder in self._folders:  # afterwards, as they may be read-only
+            shutil.copystat(self._source / folder, self._target / folder)
 
     def _copy(self, path: str) -> None:
-        if path in self._folders or path in self._files:
-            return
-        self._copy(posixpath.dirname(path))
-        source, target = self.original / path, self.path / path
+        source, target = self._source / path, self._target / path
         status = source.lstat()
         if not os.access(target.parent, os.W_OK):
             target.parent.chmod(0o700)
@@ -177,8 +212,3 @@ class ContextCopy:
             os.mknod(target, status.st_mode, status.st_rdev)
             shutil.copystat(source, target)
         self._files.add(path)
-
-
-def _parts(source: str) -> list[str]:
-    """Split a path. `..` cannot leave the context."""
-    return [part for part in posixpath.normpath(f"/{source}").split("/") if part]

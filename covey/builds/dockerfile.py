@@ -13,10 +13,11 @@ from covey.model.names import listed
 _DIRECTIVE = re.compile(r"\s*#\s*(\w+)\s*=\s*(\S+)\s*")
 _WORD = r"""(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|\S)+"""
 _FLAG = re.compile(rf"(--{_WORD})\s*")
-_HERE_DOCUMENT = re.compile(r"""<<(-?)[ \t]*["']?([\w.-]+)["']?|"(?:\\.|[^"\\])*"|'[^']*'""")
+_HERE_DOCUMENT = re.compile(r"""<<(-?)[ \t]*(["'\\]?)([\w.-]+)["']?|"(?:\\.|[^"\\])*"|'[^']*'""")
 _VARIABLE = r"\$(?P<bare>\w+)|\$\{(?P<name>\w+)(?P<modifier>(?:[^{}]|\{[^{}]*\})*)\}"
 _PIECE = re.compile(rf"""\\(?P<escaped>.)|'(?P<single>[^']*)'|"(?P<double>(?:\\.|[^"\\])*)"|{_VARIABLE}""")
 _QUOTED_PIECE = re.compile(rf"""\\(?P<escaped>["$\\])|{_VARIABLE}""")
+_TEXT_PIECE = re.compile(rf"\\(?P<escaped>.)|(?P<special>\$(?:\d+|[-@*#?$!]))|{_VARIABLE}|\$\{{", re.DOTALL)
 _MOUNT_OPTIONS = {
     "src": "source",
     "dst": "target",
@@ -24,6 +25,15 @@ _MOUNT_OPTIONS = {
     "readwrite": "rw",
     "readonly": "ro",
 }
+
+
+@dataclass(frozen=True, slots=True)
+class HereDocument:
+    """The text after a `<<NAME`. It `expands` variables unless the name is quoted."""
+
+    name: str
+    text: str
+    expands: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +56,31 @@ class BuildStep:
     def flag_values(self, name: str) -> list[str]:
         """Return the values of a flag that may be repeated."""
         return [each.partition("=")[2] for each in self.flags if each.startswith(f"--{name}=")]
+
+    def is_set(self, name: str) -> bool:
+        """Return whether a flag that needs no value is on."""
+        return f"--{name}" in self.flags or self.flag(name).lower() == "true"
+
+    def without(self, *names: str) -> "BuildStep":
+        """Return the step without these flags."""
+        return replace(self, flags=tuple(f for f in self.flags if f[2:].partition("=")[0] not in names))
+
+    def sources(self) -> list[str]:
+        """Return the sources of a COPY or an ADD, except its here-documents."""
+        if not self.body:
+            return self.words()[:-1]
+        return re.findall(_WORD, _HERE_DOCUMENT.sub(lambda each: "" if each[3] else each[0], self.rest))[:-1]
+
+    def documents(self) -> Iterator[HereDocument]:
+        """Yield the here-documents."""
+        start = 0
+        for dash, quote, name in _HERE_DOCUMENT.findall(self.rest):
+            lines = [line.lstrip("\t") if dash else line for line in self.body[start:]]
+            if name and name in lines:
+                yield HereDocument(
+                    name, "".join(f"{each}\n" for each in lines[: lines.index(name)]), not quote
+                )
+                start += lines.index(name) + 1
 
     def words(self) -> list[str]:
         """Return what follows the flags, be it a JSON list or words. Words keep their quotes."""
@@ -161,7 +196,7 @@ def _step(line: int, text: str) -> BuildStep:
 def _here_documents(step: BuildStep, following: Sequence[str]) -> tuple[str, ...]:
     end = 0
     if step.instruction in ("RUN", "COPY", "ADD", "ONBUILD"):
-        for dash, name in _HERE_DOCUMENT.findall(step.rest):
+        for dash, _, name in _HERE_DOCUMENT.findall(step.rest):
             lines = [line.lstrip("\t") if dash else line for line in following] if name else []
             if name in lines[end:]:  # else it is the shell's `<<`, as in $((1<<2))
                 end = lines.index(name, end) + 1
@@ -176,9 +211,9 @@ def is_address(source: str) -> bool:
 def mount_options(text: str) -> dict[str, str]:
     """Return the options of a `--mount`, each by one of its names. One without `=` is true."""
     pairs = (each.partition("=") for each in text.split(","))
-    return {"type": "bind"} | {
-        _MOUNT_OPTIONS.get(key.lower(), key.lower()): value if sign else "true" for key, sign, value in pairs
-    }
+    # `U` and `Z` are buildah's own.
+    named = ((key if len(key) == 1 else key.lower(), value if sign else "true") for key, sign, value in pairs)
+    return {"type": "bind"} | {_MOUNT_OPTIONS.get(key, key): value for key, value in named}
 
 
 def expand(word: str, values: Mapping[str, str], pieces: re.Pattern[str] = _PIECE) -> str:
@@ -201,6 +236,23 @@ def expand(word: str, values: Mapping[str, str], pieces: re.Pattern[str] = _PIEC
         return known[sign] if is_certain else f"{match[0]}({value},{other})"
 
     return pieces.sub(piece, word)
+
+
+def expand_text(text: str, values: Mapping[str, str]) -> str | None:
+    """Put in the variables of a here-document, in which quotes mean nothing; None if one of them is not certain."""
+    is_certain = True
+
+    def piece(match: re.Match[str]) -> str:
+        nonlocal is_certain
+        if match["escaped"] or match["special"]:
+            return match["escaped"] or ""
+        value = expand(re.sub(r"""(\\.)|["']""", lambda each: each[1] or f"\\{each[0]}", match[0]), values)
+        is_required = (match["modifier"] or "").startswith(("?", ":?"))
+        is_certain &= "$" not in value and (bool(value) or not is_required)
+        return value
+
+    expanded = _TEXT_PIECE.sub(piece, text)
+    return expanded if is_certain else None
 
 
 def doubt(word: str, escape: str) -> str:

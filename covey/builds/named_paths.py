@@ -12,6 +12,7 @@ from contextlib import suppress
 from covey.errors import InvalidArgument
 
 from .dockerfile import BuildStep, Dockerfile, declared, doubt, expand, is_address, mount_options, parse
+from .patterns import has_wildcards
 
 _UNKNOWN = "$?"
 _MISREAD_BY_CLIENTS = re.compile(r"[$\\]|^[!\s]|\s$|^$")  # or the whole context, or not worked out
@@ -79,12 +80,13 @@ class _Reading:
         elif step.instruction == "ONBUILD":
             self.is_certain = False
         elif step.instruction in ("COPY", "ADD"):
-            sources = (value(each) for each in step.words()[:-1] if not (step.body and each.startswith("<<")))
+            sources = map(value, step.sources())
             reads += ((value(step.flag("from")), each) for each in sources if not is_address(each))
         elif step.instruction == "RUN":
             for options in (mount_options(value(each)) for each in step.flag_values("mount")):
                 self.is_certain &= "$" not in "".join((*options, options["type"]))
-                if options["type"] == "bind" or options.get("from"):
+                if options["type"].lower() == "bind" or options.get("from"):
+                    self.is_certain &= not has_wildcards(options.get("source", ""))  # a mount has none
                     reads.append((options.get("from", ""), options.get("source", "")))
         for name, source in reads:
             if name:

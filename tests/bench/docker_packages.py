@@ -14,7 +14,7 @@ _OF_THIS_RELEASE = (
     "libnetfilter-conntrack3", "libnfnetlink0",
 )  # fmt: skip
 _OF_DEBIAN_13 = ("docker.io", "docker-cli", "docker-compose")
-
+_INSTALL = ("install", "--download-only", "--no-install-recommends")
 _CLIENTS = ("docker-cli", "docker-buildx", "docker-compose")
 
 
@@ -25,8 +25,12 @@ def unpacked() -> Path:
 
 def current() -> Path:
     """Return the folder with the Docker of Debian 13, and with all programs and libraries that it depends on."""
-    install = ("install", "--download-only", "--no-install-recommends")
-    return _folder("docker-debian13", lambda folder: _download_current(folder, *install, *_OF_DEBIAN_13))
+    return _folder("docker-debian13", lambda folder: _download_current(folder, *_INSTALL, *_OF_DEBIAN_13))
+
+
+def current_buildah() -> Path:
+    """Return the folder with the buildah of Debian 13, and with all that it depends on."""
+    return _folder("buildah-debian13", lambda folder: _download_current(folder, *_INSTALL, "buildah"))
 
 
 def current_clients() -> Path:

@@ -11,8 +11,9 @@ Flags = Mapping[str, str | tuple[str, ...]]
 class Case:
     """`change` is a shell command in the context, and `then` replaces `flags`. `../more` and `../token` exist.
 
-    `base` is a Dockerfile in the context that is built first, as `parent`. `old` is what Covey says if buildah 1.28
-    cannot give Docker's image. `docker` and `buildah` say why Docker 20.10, or a current buildah alone, is no reference.
+    `base` is a Dockerfile in the context that is built first, as `parent`. Covey `says` so if the versions of buildah in
+    `lacking` cannot give Docker's image. If Debian 13's BuildKit lacks the syntax, it builds `same_as`, which by Docker's
+    reference means the same.
     """
 
     dockerfile: str
@@ -21,9 +22,9 @@ class Case:
     flags: Flags = field(default_factory=dict[str, str])
     then: Flags | None = None
     base: str = ""
-    old: str = ""
-    docker: str = ""
-    buildah: str = ""
+    says: str = ""
+    lacking: tuple[str, ...] = ("debian12",)
+    same_as: str = ""
     is_cached: bool = True
 
 
@@ -35,7 +36,8 @@ def edit(old: str, new: str, file: str = "Dockerfile") -> str:
     return f"sed -i 's|{old}|{new}|' {file}"
 
 
-TOO_NEW = "it lacks the syntax"
+DEBIANS = ("debian12", "debian13")
+ALL = (*DEBIANS, "newest")
 MORE: Flags = {"build_context": ("more=../more",)}
 SECRETS = "mkdir certs; echo s >.env; echo s >certs/site.pem; echo c >certs/list; "
 
@@ -51,7 +53,6 @@ CASES = {
     ),
     "ENV that reads what it sets": Case(
         "FROM base\nENV abc=src\nENV abc=in def=$abc\nRUN --mount=type=bind,target=/$def cp /src/a /$def-$abc",
-        docker="it expands no variables in mounts",
     ),
     "ENV that reads what it sets, in COPY": Case("FROM base\nENV f=a\nENV f=d g=$f\nCOPY $g /$f"),
     "two arguments in a line": argument("FROM base\nARG U=u V\nENV E=$U$V"),
@@ -64,7 +65,6 @@ CASES = {
         "",
         flags={"label": ("l=1",)},
         then={"label": ('m="$a" \\ b\nc', "e=")},
-        buildah="it expands variables in labels",
     ),
     "owner": Case("FROM base\nCOPY --chown=11:11 a d /to/", edit("11:11", "12:12")),
     "mode": Case("FROM base\nCOPY --chmod=600 a /", edit("600", "755")),
@@ -85,7 +85,6 @@ CASES = {
     "mount without ignored files": Case(
         "FROM base\nRUN --mount=type=bind,target=/src cp -r /src /app",
         files=SECRETS + "printf '.env\\n**/*.pem\\n' >.dockerignore",
-        buildah="its mounts show ignored files",
     ),
     "mount that is written to": Case(
         "FROM base\nRUN --mount=type=bind,target=/src,rw rm -r /src/d && touch /src/made && ls /src >/seen\n"
@@ -94,9 +93,7 @@ CASES = {
     "relative mount": Case(
         "FROM base\nWORKDIR /app\nRUN --mount=type=bind,source=a,target=a \\\n  # why\n  cp a installed"
     ),
-    "mount without a type": Case(
-        "FROM base\nARG S=d\nRUN --mount=src=$S,dst=/s cp /s/b /b", "echo 2 >d/b", docker=TOO_NEW
-    ),
+    "mount without a type": Case("FROM base\nARG S=d\nRUN --mount=src=$S,dst=/s cp /s/b /b", "echo 2 >d/b"),
     "mounted stage": Case(
         "FROM base AS one\nCOPY a /out/\nFROM base\nRUN --mount=type=bind,from=one,source=/out,target=/in cp /in/a /"
     ),
@@ -115,7 +112,6 @@ CASES = {
         "FROM base\nRUN --mount=type=bind,from=more,target=/in cp /in/m /\nCOPY --from=more m /copied",
         "echo 2 >../more/m",
         flags=MORE,
-        docker=TOO_NEW,
     ),
     "cache and secret": Case(
         "FROM base\nCOPY a /\nRUN --mount=type=cache,target=/cache --mount=type=secret,id=t "
@@ -126,7 +122,6 @@ CASES = {
         "FROM base AS unused\nRUN false\nFROM base AS Build\nCOPY a /\nFROM scratch AS app\n"
         "COPY --from=build /a /\nFROM base\nRUN false",
         flags={"target": "app"},
-        buildah="it tells Build from build",
     ),
     "changed base": Case(
         "FROM parent\nRUN echo $E >/e", edit("old", "new", "Base"), base="FROM base\nENV E=old"
@@ -146,19 +141,72 @@ CASES = {
     "volume of the base": Case(
         "FROM parent\nRUN echo x >/data/added",
         base="FROM base\nRUN mkdir /data\nVOLUME /data",
-        old="drops what RUN steps change in the VOLUME /data",
+        says="drops what RUN steps change in the VOLUME /data",
     ),
-    "link": Case("FROM base\nCOPY --link a /to/", docker=TOO_NEW),
+    "link": Case("FROM base\nCOPY --link a /to/"),
     "here-documents": Case(
         "FROM base\nCOPY a /\nRUN <<EOF\ncp /a /b\necho from >>/b\nEOF\nCOPY <<EOF /c\nFROM text\nEOF",
-        old="lacks a here-document (line 3)",
-        docker=TOO_NEW,
+        says="lacks a here-document (line 3:",
     ),
-    "here-document that is not needed": Case(
-        "FROM base AS dev\nRUN <<EOF\nfrom x\nEOF\nFROM base\nCOPY a /", docker=TOO_NEW
+    "here-document that is not needed": Case("FROM base AS dev\nRUN <<EOF\nfrom x\nEOF\nFROM base\nCOPY a /"),
+    "parents": Case(
+        "FROM base\nCOPY --parents a **/b d/./e/* /to/",
+        files="mkdir d/e; touch b d/c d/e/b",
+        same_as="FROM base\nCOPY a b /to/\nCOPY d/b /to/d/\nCOPY d/e /to/d/e\nCOPY d/e /to/e",
     ),
-    "parents": Case("FROM base\nCOPY --parents a d/b /to/", old="lacks --parents (line 2)", docker=TOO_NEW),
+    "parents of a stage": Case(
+        "FROM base AS one\nCOPY a /s/\nFROM base\nCOPY --from=one --parents /s/a /to/",
+        says="lacks --parents for this source (line 4:",
+        lacking=DEBIANS,
+        same_as="FROM base\nCOPY a /to/s/",
+    ),
+    "exclusions": Case(
+        "FROM base\nADD --exclude=b --exclude=*.md a* d /to/",
+        edit("=b", "=var"),
+        "mkdir d/var; touch d/var/x a.md d/key; tar cf a.tar d; echo d/key >.dockerignore",
+        same_as="FROM base\nADD a a.tar d/b /to/",
+    ),
+    "exclusions of a stage": Case(
+        "FROM base AS one\nCOPY . /s\nFROM base\nCOPY --from=one --exclude=b /s/link /to\n"
+        "COPY --from=one --exclude=x /s/a /file",
+        edit("=b", "=var"),
+        "mkdir d/var; touch d/var/x; ln -s d link",
+        says="lacks --exclude for this source (line 4:",
+        same_as="FROM base\nCOPY d/b /to/\nCOPY a /file",
+    ),
+    "wildcards without a match": Case(
+        "FROM base\nCOPY .npmrc* /no/\nCOPY x* a /one\nCOPY y* /to/", "touch y"
+    ),
+    "wildcard without a match in a stage": Case(
+        "FROM base\nCOPY a /\nCOPY --from=base /x* /to/", says="wildcard of COPY --from (line 3)", lacking=ALL
+    ),
+    "wildcards of Go": Case("FROM base\nCOPY [!a]* d/* /to/", files="touch '!' z 'd/[id].js'"),
+    "owner of WORKDIR": Case(
+        "FROM parent\nWORKDIR /app/x\nCOPY a ./\nRUN mkdir made\nWORKDIR /bin\nUSER root\nWORKDIR /srv\n"
+        "COPY --chown=node a .\nUSER 7\nWORKDIR last\nUSER unknown\nWORKDIR /u",
+        base="FROM base\nUSER node",
+    ),
+    "ranges of ports": argument(
+        "FROM base\nARG V\nEXPOSE $V 53/UDP 10000-20000/udp", "80-82", "81-83 8080:90"
+    ),
+    "options of mounts": Case(
+        "FROM base\nARG TARGETVARIANT\nWORKDIR /src\nRUN --mount=type=bind,source=. "
+        "--mount=type=cache,id=$TARGETVARIANT,target=/c,sharing=private --mount=type=tmpfs,target=/t,size=1MB "
+        "--mount=type=secret,target=/run/t,required cat a /run/t >/a && stat -fc %b /t >/size",
+        flags={"secret": ("id=t,src=../token",)},
+    ),
+    "files under mounts": Case(
+        "FROM base\nCOPY . /app\nRUN --mount=type=cache,target=/app/d/new --mount=type=tmpfs,target=/app/d "
+        "--mount=source=d/b,target=/app/a --mount=source=a,target=/app/new ls /app/d >/seen; cat /app/a >>/seen"
+    ),
+    "copied here-document": argument("FROM base\nARG V\nCOPY <<EOF /f\n\\$HOME '$V' \\\\\nEOF"),
+    "what Debian 13 lacks": Case(
+        "FROM base\nCOPY --chmod=+x a /\nADD --unpack=false a /b",
+        says="ADD --unpack (line 3: run tar",
+        lacking=ALL,
+        same_as="FROM base",
+    ),
     "no network": Case(
-        "FROM base\nCOPY a /\nRUN --network=none cp /a /b", old="lacks RUN --network (line 3)", docker=TOO_NEW
+        "FROM base\nCOPY a /\nRUN --network=none cp /a /b", says="lacks RUN --network (line 3:"
     ),
 }

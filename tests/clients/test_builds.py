@@ -1,139 +1,57 @@
-"""What Covey builds, from the cache after a change, equals what a current buildah and Docker build without a cache."""
+"""What Covey builds, from the cache after a change, equals what BuildKit builds without a cache.
 
-import asyncio
-import hashlib
+`COVEY_COMPARED_DOCKERFILES` sets the number of random Dockerfiles, and `COVEY_E2E_SEED` repeats them.
+"""
+
 import json
 import os
-import posixpath
 import shutil
 import subprocess
-import tarfile
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+import sys
+from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from covey.builds.buildah_export import export_image
-from covey.builds.builder import Builder, find_builder
+from covey.builds.builder import Builder
 from covey.builds.builder_process import Build, work_folder
-from covey.client.image_exports import archive_of
+from covey.builds.named_paths import named_paths
 from covey.errors import FailedPrecondition
-from covey.images.archives.reading import ArchivedImage, plain_layer
-from devcluster.cluster_config import DevClusterConfig
-from tests.bench.docker_packages import unpacked
-from tests.bench.docker_swarm import docker_hosts
+from covey.images.archives.reading import plain_layer
+from tests.clients.builders import (
+    Builders,
+    contents,
+    differences,
+    in_memory,
+    mounts_in,
+    run,
+    started_builders,
+)
 from tests.clients.dockerfiles import CASES, Case, Flags
-from tests.support.docker_api.real_programs import HOW_TO_INSTALL, program
-from tests.support.images.buildah import private_buildah
-from tests.support.waiting import TIMEOUT_S
+from tests.clients.random_dockerfiles import RandomBuild, keep_only
+from tests.support.runs.campaign import SEED
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
-DEBIANS_BUILDAH = "/usr/bin/buildah"
-BASE = 'FROM scratch\nCOPY busybox /bin/\nRUN ["/bin/busybox", "--install", "-s", "/bin"]\nENV PATH=/bin\n'
-CURRENT_SETTINGS = """
-[containers]
-netns = "host"  # so that it leaves no bridge or firewall rule on this machine
-default_ulimits = ["nofile=1024:1024", "nproc=4096:4096"]  # its own are above what a container may have
-[engine]
-helper_binaries_dir = ["{prefix}/lib/podman"]
-"""
-SETTINGS = (
-    "Env", "Cmd", "Entrypoint", "User", "WorkingDir", "ExposedPorts", "Volumes", "Labels", "Healthcheck", "Shell",
-    "StopSignal", "OnBuild",
-)  # fmt: skip
-MOUNT_TARGETS = ("/src", "/in", "/cache")
-OF_THE_RUNTIME = ("dev", "etc", "proc", "run", "sys")
-"""Builders differ in which of their own mount points they leave in an image."""
-
-
-@dataclass(frozen=True)
-class Builders:
-    old: Builder
-    current: Builder
-    docker: Builder
-
-
-def run(*argv: str | Path, folder: Path | None = None, environment: Mapping[str, str] | None = None) -> str:
-    done = subprocess.run(
-        argv, cwd=folder, env=environment, capture_output=True, text=True, timeout=4 * TIMEOUT_S, check=False
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+RANDOM_DOCKERFILES = int(os.environ.get("COVEY_COMPARED_DOCKERFILES", "12"))
 
 
 @pytest.fixture(scope="module")
-def builders(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Builders]:
-    folder, current = tmp_path_factory.mktemp("builders"), program("buildah")
-    assert " 1.28." not in run(current, "--version"), f"a current buildah is needed. {HOW_TO_INSTALL}"
-    (folder / "containers.conf").write_text(CURRENT_SETTINGS.format(prefix=current.parents[1]))
-    (folder / "base").mkdir()
-    (folder / "base/Dockerfile").write_text(BASE)
-    shutil.copy(program("busybox"), folder / "base")
-    with docker_hosts(DevClusterConfig(managers=1, workers=0), unpacked()) as host:
-        docker = {
-            "PATH": f"{unpacked()}/usr/bin:{os.environ['PATH']}",  # this client needs no plugin for BuildKit
-            "DOCKER_HOST": f"unix://{host.paths.home('m1')}/docker.sock",
-            "DOCKER_CONFIG": str(folder / "docker"),
-            "DOCKER_BUILDKIT": "1",
-            "COVEY_BUILDER": "docker",
-        }
-        own = (
-            private_buildah(folder / "old", program=DEBIANS_BUILDAH),
-            private_buildah(folder / "current", program=str(current))
-            | {"CONTAINERS_CONF": str(folder / "containers.conf")},
-            docker,
-        )
-        made = Builders(*(find_builder({**os.environ, **each}) for each in own))
-        for builder in (made.old, made.current, made.docker):
-            builder.build(Build(str(folder / "base"), ("base",)), "base", None, quiet=True)
+def module_builders(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Builders]:
+    with in_memory(tmp_path_factory.mktemp("builders")) as folder, started_builders(folder) as made:
         yield made
-    shutil.rmtree(folder)
 
 
-async def save(image: ArchivedImage, archive: Path) -> None:
-    await asyncio.to_thread(archive.write_bytes, b"".join([piece async for piece in archive_of([image])]))
-
-
-def contents(builder: Builder, image_id: str, archive: Path) -> dict[str, Any]:
-    """Return the files and the configuration of an image, without times, history and the builder's label."""
-    with work_folder() as folder:
-        if builder.program == "docker":
-            builder.export(folder, "save", f"--output={archive}", image_id)
-        else:
-            image_of_buildah = export_image(builder, image_id, {}, folder)
-            assert image_of_buildah.image.config.digest.endswith(image_id)
-            asyncio.run(save(image_of_buildah, archive))
-    files = dict[str, object]()
-    with tarfile.open(archive) as image:
-        (manifest,) = json.load(image.extractfile("manifest.json") or pytest.fail("no manifest"))
-        config = json.load(image.extractfile(manifest["Config"]) or pytest.fail("no configuration"))["config"]
-        for name in manifest["Layers"]:
-            with tarfile.open(fileobj=image.extractfile(name)) as layer:
-                _apply(layer, files)
-    archive.unlink()
-    if builder.program == "docker":  # 20.10 leaves the empty targets of mounts in the image
-        files = {path: each for path, each in files.items() if path not in MOUNT_TARGETS}
-    config["Labels"] = {k: v for k, v in (config.get("Labels") or {}).items() if k != "io.buildah.version"}
-    config["Env"], config["WorkingDir"] = sorted(config["Env"]), config.get("WorkingDir") or "/"
-    return files | {key: config[key] for key in SETTINGS if config.get(key)}
-
-
-def _apply(layer: tarfile.TarFile, files: dict[str, object]) -> None:
-    for member in layer:
-        path = posixpath.normpath(f"/{member.name}")
-        folder, name = posixpath.split(path)
-        if name == ".wh..wh..opq" or name.startswith(".wh."):
-            gone = f"{folder}/" if name == ".wh..wh..opq" else f"{posixpath.join(folder, name[4:])}/"
-            for each in [each for each in files if f"{each}/".startswith(gone) and each != folder]:
-                del files[each]
-        elif path.split("/")[1] not in ("", *OF_THE_RUNTIME):
-            data = layer.extractfile(member) if member.isfile() or member.islnk() else None
-            content = data.read() if data else member.linkname.encode()
-            shown = content if len(content) < 80 else hashlib.sha256(content).hexdigest()
-            files[path] = (member.isdir(), oct(member.mode & 0o7777), member.uid, member.gid, shown)
+@pytest.fixture
+def builders(module_builders: Builders) -> Iterator[Builders]:
+    """buildah reads all of its images for each step, so they are removed after a test."""
+    yield module_builders
+    assert not mounts_in(module_builders.folder)
+    for each in module_builders.buildahs().values():
+        run("sh", "-ec", "buildah rm --all; buildah rmi --prune", environment=each.environment)
 
 
 def by_covey(builder: Builder, case: Case, context: Path, flags: Flags) -> str:
@@ -143,14 +61,13 @@ def by_covey(builder: Builder, case: Case, context: Path, flags: Flags) -> str:
 
 
 def alone(builder: Builder, case: Case, context: Path, flags: Flags) -> str:
-    """Build without Covey and without a cache, in a copy, as buildah may write to it."""
-    copy = shutil.copytree(context, context.with_name(builder.program), symlinks=True)
-    argv = [
-        builder.program,
-        "build",
-        "--no-cache",
-        *(["--format=docker"] if builder.program == "buildah" else []),
-    ]
+    """Build without Covey and without a cache."""
+    copy, argv = (
+        shutil.copytree(context, context.with_name("alone"), symlinks=True),
+        ("docker", "build", "--no-cache"),
+    )
+    if case.same_as:
+        (copy / "Dockerfile").write_text(case.same_as)
     if case.base:
         run(*argv, "--tag=parent", "--file=Base", ".", folder=copy, environment=builder.environment)
     words = Build(".", flags=flags).arguments()
@@ -181,13 +98,14 @@ def test_a_build_after_a_change_gives_the_image_of_a_build_without_cache(
     (context / "Base").write_text(f"{case.base}\n")
     run("sh", "-ec", case.files, folder=context)
     monkeypatch.chdir(context)
-    tried = {"buildah 1.28": builders.old, "current buildah": builders.current, "docker": builders.docker}
-    if case.docker:
-        del tried["docker"]
-    if case.old:
-        said = what_is_said(tried.pop("buildah 1.28"), case, context) + capfd.readouterr().err
-        assert case.old in said
-        assert "install a newer buildah, or build with Docker: COVEY_BUILDER=docker" in said
+    tried = builders.buildahs() | (
+        {"docker": builders.docker} if case.flags else {}
+    )  # it gets only flags from Covey
+    for key in case.lacking if case.says else ():
+        said = what_is_said(tried.pop(key), case, context) + capfd.readouterr().err
+        assert case.says in said
+        assert "build with Docker: COVEY_BUILDER=docker" in said
+        assert key == "debian12" or "Debian 13" not in said
     first = {key: by_covey(each, case, context, case.flags) for key, each in tried.items()}
 
     run("sh", "-ec", case.change, folder=context)
@@ -196,22 +114,39 @@ def test_a_build_after_a_change_gives_the_image_of_a_build_without_cache(
     third = {key: by_covey(each, case, context, flags) for key, each in tried.items()}
     assert third == second or not case.is_cached, "an unchanged build must give the same image"
     assert listing(context) == before
-    assert case.old or first["buildah 1.28"] != second["buildah 1.28"]
+    assert all(first[key] != second[key] for key in tried)
 
-    built = {key: contents(each, second[key], archive) for key, each in tried.items()}
-    references = [
-        each for each, why in ((builders.docker, case.docker), (builders.current, case.buildah)) if not why
-    ]
-    assert references
-    for reference in references:
-        wanted = contents(reference, alone(reference, case, context, flags), archive)
-        for key, image in built.items():
-            differ = {
-                at: (image.get(at), wanted.get(at))
-                for at in {*image, *wanted}
-                if image.get(at) != wanted.get(at)
-            }
-            assert not differ, f"Covey with {key}, and {reference.program} alone: {differ}"
+    wanted = contents(builders.docker, alone(builders.docker, case, context, flags), archive)
+    differ = {key: differences(contents(each, second[key], archive), wanted) for key, each in tried.items()}
+    assert not any(differ.values()), json.dumps(differ, indent=1)
+
+
+@pytest.mark.parametrize("number", range(RANDOM_DOCKERFILES))
+def test_a_random_dockerfile_gives_the_image_of_buildkit(
+    builders: Builders, number: int, tmp_path: Path
+) -> None:
+    made, archive = RandomBuild(SEED + number, tmp_path), tmp_path / "image.tar"
+    print(f"COVEY_E2E_SEED={SEED + number}\n{made}")
+    wanted = contents(
+        builders.docker, builders.docker.build(made.reference, "app", None, quiet=True), archive
+    )
+    tried, differ = builders.buildahs(), dict[str, object]()
+    del tried["debian12" if made.needs_debian13 else "newest"]
+    for key, each in tried.items():
+        try:
+            differ[key] = differences(
+                contents(each, each.build(made.build, key, None, quiet=True), archive), wanted
+            )
+        except FailedPrecondition as error:
+            differ[key] = str(error)
+    assert not any(differ.values()), json.dumps(differ, indent=1)
+
+    paths = named_paths(made.build.dockerfile_text, made.build.build_arguments({}))
+    assert paths is not None or not made.names_its_paths
+    if paths is not None:
+        keep_only(Path(made.build.context), paths)
+        reduced = builders.debian13.build(replace(made.build, named_paths=paths), "app", None, quiet=True)
+        assert not differences(contents(builders.debian13, reduced, archive), wanted)
 
 
 def what_is_said(builder: Builder, case: Case, context: Path) -> str:
@@ -223,7 +158,7 @@ def what_is_said(builder: Builder, case: Case, context: Path) -> str:
     return ""
 
 
-@pytest.mark.parametrize("which", ["old", "current"])
+@pytest.mark.parametrize("which", ["debian12", "debian13", "newest"])
 def test_buildah_does_not_write_a_known_layer(builders: Builders, tmp_path: Path, which: str) -> None:
     builder = getattr(builders, which)
     with work_folder() as folder:
@@ -231,3 +166,21 @@ def test_buildah_does_not_write_a_known_layer(builders: Builders, tmp_path: Path
     digest, size = whole.layers[0].digest, whole.layers[0].size_bytes
     assert export_image(builder, "base", {digest: plain_layer(digest, size, b"")}, tmp_path).image == whole
     assert sum(each.stat().st_size for each in tmp_path.glob("layout/blobs/*/*")) < size / 4
+
+
+def test_a_killed_buildah_leaves_no_mounts(builders: Builders, tmp_path: Path) -> None:
+    step = "FROM base\nRUN echo has $((1+1)) begun; sleep 600"
+    script = (
+        "import os; from covey.builds.builder import Build, find_builder; "
+        f"find_builder(os.environ).build(Build('{tmp_path}', dockerfile_text={step!r}), 'app', None, quiet=False)"
+    )
+    said, environment = tmp_path / "said", builders.debian12.environment
+    with (
+        said.open("w") as file,
+        subprocess.Popen([sys.executable, "-c", script], env=environment, stderr=file) as command,
+    ):
+        try:
+            wait_until("the step", lambda: "has 2 begun" in said.read_text())
+            assert not mounts_in(builders.folder)
+        finally:
+            command.terminate()

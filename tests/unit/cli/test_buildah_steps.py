@@ -7,9 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from covey.builds.buildah_steps import BuildahSteps, StageBase
-from covey.builds.contexts import ContextCopy, IgnoreRules, ignore_rules
+from covey.builds.buildah_steps import BuildahSteps
+from covey.builds.contexts import ContextCopy, ignore_rules
 from covey.builds.dockerfile import expand, parse
+from covey.builds.patterns import IgnoreRules
+from covey.builds.stage_state import StageBase
 from covey.errors import InvalidArgument
 
 
@@ -90,7 +92,9 @@ def test_steps_see_a_copy_of_what_they_name_without_ignored_files(machine: Machi
     machine.write("src/a", "src/key.pem", "lib/b", "lib/c", "large")
     machine.write(".dockerignore", text="**.pem")
     (machine.folder / "context/link").symlink_to("lib")
-    steps = machine.steps("FROM a\nCOPY link/b ../s?c /\nRUN --mount=type=bind,target=/s,rw true")
+    steps = machine.steps(
+        "FROM a\nCOPY s?c /\nRUN --mount=src=link/b,dst=/b --mount=type=bind,target=/s,rw true"
+    )
     contexts = steps.contexts()
     assert files(contexts.pop("")) == {"src/a", "lib/b"}
     ((name, own),) = contexts.items()
@@ -126,7 +130,8 @@ def test_the_plain_cases_are_rewritten(machine: Machine) -> None:
         "COPY --link --from=1 a /\nRUN --mount=src=a,dst=a echo $((1<<2))"
     )
     assert machine.plain(text) == [
-        *("FROM a AS one", "ARG V=1", "FROM one AS covey-2", "ARG V=1", "WORKDIR app", "COPY --from=one a /"),
+        *("FROM a AS one", "ARG V=1", "FROM one AS covey-2", "ARG V=1", "WORKDIR app"),
+        *("COPY --from=covey-files empty /", "COPY --from=one a /"),
         *("RUN --mount=type=bind,source=a,target=/srv/app/a echo $((1<<2))", "VOLUME /v"),
     ]
     assert not machine.steps(text).lacks
@@ -135,13 +140,16 @@ def test_the_plain_cases_are_rewritten(machine: Machine) -> None:
 
 def test_what_an_old_buildah_lacks_or_drops_is_said(machine: Machine) -> None:
     machine.base = StageBase("1", volumes=("/data",))
-    text = "FROM a\nRUN tool --network=x\nRUN <<-'A'\n\techo\n\tA\nCOPY --parents a /\n"
+    text = "FROM a\nRUN tool --network=x\nRUN <<-'A'\n\techo\n\tA\nCOPY --from=b --parents a /\n"
     old, new = machine.steps(text), machine.steps(text, (1, 43))
-    assert old.lacks == ["a here-document (line 3)", "--parents (line 6)"]
+    assert old.lacks == [
+        "a here-document (line 3: put the text into a file, or use the buildah of Debian 13)",
+        "--parents for this source (line 6: write a COPY for each folder)",
+    ]
     assert ["line 2" in each and "VOLUME /data" in each for each in old.warnings] == [True]
     assert new.lacks == new.warnings == []
     secret = machine.steps("FROM a\nRUN --mount=type=secret,id=a,env=A true", (1, 43))
-    assert secret.lacks == ["a secret with env= (line 2)"]
+    assert secret.lacks == ["a secret with env= (line 2: write NAME=$(cat /run/secrets/ID) in the command)"]
 
 
 @pytest.mark.parametrize(
@@ -179,3 +187,103 @@ def test_a_mount_follows_no_link_out_of_the_context(machine: Machine) -> None:
     (machine.folder / "context/link").symlink_to(machine.folder)
     with pytest.raises(InvalidArgument, match="link of a mount points outside"):
         machine.steps("FROM a\nRUN --mount=source=link,target=/s true")
+
+
+def copied(steps: BuildahSteps) -> set[str]:
+    """Return the files of a Dockerfile's only COPY, which reads prepared folders."""
+    (step,) = (each for each in parse(steps.text()).stages[0].steps if each.instruction == "COPY")
+    folders = Path(steps.contexts()[step.flag("from")]).glob(step.words()[0])
+    return {name for each in folders for name in files(str(each))}
+
+
+@pytest.mark.parametrize(
+    ("step", "wanted"),
+    [
+        ("COPY --exclude=var --exclude=[[]* app", "a.md lib/var"),
+        ("ADD --exclude=** --exclude=!**/a.md link", "a.md var/a.md"),
+        ("COPY --exclude=*.md ?.*", "b.txt"),
+        ("COPY --parents **/a.md", "a.md app/a.md app/var/a.md"),
+        ("COPY --parents --exclude=var link/./**/a.md ./b.txt", "a.md b.txt"),
+        ("COPY [!a].* none*", "a.md"),
+        ("COPY app/*.js", "[id].js"),
+        (r"COPY app/\\[*", "[id].js"),
+        ("COPY ../up", "up"),
+    ],
+)
+def test_the_files_of_a_copy_are_those_of_buildkit(machine: Machine, step: str, wanted: str) -> None:
+    machine.write("a.md", "b.txt", "app/a.md", "app/[id].js", "app/var/a.md", "app/lib/var", "app/key/a.md")
+    machine.write(".dockerignore", text="app/key")
+    for name, target in {"link": "/app", "deep": "app/lib", "up": "deep/../[id].js"}.items():
+        (machine.folder / "context" / name).symlink_to(target)
+    steps = machine.steps(f"FROM a\n{step} /to/")
+    assert copied(steps) == set(wanted.split())
+    assert steps.lacks == steps.warnings == []
+
+
+@pytest.mark.parametrize("source", ["none", "out/file", "../file", "loop", "key"])
+@pytest.mark.parametrize("flag", ["--parents", "--exclude=x"])
+def test_only_a_wildcard_may_match_nothing(machine: Machine, flag: str, source: str) -> None:
+    machine.write("../file", "key", ".dockerignore", text="key")
+    (machine.folder / "context/out").symlink_to(machine.folder)
+    (machine.folder / "context/loop").symlink_to("loop")
+    assert machine.plain(f"FROM a\nCOPY {source}* /to/") == ["FROM a AS covey-0"]
+    with pytest.raises(InvalidArgument, match=r"line 2 .* is not in the build context"):
+        machine.steps(f"FROM a\nCOPY {flag} {source.replace('loop', 'loop/a')} /to/")
+
+
+@pytest.mark.parametrize(("minor", "pattern"), [(39, "app/var"), (44, "var")])
+def test_exclusions_of_an_image_begin_at_the_source(machine: Machine, minor: int, pattern: str) -> None:
+    steps = machine.steps("FROM a\nCOPY --from=b --exclude=var /srv/app /to", (1, minor))
+    assert steps.text().endswith(f' --exclude={pattern} ["/app", "/to"]\n')
+
+
+def test_a_copied_here_document_is_expanded(machine: Machine) -> None:
+    steps = machine.steps("FROM a\nARG V=1\nCOPY <<-A <<'B' /to/\n\t\\$V '$V' $ $2x\n\tA\n\\$V\nB")
+    written = {each.name: each.read_text() for each in Path(steps.contexts()["covey-files"]).glob("*/*/*")}
+    assert written == {"A": "$V '1' $ x\n", "B": "\\$V\n"}
+
+
+@pytest.mark.parametrize(
+    ("step", "says"),
+    [
+        ("COPY <<A /f\n\\$V ${V%x}\nA", "keep the backslashes"),
+        ("COPY --exclude=${V%x} . /", "copy what --exclude names"),
+        ("ONBUILD COPY --exclude=x . /\nFROM one", "ONBUILD step"),
+        ("USER node\nONBUILD WORKDIR /app\nFROM one", "WORKDIR to root"),
+    ],
+)
+def test_a_step_that_cannot_be_rewritten_gets_a_warning(machine: Machine, step: str, says: str) -> None:
+    (warning,) = machine.steps(f"FROM a AS one\n{step}", (1, 39)).warnings
+    assert says in warning
+
+
+@pytest.mark.parametrize(
+    ("written", "given"),
+    [
+        ("source=.,readonly", "type=bind,source=.,target=/app"),
+        ("type=cache,id=$NONE,dst=c,sharing=private,Z", "type=cache,target=/app/c,sharing=locked,Z"),
+        ("type=tmpfs,target=/t,size=1.5k,rw", "type=tmpfs,target=/t,tmpfs-size=1536"),
+        ("type=secret,target=/run/t,required", "type=secret,target=/run/t,required=true,id=t"),
+    ],
+)
+def test_options_of_mounts_are_translated(machine: Machine, written: str, given: str) -> None:
+    steps = machine.steps(f"FROM a\nWORKDIR /app\nRUN --mount={written} true", (1, 39))
+    assert steps.text().endswith(f"RUN --mount={given} true\n")
+
+
+@pytest.mark.parametrize("flag", ["", "--exclude=x"])
+def test_an_old_buildah_reaches_an_existing_target_through_a_link(machine: Machine, flag: str) -> None:
+    machine.write("d/a")
+    text = f"FROM a\nCOPY {flag} . /app\nRUN --mount=type=cache,dst=/app/d --mount=type=tmpfs,dst=/app/e true"
+    assert machine.plain(text)[-1] == (
+        "RUN --mount=type=cache,target=/.covey-mount-0,id=/app/d --mount=type=tmpfs,target=/app/e true"
+    )
+
+
+def test_a_workdir_is_created_for_its_user_and_ports_are_single(machine: Machine) -> None:
+    machine.base = StageBase("1", user="7")
+    assert machine.plain("FROM a\nWORKDIR /app\nEXPOSE 80\nEXPOSE 1-2/UDP")[2:] == [
+        "COPY --from=covey-files --chown=7 empty ./",
+        "EXPOSE 80",
+        "EXPOSE 1/udp 2/udp",
+    ]

@@ -4,7 +4,7 @@ import posixpath
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from covey.builds.contexts import IgnoreRules
+from covey.builds.patterns import IgnoreRules
 from covey.compose.stack import ComposeWatchRule
 
 _OF_TOOLS = (

@@ -11,7 +11,8 @@ from typing import Any
 from click import echo
 from msgspec.structs import replace
 
-from covey.builds.contexts import IgnoreRules, ignore_rules
+from covey.builds.contexts import ignore_rules
+from covey.builds.patterns import IgnoreRules
 from covey.cli.app import print_notes, print_warnings
 from covey.client.cluster import connect
 from covey.client.manager_connection import open_manager

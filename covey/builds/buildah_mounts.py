@@ -1,0 +1,76 @@
+"""Writes the options of `RUN --mount` as buildah takes them. Pure."""
+
+import posixpath
+import re
+from collections.abc import Mapping, Sequence
+
+from .patterns import is_within
+from .stage_state import StageBase
+
+_FALSE = ("false", "f", "0")
+_SIZE = re.compile(r"(\d+(?:\.\d+)?) ?([kmgt]?)i?b?")
+_HAVE_VALUES = ("id", "source", "from")
+_USUAL_FOLDERS = (
+    "/home", "/mnt", "/opt", "/root", "/srv", "/tmp", "/usr/local", "/usr/src", "/var/log", "/var/tmp",  # noqa: S108
+    "/var/cache/apk", "/var/cache/apt/archives", "/var/lib/apt/lists",
+)  # fmt: skip
+
+
+def translated(given: Mapping[str, str], directory: str) -> dict[str, str]:
+    """Return options with BuildKit's defaults, and buildah's names. `directory` is the WORKDIR."""
+    options = {key: value for key, value in given.items() if value}  # an empty one has its default
+    kind = options["type"] = options.get("type", "bind").lower()
+    if "$" not in directory and ("target" in options or kind not in ("secret", "ssh")):
+        options["target"] = posixpath.normpath(posixpath.join(directory, options.get("target", "")))
+    writes = kind != "bind"
+    for key in [each for each in options if each in ("ro", "rw")]:  # the last one counts
+        writes = (options.pop(key).lower() in _FALSE) == (key == "ro")
+    if kind == "bind" and writes:
+        options["rw"] = "true"
+    elif kind in ("cache", "tmpfs") and not writes:
+        options["ro"] = "true"
+    if sharing := options.get("sharing", "").lower():
+        options["sharing"] = "locked" if sharing == "private" else sharing  # both give a step sole use
+    if kind == "tmpfs" and (size := _SIZE.fullmatch(options.get("size", "").lower())):
+        del options["size"]
+        options["tmpfs-size"] = str(int(float(size[1]) * 1024 ** " kmgt".index(size[2] or " ")))
+    if kind == "secret" and (name := options.pop("source", "") or options.get("id") or options.get("target")):
+        options["id"] = posixpath.basename(name) if name == options.get("target") else name
+    if kind in ("bind", "tmpfs"):
+        options.pop("id", None)
+    return options
+
+
+def through_links(
+    mounts: Sequence[Mapping[str, str]], stage: StageBase
+) -> tuple[list[dict[str, str]], dict[str, str]]:
+    """Return mounts that reach existing targets through links in the root, and the targets of those links by their names.
+
+    After a step, buildah 1.28 removes the target of each mount from the image, in their order, with all that was in it
+    before. Of a link it removes only the link.
+    """
+    links, changed = (
+        dict[str, str](),
+        sorted(map(dict[str, str], mounts), key=lambda each: each.get("target", "")),
+    )
+    for options in changed:
+        if not (target := options.get("target", "")).startswith("/") or target == "/":
+            continue
+        name = next((name for name, above in links.items() if is_within(target, above)), "")
+        is_usual = any(is_within(each, target) for each in (stage.directory, *_USUAL_FOLDERS))
+        if not name and (is_usual or any(made(target) for made in stage.made)):
+            links[name := f".covey-mount-{len(links)}"] = target
+        if name:
+            options["target"] = f"/{name}{target.removeprefix(links[name])}"
+            if options["type"] == "cache":
+                options.setdefault("id", target)
+    return changed, links
+
+
+def mount_flag(options: Mapping[str, str]) -> str:
+    """Return the flag with these options."""
+    text = ",".join(
+        key if value == "true" and key not in (*_HAVE_VALUES, "required") else f"{key}={value}"
+        for key, value in options.items()
+    )
+    return f'--mount="{text}"' if " " in text else f"--mount={text}"
