@@ -13,14 +13,17 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 from covey.client.localhost import LocalhostForwards
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed
 from covey.parse.build_options import familiar_name, is_remote
 
+from .buildah_mounts import LINK_PREFIX
+from .buildah_removals import mount_targets, removed_targets
 from .buildah_steps import BuildahSteps
-from .buildah_syntax import OTHER_BUILDER
+from .buildah_syntax import KEEPS_TARGETS, NEWER_BUILDAH, OTHER_BUILDER
 from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, tell
 from .cache_generations import CacheGenerations
 from .contexts import ContextCopy, ignore_rules
@@ -80,9 +83,9 @@ class Buildah:
         build, path = self._build, self._build.find_dockerfile()
         found = re.search(r"(\d+)\.(\d+)\S*", self._ask("--version"))
         self._version, version = (found[0], (int(found[1]), int(found[2]))) if found else ("", (0, 0))
-        store = json.loads(self._ask("info"))["store"]["GraphRoot"]
+        store = json.loads(self._ask("info"))["store"]
         generations = CacheGenerations(
-            Path(store, "covey-generations"), renews=bool(build.flags.get("no_cache"))
+            Path(store["GraphRoot"], "covey-generations"), renews=bool(build.flags.get("no_cache"))
         )
         try:
             rules = ignore_rules(
@@ -109,7 +112,26 @@ class Buildah:
             tell(f"Warning: the Dockerfile of {self._what}, {each}")
         image_id = self._build_stage(build, steps, target)
         generations.save()
+        if version < KEEPS_TARGETS and mount_targets(steps.text()):
+            self._warn_of_removals(store, image_id.removeprefix("sha256:"), steps)
         return image_id
+
+    def _warn_of_removals(self, store: Mapping[str, Any], image_id: str, steps: BuildahSteps) -> None:
+        history = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])["history"]
+        own = {each for each in mount_targets(steps.text()) if not each.startswith(f"/{LINK_PREFIX}")}
+        try:
+            removed = sorted(own.intersection(removed_targets(store, image_id, history)))
+        except OSError as error:
+            tell(
+                f"Warning: cannot check whether buildah has kept the files under the mounts of {self._what}: {error}"
+            )
+            return
+        if removed:
+            tell(
+                f"Warning: buildah {self._version} has removed {listed(removed, 20)} from {self._what} after a mount "
+                f"there, and Docker keeps it; if the image needs it, mount elsewhere, {NEWER_BUILDAH}, "
+                f"or {steps.other_builder}"
+            )
 
     def image(self, name: str, platform: str) -> StageBase:
         """Return an image of buildah's store, which is pulled if it is missing or the build says so."""

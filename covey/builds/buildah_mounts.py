@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from .patterns import is_within
 from .stage_state import StageBase
 
+LINK_PREFIX = ".covey-mount-"
 _FALSE = ("false", "f", "0")
 _SIZE = re.compile(r"(\d+(?:\.\d+)?) ?([kmgt]?)i?b?")
 _HAVE_VALUES = ("id", "source", "from")
@@ -59,7 +60,7 @@ def through_links(
         name = next((name for name, above in links.items() if is_within(target, above)), "")
         is_usual = any(is_within(each, target) for each in (stage.directory, *_USUAL_FOLDERS))
         if not name and (is_usual or any(made(target) for made in stage.made)):
-            links[name := f".covey-mount-{len(links)}"] = target
+            links[name := f"{LINK_PREFIX}{len(links)}"] = target
         if name:
             options["target"] = f"/{name}{target.removeprefix(links[name])}"
             if options["type"] == "cache":

@@ -34,6 +34,7 @@ from .buildah_syntax import (
     ADDS_GIT,
     EXCLUDES,
     GIT_SOURCE,
+    KEEPS_TARGETS,
     NEWER_BUILDAH,
     OTHER_BUILDER,
     OTHER_BUILDER_ON_MANAGER,
@@ -46,7 +47,6 @@ from .dockerfile import BuildStep, Dockerfile, declared, expand, mount_options, 
 from .patterns import has_wildcards, is_within
 from .stage_state import StageBase, StageState
 
-_KEEPS_TARGETS: Version = (1, 29)
 _KEEPS_VOLUMES: Version = (1, 37)
 _IMAGE_PREFIXES = ("docker-image://", "container-image://", "docker://")
 _PORTS_PER_STEP = 5000  # buildah reads lines of up to 64 KiB
@@ -281,7 +281,7 @@ class BuildahSteps:
         found = [(flag, self._mount(flag, state)) for flag in step.flags]
         mounts, before = [options for _, options in found if options], list[BuildStep]()
         changed, links = through_links(mounts, state.has)
-        if links and self._version < _KEEPS_TARGETS:
+        if links and self._version < KEEPS_TARGETS:
             mounts, before = changed, [self._prepared.links(step.line, links)]
         others = (flag for flag, options in found if not options)
         return [*before, replace(step, flags=(*others, *map(mount_flag, mounts)))]

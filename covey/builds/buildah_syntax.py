@@ -13,6 +13,7 @@ NEWER_BUILDAH = "use the buildah of Debian 13"
 GIT_SOURCE = r"\s(git@|git://|ssh://|https?://\S+\.git[#\s])"
 ADDS_GIT: Version = (1, 38)
 EXCLUDES: Version = (1, 38)
+KEEPS_TARGETS: Version = (1, 29)
 _OF_DEBIAN_13: Version = (1, 39)
 _NONE: Version = (2, 0)
 

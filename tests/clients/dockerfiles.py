@@ -199,6 +199,11 @@ CASES = {
         "FROM base\nCOPY . /app\nRUN --mount=type=cache,target=/app/d/new --mount=type=tmpfs,target=/app/d "
         "--mount=source=d/b,target=/app/a --mount=source=a,target=/app/new ls /app/d >/seen; cat /app/a >>/seen"
     ),
+    "unknown files under mounts": Case(
+        "FROM base\nRUN mkdir -p /x/y /tmp\nRUN --mount=type=cache,target=/x/y --mount=type=tmpfs,target=/new "
+        "--mount=type=tmpfs,target=/tmp true\nCOPY a /",
+        says="has removed /x/y from app",
+    ),
     "copied here-document": argument("FROM base\nARG V\nCOPY <<EOF /f\n\\$HOME '$V' \\\\\nEOF"),
     "what Debian 13 lacks": Case(
         "FROM base\nCOPY --chmod=+x a /\nADD --unpack=false a /b",
