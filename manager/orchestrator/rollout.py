@@ -26,6 +26,7 @@ from covey.derived.slot_key import SlotKey
 from covey.model.objects import Task
 from covey.model.specs import UpdateConfig
 from covey.model.states import TaskState
+from covey.model.volumes import has_members
 
 from . import drain, hand_over, lingering, monitor, rollout_outcome, task_moves
 from .rollout_outcome import config_of
@@ -246,7 +247,9 @@ def _update_order(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[S
 
     Slots in which new tasks failed come last. Before that, those where nothing runs come first, then those whose node is
     drained. In a mass silence, slots on silent nodes wait: their new tasks would all land on the few that still answer.
+    A member on a node that is down does not count as running: to stop another one first could take their quorum.
     """
+    are_members = has_members(ctx.revision.spec)
     ranked: list[tuple[int, bool, bool, Slot]] = []
     for slot in outdated:
         retry = rollout.retries.get(slot.key)
@@ -254,7 +257,9 @@ def _update_order(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[S
             ctx.plan.wake_at(retry.at_ms)
         elif not (rollout.is_busy(slot.key) or any(ctx.plan.keeps_tasks(t.node_id) for t in slot.live)):
             drained = any(task.node_id in ctx.plan.drain_until_ms for task in slot.live)
-            ranked.append((0 if retry is None else retry.attempts, slot.runs, not drained, slot))
+            is_missing = are_members and any(t.node_id and ctx.plan.is_down(t.node_id) for t in slot.live)
+            runs = slot.runs and not is_missing
+            ranked.append((0 if retry is None else retry.attempts, runs, not drained, slot))
     ranked.sort(key=lambda entry: entry[:3])
     return [slot for *_, slot in ranked]
 

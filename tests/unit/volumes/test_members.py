@@ -7,13 +7,14 @@ from msgspec.structs import replace
 
 from covey.derived.stable_revision import stable_revision
 from covey.model.missing_data import data_wait_ns
-from covey.model.objects import KINDS, Endpoint, Node, VolumeLocation
+from covey.model.objects import KINDS, Endpoint, Node, Task, VolumeLocation
 from covey.model.project_data import kept_volume_name, with_kept_volumes
 from covey.model.specs import FOREVER_NS, ClusterSpec, DataWait, ServiceSpec
 from covey.model.states import Availability, NodeState, TaskState, UpdateState
 from manager.control.dryrun.node_plan import plan_node_update
 from manager.control.nodes import update_node
 from manager.control.services.volume_notes import volume_warnings
+from manager.control.volumes.empty_start import start_empty
 from manager.store.tables import Tables
 from manager.store.view import BY_TASK
 from tests.support.planners.cluster_objects import change
@@ -226,3 +227,26 @@ def test_tasks_from_before_the_upgrade_pass_their_addresses_on() -> None:
     cluster.crash(cluster.id)
     cluster.run(10)
     assert cluster.addresses() == cluster.first
+
+
+@pytest.mark.parametrize("lost", "abc")
+@pytest.mark.parametrize("returns", [False, True])
+def test_an_update_begins_with_the_member_whose_node_is_down(lost: str, returns: bool) -> None:
+    """Stopping another one would take the quorum, and the replacement may need the new settings."""
+    cluster = Members()
+    before = {task.id for task in cluster.running(cluster.id) if task.node_id != lost}
+    cluster.set_node(lost, NodeState.DOWN)
+    cluster.run(2)
+    old = {task.id for task in cluster.tables.all(Task)}
+    cluster.change(cluster.id, "image=db:2")
+    cluster.run(10)
+    assert before <= {task.id for task in cluster.running(cluster.id)}
+    if returns:
+        cluster.activate(lost)
+    else:
+        cluster.write(lambda draft: start_empty(draft, cluster.id))
+    cluster.run(30)
+    new = [task for task in cluster.tables.all(Task) if task.id not in old]
+    assert [(task.revision_id, task.status.state) for task in new] == [
+        (cluster.revision(cluster.id).id, TaskState.RUNNING)
+    ] * 3
