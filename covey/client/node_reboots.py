@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from covey.model.objects import Node, NodeReboot
 from covey.model.states import Availability
+from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2, specs_pb2
 from covey.wire.codec import from_message, to_message
@@ -41,6 +42,13 @@ async def plan_reboot(cluster: ClusterClient, node_id: str) -> NodePlan:
         return from_message(answer, NodePlan)
 
     return await retry_on_conflict(ask)
+
+
+async def plan_standby_moves(cluster: ClusterClient, node_id: str) -> tuple[list[PlannedMove], list[str]]:
+    """Return the moves to standbys that spare services a node's reboot, and why its other standbys are not used."""
+    request = pb.PlanVolumeMovesRequest(from_node_id=node_id, standbys_only=True)
+    answer = await cluster.channel.call(ControlService.plan_volume_moves, request)
+    return [from_message(each, PlannedMove) for each in answer.moves], list(answer.notes)
 
 
 def _request(node: Node, availability: Availability, reboot: NodeReboot | None) -> pb.UpdateNodeRequest:

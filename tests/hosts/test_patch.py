@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.hosts.package_source import SOURCE, offer, offer_update, version_of
 from tests.support.hosts.served_tasks import port, until_all_serve
-from tests.support.hosts.systemd_hosts import WEB, Hosts
+from tests.support.hosts.systemd_hosts import TOOLS, WEB, Hosts
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 PATCH = "covey cluster patch root@192.0.2.1 admin@192.0.2.2"
@@ -16,7 +16,7 @@ CREATE = "covey service create --stop-grace-period 1s"
 
 @pytest.fixture(scope="module", autouse=True)
 def cluster(hosts: Hosts, package: Path) -> None:
-    hosts.cluster(package, workers=1, init="--autolock")
+    hosts.cluster(package, workers=1, init="--autolock", btrfs="1G")
     hosts.outside.run(f"{CREATE} --name web --mode global --publish 8080:80 {WEB}")
 
 
@@ -79,7 +79,47 @@ def test_a_pending_reboot_is_advice_and_no_host_reboots_itself(hosts: Hosts) -> 
     assert (done.returncode, "h2 is not rebooted: this command runs on it" in done.stderr) == (1, True), done
 
 
+def with_standby(hosts: Hosts, name: str, options: str = "") -> None:
+    """Create a service on h2 that notes each start and stop in its volume."""
+    script = 'trap "echo stop >>/data/log; exit" TERM; echo $NODE >>/data/log; sleep 9999 & wait'
+    hosts.outside.run(f"""
+        covey volume create --node h2 {name}
+        covey service create --name {name} --standby on --mount source={name},target=/data --restart-delay 1s \
+            --env 'NODE={{{{.Node.Hostname}}}}' {options} {TOOLS} sh -c '{script}'
+    """)
+    hosts.outside.until(f"covey volume ls | grep 'h2 *{name} .*h1, .* behind  '")
+    hosts.outside.until(f"covey exec {name} sh -c 'test -s /data/log && : >/data/log'")
+
+
+def log_of(hosts: Hosts, name: str) -> list[str]:
+    return hosts.outside.run(f"covey exec {name} cat /data/log").split()
+
+
+def test_services_move_to_their_standbys_or_else_wait(hosts: Hosts) -> None:
+    """The first run is killed while `moves` stops for its move. `returns` cannot start on h1."""
+    hosts[1].run("mkdir /srv/uploads")
+    hosts[2].run("mkdir /srv/uploads /srv/settings")
+    with_standby(hosts, "moves")
+    with_standby(hosts, "returns", "--mount type=bind,source=/srv/settings,target=/settings,readonly")
+    with_standby(hosts, "stays", "--mount type=bind,source=/srv/uploads,target=/uploads")
+    plan = patched(hosts, "--reboot --plan")
+    assert "move moves to the standby on h1" in plan
+    assert "moves would have no running task" not in plan
+    assert "the standby of stays is not used: it lacks folder /srv/uploads" in plan
+    assert "stays would have no running task" in plan
+    hosts.outside.run(f"{PATCH} --reboot >patch.log 2>&1 & echo $! >patch.pid")
+    hosts[2].until("grep -rq stop /var/lib/covey/volumes/moves", 600)
+    told = hosts.outside.run("kill -9 $(cat patch.pid); cat patch.log") + patched(hosts, "--reboot")
+    assert "h2: continuing its reboot" in told
+    assert "returns does not start on h1" in told
+    assert log_of(hosts, "moves")[-4:] == ["stop", "h1", "stop", "h2"]
+    assert log_of(hosts, "stays") == log_of(hosts, "returns")[-2:] == ["stop", "h2"]
+    hosts.outside.until("covey volume ls | grep 'h2 *moves .*h1, .* behind  '")
+    hosts.outside.run("covey service rm moves returns stays")
+
+
 def test_a_database_in_an_anonymous_volume_stops_it(hosts: Hosts) -> None:
+    hosts[2].run("touch /run/reboot-required")
     anonymous = "--mount type=volume,target=/var/lib/postgresql/data"
     hosts.outside.run(f"{CREATE} --name db --constraint node.hostname==h2 {anonymous} {WEB}")
     assert "--accept-loss db" in patched(hosts, "--plan", code=1)

@@ -71,7 +71,7 @@ class AnyManager:
                 errors.append(error)
                 await self.aclose()
             else:
-                if errors and not self._has_connected:
+                if not self._has_connected and host != self._hosts[0]:
                     print_notes([f"calling the manager on {host.remote} instead: {errors[0]}"])
                 self.host, self._cluster, self._has_connected = host, cluster, True
                 return cluster

@@ -1,11 +1,12 @@
-"""The reboot of one node: check, drain, reboot, and wait until all serves again.
+"""The reboot of one node: check, move services to their standbys, drain, reboot, and wait until all serves again.
 
-The cluster stores a `NodeReboot` together with the drain, and forgets it at the very end. All that follows can be
+The cluster stores a `NodeReboot` before the first change, and forgets it at the very end. All that follows can be
 repeated, so a second run calls `finish` for a node that has one.
 """
 
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import AsyncIterator, Collection, Mapping
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -34,6 +35,7 @@ from .reboot_rules import (
     tasks_left,
 )
 from .remote_host import RemoteHost
+from .standby_moves import StandbyMoves
 from .system_updates import start_reboot
 from .upgrade_order import is_manager, why_not_back
 
@@ -75,25 +77,50 @@ class Rebooter:
         state = await self.check(node, remote)
         node, name = state.node(node), node_name(node)
         print_warnings(f"while {name} reboots, {each}" for each in quorum_pauses(state, node))
-        await self._prepare_data(state, node)
         reboot = NodeReboot(node.spec.availability, remote.boot_id, dict(serving), self.of_all_hosts)
-        echo(f"{name}: draining")
-        await self._store(node, Availability.DRAIN, reboot)
+        await self._store(node, reboot.availability, reboot)
         await self.finish(node, remote, reboot)
 
-    async def _prepare_data(self, state: ClusterState, node: Node) -> None:
-        """The last step before the drain: what becomes of the data on this node.
+    async def _drain(self, node: Node, remote: RemoteHost, reboot: NodeReboot) -> None:
+        """Move services to their standbys, and only then drain: a move that fails needs the node.
 
-        Volumes and folders stay, and the stored reboot has their tasks wait for them. Other files end with their tasks.
+        Other volumes and folders stay, and the stored reboot has their tasks wait. Other files end with their tasks.
         """
-        lost = lost_databases(state, node)
-        print_warnings(f"{name} loses the files of {title}" for name, title in lost.items())
+        moves = StandbyMoves(self.managers, node, self.timeout_ns)
+        for move in await moves.plan():
+            async with self._still_allowed(node, remote, reboot):
+                pass
+            await moves.carry_out(move, reboot.serving)
+        async with self._still_allowed(node, remote, reboot) as state:
+            lost = lost_databases(state, node)
+            print_warnings(f"{name} loses the files of {title}" for name, title in lost.items())
+            echo(f"{node_name(node)}: draining")
+            await self._store(node, Availability.DRAIN, reboot)
+
+    @asynccontextmanager
+    async def _still_allowed(
+        self, node: Node, remote: RemoteHost, reboot: NodeReboot
+    ) -> AsyncIterator[ClusterState]:
+        """Check again, because moves take time. If that or the block is refused, give the reboot up."""
+        try:
+            state = await self.check(node, remote)
+            _require_reboot(state.node(node))
+            yield state
+        except FailedPrecondition:
+            await self._end(node, reboot)
+            raise
+
+    async def _end(self, node: Node, reboot: NodeReboot) -> None:
+        if (await self.managers.look()).node(node).reboot is not None:
+            await self._store(node, reboot.availability, None)
 
     async def finish(self, node: Node, remote: RemoteHost, reboot: NodeReboot) -> None:
         """Take the steps that are left of a stored reboot."""
         name, has_rebooted = node_name(node), remote.boot_id != reboot.boot_id
         if own := _own_machine(node, remote) * (not has_rebooted):
             raise _refusal(node, own)
+        if not has_rebooted and node.spec.availability is not Availability.DRAIN:
+            await self._drain(node, remote, reboot)
         state = await self.managers.look() if has_rebooted else await self._until_drained(node, reboot)
         # Now, because the only manager cannot tell it while it is locked.
         key = await self.managers.call(ClusterClient.unlock_key) if is_manager(node, state.status) else ""
@@ -109,8 +136,7 @@ class Rebooter:
         ):  # a paused node would not take all of its tasks back
             await self._store(node, Availability.ACTIVE, reboot)
         await self.until_serving(node, reboot.serving)
-        if (await self.managers.look()).node(node).reboot is not None:
-            await self._store(node, reboot.availability, None)
+        await self._end(node, reboot)
 
     async def _until_drained(self, node: Node, reboot: NodeReboot) -> ClusterState:
         """Wait until the node has no tasks. If a quorum loses another member meanwhile, undo the drain."""

@@ -1,11 +1,11 @@
 """What stands against the reboot of a node, what it interrupts, and whether all serves again. Pure."""
 
-from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from covey.client.views import ClusterStatus, ServiceDetail
+from covey.client.views import ClusterStatus, NodePlan, ServiceDetail
 from covey.derived.database_servers import database_server
 from covey.derived.members import serving_slots
 from covey.derived.objects_by_id import ObjectsById
@@ -16,11 +16,15 @@ from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, Task
 from covey.model.specs import Mount, ServiceSpec
+from covey.model.standbys import StandbyStatus
 from covey.model.states import MountKind, TaskState
 from covey.model.storage import storage_at, storage_of
+from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import has_members
 
 from .upgrade_order import blocking_managers, is_manager
+
+_FAILED_STARTS_MAX = 3  # of one slot after a move; one or two may be for lack of another service
 
 
 class ClusterState:
@@ -75,6 +79,16 @@ def not_serving_again(state: ClusterState, before: Mapping[str, int]) -> list[st
     return found
 
 
+def lacking_replicas(state: ClusterState) -> list[str]:
+    """Describe the services that serve with fewer replicas than they should. Global ones count by their tasks."""
+    wanted = {
+        id: len({each.node_id for each in tasks}) if spec.mode.kind.everywhere else spec.mode.replicas
+        for id, (spec, tasks) in state.services.items()
+        if tasks or spec.one_off is None
+    }
+    return not_serving_again(state, wanted)
+
+
 def tasks_left(state: ClusterState, node: Node) -> int:
     """Count the tasks of a node that have not ended."""
     on_node = (task for task in state.tasks if task.node_id == node.id)
@@ -117,6 +131,45 @@ def _members(state: ClusterState, node: Node) -> Iterator[tuple[ServiceSpec, int
 def _belongs_to(task: Task, node: Node) -> bool:
     awaited = awaited_data(task)
     return node.id == (task.node_id if awaited is None else awaited.node_id)
+
+
+def catching_up(standbys: Iterable[StandbyStatus], *, with_faults: bool) -> list[str]:
+    """Name the volumes whose standbys have a node, but are not up to date."""
+    behind = (each for each in standbys if each.node_id and (each.is_late or not each.equal_at_ns))
+    return sorted(each.volume for each in behind if with_faults or not each.fault)
+
+
+def move_text(state: ClusterState, move: PlannedMove) -> str:
+    """Say which services a move takes where."""
+    target = node_name(state.node(Node(id=move.to_node_id)))
+    return f"{listed(_moved_names(state, move))} to the standby on {target}"
+
+
+def _moved_names(state: ClusterState, move: PlannedMove) -> list[str]:
+    return sorted(each.name for id in move.service_ids if (each := state.view.get(Service, id)))
+
+
+def harms_after(state: ClusterState, drain: NodePlan, moves: Sequence[PlannedMove]) -> list[str]:
+    """List what a drain does to the services that these moves leave on its node."""
+    moved = {name for each in moves for name in _moved_names(state, each)}
+    return [harm for each in drain.services if each.name not in moved for harm in each.tasks.harms]
+
+
+def start_failure(
+    state: ClusterState, move: PlannedMove, service_ids: Collection[str], old_tasks: Collection[str]
+) -> str:
+    """Say that one of these services keeps failing on the target of a move; empty if none does."""
+    failures = Counter[tuple[str, int]]()
+    for task in state.tasks:
+        is_new = (
+            task.service_id in service_ids and task.node_id == move.to_node_id and task.id not in old_tasks
+        )
+        if is_new and task.status.state in (TaskState.FAILED, TaskState.REJECTED):
+            failures[slot := (task.service_id, task.slot)] += 1
+            if failures[slot] >= _FAILED_STARTS_MAX and (service := state.view.get(Service, task.service_id)):
+                target = node_name(state.node(Node(id=move.to_node_id)))
+                return f"{service.name} does not start on {target}: {task.status.err}"
+    return ""
 
 
 def lost_databases(state: ClusterState, node: Node) -> dict[str, str]:

@@ -5,18 +5,33 @@ from msgspec.structs import replace
 
 from covey.cli.hosts.reboot_rules import (
     ClusterState,
+    catching_up,
+    harms_after,
+    lacking_replicas,
     lost_databases,
+    move_text,
     not_serving_again,
     quorum_obstacles,
     quorum_pauses,
     serving,
+    start_failure,
     tasks_left,
 )
 from covey.cli.hosts.upgrade_order import why_not_back
-from covey.client.views import ClusterStatus, ManagerStatus, Reachability, ServiceDetail
-from covey.model.objects import MountInspection, Node, Service, Task
+from covey.client.views import (
+    ClusterStatus,
+    ManagerStatus,
+    NodePlan,
+    Plan,
+    Reachability,
+    ServiceDetail,
+    ServicePlan,
+)
+from covey.model.objects import MountInspection, Node, Service, Task, TaskStatus
 from covey.model.specs import Mount
-from covey.model.states import Availability, MountKind, NodeState
+from covey.model.standbys import StandbyStatus
+from covey.model.states import Availability, MountKind, NodeState, TaskState
+from covey.model.volume_moves import PlannedMove
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
 from tests.support.planners.scenario import FRESH, spec_with
 
@@ -163,3 +178,53 @@ def test_a_node_is_back_only_with_another_boot_id() -> None:
     state = look(cluster)
     assert why_not_back(node(state, "c"), state.status, old_boot_id="kernel-1") == "it has not rebooted"
     assert why_not_back(node(state, "c"), state.status, old_boot_id="kernel-0") == ""
+
+
+def test_standbys_are_waited_for_while_they_can_catch_up() -> None:
+    standbys = [
+        StandbyStatus("good", node_id="b", equal_at_ns=1),
+        StandbyStatus("late", node_id="b", equal_at_ns=1, is_late=True),
+        StandbyStatus("new", node_id="b"),
+        StandbyStatus("full", node_id="b", fault="the disk is full"),
+        StandbyStatus("lone", fault="add a node"),
+    ]
+    assert catching_up(standbys, with_faults=True) == ["full", "late", "new"]
+    assert catching_up(standbys, with_faults=False) == ["late", "new"]
+
+
+def test_a_service_that_moves_is_not_planned_to_be_down() -> None:
+    cluster = DataCluster()
+    move = PlannedMove(to_node_id="b", service_ids=(cluster.deploy("db", "", mount("db")), "removed"))
+    drain = NodePlan(tuple(ServicePlan(name=e, tasks=Plan(harms=(f"{e} is down",))) for e in ("db", "wiki")))
+    assert move_text(look(cluster), move) == "db to the standby on b"
+    assert harms_after(look(cluster), drain, [move]) == ["wiki is down"]
+
+
+def test_only_repeated_failures_of_one_slot_since_a_move_undo_it() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy("db", "", mount("db"))
+    state, status = look(cluster), TaskStatus(state=TaskState.REJECTED, err="no such folder")
+    first, *others = (Task(id=each, service_id=id, slot=1, node_id="b", status=status) for each in "123")
+
+    def failure(task: Task) -> str:
+        state.tasks = [task, *others]
+        return start_failure(state, PlannedMove(to_node_id="b"), [id], ["old"])
+
+    assert failure(first) == "db does not start on b: no such folder"
+    for change in (
+        {"id": "old"},
+        {"slot": 2},
+        {"node_id": "a"},
+        {"status": TaskStatus(state=TaskState.SHUTDOWN)},
+    ):
+        assert failure(replace(first, **change)) == ""
+
+
+def test_what_does_not_serve_before_a_run_is_named() -> None:
+    cluster = DataCluster()
+    cluster.only("c")
+    cluster.deploy("db", "", mount("db"))
+    assert lacking_replicas(look(cluster)) == []
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(2)
+    assert lacking_replicas(look(cluster)) == ["db (0 of 1)"]

@@ -1,5 +1,6 @@
 """`covey cluster patch`: updates the system of one host after another through ssh, and reboots those that need it."""
 
+from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, replace
@@ -14,7 +15,14 @@ from covey.cli.hosts.any_manager import AnyManager
 from covey.cli.hosts.node_logins import find_hosts
 from covey.cli.hosts.node_reboot import POLL_S, Rebooter
 from covey.cli.hosts.options import TIMEOUT, logins_argument, skip_option
-from covey.cli.hosts.reboot_rules import ClusterState, quorum_pauses, serving
+from covey.cli.hosts.reboot_rules import (
+    ClusterState,
+    harms_after,
+    lacking_replicas,
+    move_text,
+    quorum_pauses,
+    serving,
+)
 from covey.cli.hosts.remote_host import RemoteHost
 from covey.cli.hosts.system_updates import SystemUpdates, ask_for_reboot, install_updates, list_updates
 from covey.cli.hosts.upgrade_order import in_order, why_not_back
@@ -23,7 +31,7 @@ from covey.cli.options import example
 from covey.cli.plan_option import plan_option
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
-from covey.client.node_reboots import plan_reboot
+from covey.client.node_reboots import plan_reboot, plan_standby_moves
 from covey.client.remote_address import RemoteAddress
 from covey.client.ssh_logins import one_login_per_host
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
@@ -32,6 +40,7 @@ from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.quantity import counted
+from covey.model.volume_moves import PlannedMove
 from covey.version_gate import older_managers, refusal
 from covey.wording.nodes import unfinished_reboot_text
 
@@ -86,8 +95,10 @@ def patch(
     Give a login for each node, as for `covey cluster upgrade`. The leader comes last. Covey's package and Debian's
     release stay as they are.
 
-    A host is drained for its reboot. Tasks with data there wait for it, and --plan names the services that will be
-    down. The next host follows when all that served before serves again. The command stops rather than take a quorum
+    A host is drained for its reboot. Before that, a service moves to its standby, if that is up to date and has all its
+    data. Other tasks with data there wait for the host, and --plan names the services that will be down.
+
+    The next host follows when all that served before serves again. The command stops rather than take a quorum
     that has lost a member, lose a database's files, or reboot the machine on which it runs. Run it again to continue.
     """
     others = [replace(Host.parse(str(each)), user=host.user) for each in logins]
@@ -101,6 +112,7 @@ def patch(
             if begun is not None and not planned:
                 await _resume(rebooter, begun, hosts)
                 hosts = await _find_hosts(rebooter, logins, skipped, None)
+            _warn_of_lacking(await managers.look())
             is_asked = of_all_hosts and not (begun and begun.reboot and begun.reboot.of_all_hosts)
             patches = [await _survey(node, remote, is_asked=is_asked) for node, remote in hosts]
             if planned:
@@ -122,6 +134,16 @@ async def _check_cluster(rebooter: Rebooter) -> ClusterState:
             f"--accept-loss: there is no service {listed(unknown)}; `covey service ls` lists them"
         )
     return state
+
+
+def _warn_of_lacking(state: ClusterState) -> None:
+    if lacking := lacking_replicas(state):
+        print_warnings(
+            [
+                f"not all replicas serve, and the missing ones are not waited for: {listed(lacking)}; if the updates of "
+                "an earlier run are the cause, correct that before you patch more hosts"
+            ]
+        )
 
 
 async def _find_hosts(
@@ -166,6 +188,9 @@ def _in_order(state: ClusterState, patches: Sequence[_HostPatch]) -> list[_HostP
 async def _print_plan(rebooter: Rebooter, patches: Sequence[_HostPatch]) -> int:
     """Returns `REFUSED` if the command would stop at a reboot that is certain."""
     state, code = await rebooter.managers.look(), OK
+    returns = defaultdict[str, list[PlannedMove]](
+        list
+    )  # by node: the moves back of what earlier hosts send there
     for each in _in_order(state, patches):
         node, (packages, kept, needs_reboot) = each.node, each.updates
         installs = (
@@ -178,7 +203,15 @@ async def _print_plan(rebooter: Rebooter, patches: Sequence[_HostPatch]) -> int:
             reboots = "reboot" if needs_reboot else "reboot if they need it" if packages else "no reboot"
         if needs_reboot or packages:
             plan = await rebooter.managers.call(partial(plan_reboot, node_id=node.id))
-            harms = [harm for service in plan.services for harm in service.tasks.harms]
+            moves, unused = await rebooter.managers.call(partial(plan_standby_moves, node_id=node.id))
+            lines += [*(f"before the reboot, move {move_text(state, move)}" for move in moves), *unused]
+            lines += [
+                f"before the reboot, move {move_text(state, move)}, if it has come here"
+                for move in returns[node.id]
+            ]
+            for move in moves:
+                returns[move.to_node_id].append(PlannedMove(to_node_id=node.id, service_ids=move.service_ids))
+            harms = harms_after(state, plan, moves)
             lines += [f"during the reboot, {text}" for text in (*quorum_pauses(state, node), *harms)]
             refusals = rebooter.refusals(state, node, each.remote)
             lines += [f"the command would stop before the reboot: {text}" for text in refusals]

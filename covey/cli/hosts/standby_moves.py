@@ -1,0 +1,103 @@
+"""Moves services to their standbys before their node reboots. One that cannot move stays, and waits for the node."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import partial
+
+from click import echo
+
+from covey import limits
+from covey.cli.app import print_notes, print_warnings
+from covey.cli.commands.volume.moves import switch_to_standby
+from covey.client.cluster import ClusterClient
+from covey.client.node_reboots import plan_standby_moves
+from covey.errors import FailedPrecondition, Refused
+from covey.io.waiting import Poll
+from covey.model.names import listed, node_name
+from covey.model.objects import Node
+from covey.model.quantity import duration_text
+from covey.model.standbys import StandbyStatus
+from covey.model.volume_moves import PlannedMove
+
+from .any_manager import AnyManager
+from .reboot_rules import catching_up, move_text, not_serving_again, start_failure
+
+_POLL_S = 1.0
+_FAULT_S = 45.0  # the leader repeats a failed pass within 30 s
+_KILLED_MOVE_S = 2 * limits.volume_move_lease_ms / 1000
+
+
+@dataclass(frozen=True, slots=True)
+class StandbyMoves:
+    """The moves off one node. Each is planned from the cluster's state, so a second run finds those that are left."""
+
+    managers: AnyManager
+    node: Node
+    timeout_ns: int
+
+    async def plan(self) -> list[PlannedMove]:
+        """Plan the moves, once that of a killed run is cancelled, and standbys have caught up after the last reboot."""
+
+        async def is_moving(cluster: ClusterClient) -> bool:
+            return any(each.move for each in await cluster.list_volume_locations(node_id=self.node.id))
+
+        poll = Poll(_POLL_S, _KILLED_MOVE_S)
+        while await self.managers.call(is_moving) and not poll.expired:
+            await poll.pause()
+        await self._until_caught_up(lambda each: each.source_node_id == self.node.id)
+        moves, notes = await self.managers.call(partial(plan_standby_moves, node_id=self.node.id))
+        print_warnings(notes)
+        return moves
+
+    async def carry_out(self, move: PlannedMove, serving: Mapping[str, int]) -> None:
+        """Make one move, and undo it if those of its services that were `serving` do not serve on the other node."""
+        name, state = node_name(self.node), await self.managers.look()
+        echo(f"{name}: moving {move_text(state, move)}")
+        try:
+            await self.managers.call(partial(switch_to_standby, move=move, quiet=True))
+        except FailedPrecondition as error:
+            print_warnings([f"the move has failed, so its services are down while {name} reboots: {error}"])
+            return
+        wanted = {id: count for id, count in serving.items() if id in move.service_ids}
+        if why := await self._why_not_serving(move, wanted, {each.id for each in state.tasks}):
+            print_warnings([f"{why}; it moves back, and is down while {name} reboots"])
+            await self._move_back(move)
+        else:  # the node should have its standby before it goes down
+            await self._until_caught_up(lambda e: e.node_id == self.node.id and e.volume in move.volumes)
+
+    async def _why_not_serving(
+        self, move: PlannedMove, wanted: Mapping[str, int], old_tasks: set[str]
+    ) -> str:
+        poll = Poll(_POLL_S, self.timeout_ns / 1e9)
+        while lacking := not_serving_again(state := await self.managers.look(), wanted):
+            if failure := start_failure(state, move, wanted, old_tasks):
+                return failure
+            if not await poll.again():
+                return f"{listed(lacking)} does not serve {duration_text(self.timeout_ns)} after its move"
+        return ""
+
+    async def _move_back(self, move: PlannedMove) -> None:
+        async def act(cluster: ClusterClient) -> None:
+            for each in await cluster.plan_volume_moves(move.volumes, self.node.id, move.to_node_id, {}):
+                if each.standby_volumes != each.volumes:
+                    raise FailedPrecondition("the node no longer has its standby")
+                await switch_to_standby(cluster, each, quiet=True)
+
+        try:
+            await self.managers.call(act)
+        except Refused as error:
+            raise FailedPrecondition(
+                f"cannot move volume {listed(move.volumes)} back: {error}\nCorrect the cause, run `covey volume move "
+                f"{' '.join(move.volumes)} --to {node_name(self.node)}`, and then run this command again"
+            ) from error
+
+    async def _until_caught_up(self, is_meant: Callable[[StandbyStatus], bool]) -> None:
+        """Wait for the standbys that are being sent, but only briefly for those with a fault."""
+        poll, patience, told = Poll(_POLL_S, self.timeout_ns / 1e9), Poll(_POLL_S, _FAULT_S), ""
+        while True:
+            standbys = filter(is_meant, await self.managers.call(ClusterClient.list_standbys))
+            names = listed(catching_up(standbys, with_faults=not patience.expired))
+            if not names or not await poll.again():
+                return
+            if told != names:
+                print_notes([f"waiting for the standby of volume {(told := names)}"])
