@@ -49,13 +49,15 @@ def loss_of(view: StoredObjects, node: Node, slot: int, copies: Sequence[VolumeL
     candidates = view.all(BackupSeries) if lineages else ()
     series = [each for each in candidates if not lineages.isdisjoint(each.source.lineage.split("+"))]
     saved = {lineage for each in series for lineage in each.source.lineage.split("+")}
+    by_age = sorted(series, key=lambda each: each.good_at_ns)
+    newest = {(each.source.lineage, each.source.volume): each.good_at_ns for each in by_age}
     return LostData(
         slot,
         node.id,
         node_name(node),
         tuple(each.name for each in copies if each.lineage and each.lineage in saved),
         tuple(sorted(each.id for each in series)),
-        min((each.good_at_ns for each in series if each.good_at_ns), default=0),
+        min(filter(None, newest.values()), default=0),
     )
 
 

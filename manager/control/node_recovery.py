@@ -219,9 +219,10 @@ def plan_recovery(
         for slot, step in restores
     ]
     named = {*(each.slot for each in steps), *(slot for each in switches for slot in each.slots)}
+    providers = {name: step.slot for slot, step in restores if not step.skipped for name in slot.loss.volumes}
     notes = [
         e
-        for e in (*_unplaced(view, lost), *_notes(view, lost))
+        for e in (*_unplaced(view, lost, providers), *_notes(view, lost))
         if e.slot not in named and lost.service in ("", e.service)
     ]
     is_manager = lost.node is not None and NodeRole.MANAGER in (lost.node.role, lost.node.spec.role)
@@ -237,7 +238,9 @@ def _plan_restores(
     slots = lost_slots(view, lost)
     planner = _Planner(Draft(view), lost, {each.name: each for each in all_series}, replaced)
     # A sidecar goes to the node of its main service. A dump comes with all its volumes, so it claims them first.
-    by_need = sorted(slots, key=lambda e: (bool(e.spec.task.network_of), not planner.has_dump(e)))
+    by_need = sorted(
+        slots, key=lambda e: (bool(e.spec.task.network_of), not planner.has_dump(e), planner.is_outdated(e))
+    )
     steps = {
         each.name: planner.step(each) for each in sorted(by_need, key=lambda e: not planner.own_series(e))
     }
@@ -246,13 +249,18 @@ def _plan_restores(
     return [(each, steps[each.name]) for each in sorted(slots, key=lambda each: order.index(each.spec.name))]
 
 
-def _unplaced(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
-    """Name the slots whose tasks still wait for the node. After a restore, the new node may lack room for them."""
+def _unplaced(view: View, lost: LostNode, providers: Mapping[str, str]) -> Iterator[RecoveryStep]:
+    """Name the slots whose tasks still wait for the node. After a restore, the new node may lack room for them.
+
+    `providers` are the slots that get restores, by their volumes.
+    """
     for task in view.all(Task):
         if task.missing_data and (missing := awaited_data(task)) and missing.node_id in lost.ids:
             name = name_of_service(view, task.service_id)
             text = f"there is nothing to restore, but it still waits; `covey service why {name}` shows why"
-            yield RecoveryStep(name, str(task.slot), skipped=text)
+            if provider := providers.get(missing.volume):  # it only reads the volume
+                text = f"its data comes back with that of {provider}"
+            yield RecoveryStep(name, str(task.slot), skipped=text, is_note=bool(provider))
 
 
 def _notes(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
@@ -301,6 +309,12 @@ class _Planner:
         """Tell whether a dump is among them."""
         return any(not each.source.volume for each in self.own_series(slot))
 
+    def is_outdated(self, slot: LostSlot) -> bool:
+        """Tell whether another slot has made a newer backup of a volume that they share."""
+        own = {each.source.volume: _newest_ns(each) for each in self.own_series(slot) if each.source.volume}
+        found = filter(None, map(self._series.get, slot.loss.series))
+        return any(_newest_ns(each) > own[each.source.volume] for each in found if each.source.volume in own)
+
     def step(self, slot: LostSlot) -> RecoveryStep:
         """Plan the step of a slot."""
         step = RecoveryStep(slot.service.name, str(slot.loss.slot))
@@ -333,7 +347,12 @@ class _Planner:
             if text := rejoined_text(self._draft, slot.service.name, missing):
                 return text
         if is_member(slot.spec):
-            return f"it is a member of clustered software; {REPLACE_MEMBER}, then run: {slot.start_empty}"
+            host = "add a host if no node is free for it, " * bool(
+                slot.spec.task.placement.max_replicas_per_node
+            )
+            return (
+                f"it is a member of clustered software; {host}{REPLACE_MEMBER}, then run: {slot.start_empty}"
+            )
         if folders := [each.name for each in slot.waiting if is_folder(each.name)]:
             then = f"; `covey backup ls {slot.service.name}` lists what can be restored then" * bool(
                 slot.spec.backup
@@ -434,6 +453,10 @@ class _Planner:
         if not step.force:
             return ""
         return f"node {step.node_name} has other data in volume {listed([each.name for each in there] or [*volumes])}"
+
+
+def _newest_ns(series: SeriesEntry) -> int:
+    return max((each.at_ns for each in series.backups), default=0)
 
 
 def _by_command(step: RecoveryStep) -> str:

@@ -260,6 +260,8 @@ def test_a_volume_that_services_share_is_restored_once(cluster: LosingCluster) -
     both = cluster.add("worker", mount("uploads"), mount("own"))
     bare = cluster.add("cron", mount("uploads"), saved=False)
     cluster.lose_c()
+    newest = (Backup("0123abcd", cluster.now_ns()),)
+    cluster.listed = [replace(e, backups=newest) if e.source.service == "web" else e for e in cluster.listed]
     assert "the backup of" in cluster.waiting(bare)[0].status.err
     note, *steps = cluster.recovery().steps
     assert (note.skipped, note.is_note) == ("its data comes back with that of web.1", True)
@@ -375,4 +377,37 @@ def test_what_is_refused(cluster: LosingCluster) -> None:
 
 def test_a_manager_is_demoted_first_and_replaced_by_a_manager() -> None:
     text = to_do_text(RecoveryPlan("m2", is_manager=True), ())
-    assert in_order(text, ["covey node demote m2", "covey node rm m2", "covey node add --role manager"])
+    assert in_order(
+        text, ["covey node demote m2", "covey node rm m2", "covey node add --role manager --package"]
+    )
+
+
+@pytest.mark.parametrize("newer", ["app", "worker"])
+def test_a_shared_volume_gets_the_newest_backup_of_any_service(cluster: LosingCluster, newer: str) -> None:
+    for name in ("app", "worker"):
+        cluster.add(name, mount("files"))
+    cluster.add("reader", mount("files", read_only=True), saved=False)
+    cluster.lose_c()
+    backup = Backup("0123abcd", cluster.now_ns() - HOUR_MS * 10**6)
+    cluster.listed = [
+        replace(e, backups=(backup,)) if e.source.service == newer else e for e in cluster.listed
+    ]
+    (series,) = (each for each in cluster.series() if each.source.service == newer)
+    cluster.write(lambda draft: draft.put(replace(series, good_at_ns=backup.at_ns)))
+    assert "3 hours" not in cluster.problem("node-down:c")
+    steps = cluster.recovery().steps
+    assert [(each.service, each.backup_at_ns) for each in steps if not each.skipped] == [
+        (newer, backup.at_ns)
+    ]
+    assert [each.skipped for each in steps if each.is_note] == [
+        f"its data comes back with that of {newer}.1"
+    ] * 2
+
+
+def test_no_warning_is_left_after_a_recovery_and_the_removal(cluster: LosingCluster) -> None:
+    id = cluster.add("files")
+    cluster.lose_c()
+    cluster.take(*cluster.recovery().steps)
+    assert left_notes(cluster.tables, find_service(cluster.tables, id), cluster.running(id))
+    cluster.remove_c()
+    assert left_notes(cluster.tables, find_service(cluster.tables, id), cluster.running(id)) == []
