@@ -35,6 +35,9 @@ class HostCluster:
         finally:
             self.entries = before
 
+    def named(self, name: str) -> Host:
+        return next(each for each in self.nodes if each.name == name)
+
     def others(self, *hosts: Host) -> list[Host]:
         return [each for each in self.nodes if each not in hosts]
 

@@ -2,10 +2,12 @@
 
 import random
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from itertools import pairwise
 from pathlib import Path
+from threading import Event, Thread
 
 from tests.apps.blog import Blog
 from tests.apps.sample import Sample, traffic
@@ -25,6 +27,49 @@ class Team:
         self.requests = Counter[str]()
         # These hosts have no cgroup controllers.
         self.shop.edit("stack.yml", "      resources: {limits: {memory: 256M}}\n", "")
+        html, db = '    volumes: ["html:/var/www/html"]\n', '    volumes: ["db:/var/lib/mysql"]\n'
+        daily = '    x-backup: "@daily keep-daily=14"\n'
+        self.blog.edit("compose.yaml", html, html + daily)
+        self.blog.edit("compose.yaml", db, f"{db}{daily}    x-backup-database: mariadb\n")
+
+    def deploy_all(self) -> None:
+        self.etcd.covey("stack", "deploy", "-c", "stack.yml", "etcd")
+        self.shop.covey("stack", "deploy", "-c", "stack.yml", "shop")
+        self.blog.covey("compose", "up", "-d")
+
+    def open(self) -> None:
+        """Deploy for the first time, and give each application some data."""
+        self.covey("network", "create", "backend")
+        self.shop.load_image()
+        self.deploy_all()
+        self.cluster.until("the blog's certificate", lambda: self.blog.request("/wp-admin/install.php"))
+        self.blog.install()
+        self.until_every_host_serves()
+        self.shop.upload()
+        self.blog.upload()
+
+    @contextmanager
+    def _outages(self) -> Iterator[None]:
+        """Print each application's longest times without an acknowledged write."""
+        ended, counts, times_s = Event(), dict[str, int](), defaultdict[str, list[float]](list)
+
+        def watch() -> None:
+            while not ended.wait(0.2):
+                records = {"shop": self.shop.orders, "blog": self.blog.posts, "etcd": self.etcd.acknowledged}
+                for name, record in records.items():
+                    if (count := len(record)) > counts.get(name, -1):
+                        times_s[name].append(time.monotonic())
+                    counts[name] = count
+
+        (watcher := Thread(target=watch)).start()
+        try:
+            yield
+        finally:
+            ended.set()
+            watcher.join()
+            for name, each in times_s.items():
+                gaps = sorted((round(b - a) for a, b in pairwise([*each, time.monotonic()])), reverse=True)
+                print(f"{name}: the longest times without a write were {gaps[:4]} s", flush=True)
 
     @contextmanager
     def visitors(self, *interrupted: Sample) -> Iterator[None]:
@@ -41,6 +86,7 @@ class Team:
         earlier = len(shop.orders)
         with ExitStack() as stack:
             visits = {app: stack.enter_context(each) for app, each in clients.items()}
+            stack.enter_context(self._outages())
             yield
             self.until_every_host_serves()
         for app, each in visits.items():

@@ -48,25 +48,13 @@ def for_the_last_release(file: Path) -> Iterator[None]:
     file.write_text(text)
 
 
-def deploy_all(team: Team) -> None:
-    team.etcd.covey("stack", "deploy", "-c", "stack.yml", "etcd")
-    team.shop.covey("stack", "deploy", "-c", "stack.yml", "shop")
-    team.blog.covey("compose", "up", "-d")
-
-
 def open_on_the_last_release(team: Team) -> None:
-    team.covey("network", "create", "backend")
-    team.shop.load_image()
     with (
         for_the_last_release(team.shop.folder / "stack.yml"),
         for_the_last_release(team.blog.folder / "compose.yaml"),
         for_the_last_release(team.etcd.folder / "stack.yml"),
     ):
-        deploy_all(team)
-    team.cluster.until("the blog's certificate", lambda: team.blog.request("/wp-admin/install.php"))
-    team.blog.install()
-    team.until_every_host_serves()
-    team.shop.upload()
+        team.open()
     for service in ("shop_db", "shop_web"):
         team.covey("backup", "run", service)
 
@@ -87,7 +75,7 @@ def upgrade(team: Team, package: Path) -> None:
     assert versions == [read_package(str(package)).covey_version] * 3
     assert cluster.running_tasks() == tasks
     with team.visitors():
-        deploy_all(team)
+        team.deploy_all()
 
 
 def play_events(team: Team) -> None:
