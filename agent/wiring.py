@@ -149,9 +149,8 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
                 config.state / "images", config.run, config.registries, config.signature_policy
             )
             await images.open()
-            stale_names = KnownConditions(names.conditions)
-            policy = PolicyWatcher(config.signature_policy, config.run)
-            watchers = DeviceWatcher(config), (mount_watcher := MountWatcher(runtime))
+            policy, mount_watcher = PolicyWatcher(config.signature_policy, config.run), MountWatcher(runtime)
+            watchers = KnownConditions(names.conditions), DeviceWatcher(config), mount_watcher
             parts = Parts(
                 runtime,
                 images,
@@ -166,7 +165,7 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
                 partial(describe_host, config.run),
                 _collector_settings(config),
                 disks=DiskWatcher(config.state, config.run, lambda: database.error, mount_watcher.mounts),
-                condition_sources=(AddressWatch(config), stale_names, *watchers, policy, prober),
+                condition_sources=(AddressWatch(config), *watchers, policy, prober),
                 read_resources=partial(read_resources, config),
                 needs_reboot=partial(needs_reboot, config.run.parent.parent),  # a dev node is not its machine
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),

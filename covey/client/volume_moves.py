@@ -12,7 +12,7 @@ from typing import NamedTuple, TypeVar
 from covey import limits
 from covey.archives.entry import ArchivedKind, ArchiveEntry
 from covey.archives.tar_headers import END, header
-from covey.errors import Corrupt, CoveyError, FailedPrecondition, ResourceExhausted, Unavailable
+from covey.errors import CoveyError, FailedPrecondition, ResourceExhausted, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
@@ -78,7 +78,7 @@ class VolumeMover:
             standby = f"the standby on {node_name(self._target)}"
             try:
                 await self._transfer_standby(f"updating {standby}", last=False)
-            except (FailedPrecondition, ResourceExhausted, Corrupt) as error:
+            except (FailedPrecondition, ResourceExhausted) as error:
                 raise StandbyNotUpdated(f"cannot update {standby}: {error}") from error
         try:
             await self._cluster.begin_volume_move(self._move, warn=warn)

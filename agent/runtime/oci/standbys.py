@@ -45,7 +45,7 @@ from covey.trash.folders import FILES, is_disk_full
 from covey.v1 import standbys_pb2 as pb
 
 from .io import subvolumes
-from .io.snapshot_folders import DATA, SnapshotFolders, SnapshotNote, Standby, delete_folder
+from .io.snapshot_folders import DATA, CommittedSnapshot, SnapshotFolders, SnapshotNote, delete_folder
 from .io.snapshot_streams import SnapshotStreams
 from .io.trash import Trash
 from .snapshot_volumes import SnapshotVolumes
@@ -174,7 +174,7 @@ class Standbys:
         await self._locked(partial(self._release, names, keep_id, self._busy))
 
     def _release(self, names: Collection[str], keep_id: str, busy: Collection[Path]) -> bool:
-        def is_outdated(name: str, standby: Standby) -> bool:
+        def is_outdated(name: str, standby: CommittedSnapshot) -> bool:
             volume = self._volumes.record(name) if name in names and standby.is_promoted else None
             return volume is not None and bool(volume.used) and standby.snapshot_id != keep_id
 
@@ -247,7 +247,7 @@ class Standbys:
         await self._locked(partial(self._commit, request))
 
     def _commit(self, request: pb.CommitStandbys) -> None:
-        standbys, id, new = self._standbys(), request.snapshot_id, dict[str, Standby]()
+        standbys, id, new = self._standbys(), request.snapshot_id, dict[str, CommittedSnapshot]()
         for name, expected in request.expected.items():
             old = standbys.get(name)
             if (old.snapshot_id if old else "") not in (expected, id):
@@ -255,7 +255,7 @@ class Standbys:
             note = self._require_held(name, id)[id]
             is_promoted = self._volumes.is_promoted(name, note.data_id)
             facts = request.equal_at_ns, request.source_node_id, tuple(request.images)
-            new[name] = Standby(id, note, *facts, is_promoted)
+            new[name] = CommittedSnapshot(id, note, *facts, is_promoted)
         changed = [name for name in new if name not in standbys or standbys[name].snapshot_id != id]
         for name in changed:
             if name in standbys and standbys[name].note.data_id != new[name].note.data_id:
@@ -284,7 +284,7 @@ class Standbys:
         await self._check(names)
         return await self._locked(remove)
 
-    def _offer(self, name: str, standby: Standby, kind: TrashKind, cause: str) -> Disposal:
+    def _offer(self, name: str, standby: CommittedSnapshot, kind: TrashKind, cause: str) -> Disposal:
         with self._folders.writable_copy(name, standby.snapshot_id) as copy:
             return self._trash.offer(copy, FILES, TrashNote(kind, name, cause, name, standby.note.labels))
 
@@ -405,7 +405,7 @@ class Standbys:
             with _disk_errors():
                 return await uncancelled(asyncio.to_thread(work))
 
-    def _standbys(self) -> dict[str, Standby]:
+    def _standbys(self) -> dict[str, CommittedSnapshot]:
         """The standbys whose files are there. Somebody may have deleted some."""
         found = self._folders.standbys()
         self._images = frozenset(image for each in found.values() for image in each.images)
@@ -413,7 +413,7 @@ class Standbys:
             n: e for n, e in found.items() if subvolumes.is_subvolume(self._folders.data(n, e.snapshot_id))
         }
 
-    def _save(self, standbys: Mapping[str, Standby]) -> None:
+    def _save(self, standbys: Mapping[str, CommittedSnapshot]) -> None:
         self._folders.commit(standbys)
         self._images = frozenset(image for each in standbys.values() for image in each.images)
 

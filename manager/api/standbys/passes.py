@@ -90,11 +90,11 @@ def _is_foreign(held: pb.HeldStandby, job: Pass) -> bool:
 async def _send(nodes: Nodes, job: Pass, volume: pb.SnapshotVolume) -> None:
     try:
         await nodes.transfer(volume, job.source_node_id, job.node_id)
-    except Corrupt:
-        if not volume.parent_id:
-            raise
+    except Corrupt as error:
+        if not volume.parent_id:  # the caller of a move would see `Corrupt` as an internal error
+            raise FailedPrecondition(f"volume {volume.name}: {error}") from error
         volume.parent_id = ""
-        await nodes.transfer(volume, job.source_node_id, job.node_id)
+        await _send(nodes, job, volume)
 
 
 async def read_held(nodes: Nodes, node_id: str, names: Sequence[str] = ()) -> Sequence[pb.HeldStandby]:

@@ -114,6 +114,10 @@ class StandbyCluster(MovingCluster):
                 _finish(chore.run())
         _finish(self.chores.plan())
 
+    def pass_now(self) -> None:
+        """Make the pass of a move."""
+        _finish(self.chores.pass_now("c", "data", _Leader(self)))
+
     def add_row(self, row: str, node_id: str = "c", name: str = "data") -> None:
         self.nodes[node_id].volumes[name].rows |= {row}
 

@@ -128,6 +128,15 @@ def test_a_difference_that_fails_is_followed_by_a_whole_copy() -> None:
     )
 
 
+def test_a_move_learns_why_not_even_a_whole_copy_can_be_received() -> None:
+    cluster = StandbyCluster()
+    cluster.add()
+    cluster.add_row("new")
+    cluster.errors |= {"difference": Corrupt("no parent"), "whole": Corrupt("cannot chroot")}
+    with pytest.raises(FailedPrecondition, match="volume data: cannot chroot"):
+        cluster.pass_now()
+
+
 def test_a_late_standby_is_a_problem_also_under_a_new_leader_until_it_has_caught_up() -> None:
     cluster = StandbyCluster()
     cluster.add()

@@ -8,8 +8,6 @@ No volume's name begins with a dot, so no release takes these for volumes. Only 
 and setuid programs. It is a subvolume, so that `btrfs receive` finds parents however the Btrfs is mounted.
 """
 
-# shell: gives folders that are renamed later random names
-
 import errno
 import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -38,7 +36,7 @@ class SnapshotNote(msgspec.Struct, frozen=True):
     labels: dict[str, str] = {}
 
 
-class Standby(msgspec.Struct, frozen=True):
+class CommittedSnapshot(msgspec.Struct, frozen=True):
     """See `CommitStandbys` in standbys.proto. `is_promoted`: the node's volume of this name was made from it."""
 
     snapshot_id: str
@@ -76,10 +74,10 @@ class SnapshotFolders:
                     found[id] = note
         return found
 
-    def standbys(self) -> dict[str, Standby]:
+    def standbys(self) -> dict[str, CommittedSnapshot]:
         """The standbys, by the names of their volumes."""
         try:
-            return msgspec.json.decode(self._committed.read_bytes(), type=dict[str, Standby])
+            return msgspec.json.decode(self._committed.read_bytes(), type=dict[str, CommittedSnapshot])
         except FileNotFoundError:
             return {}
         except msgspec.DecodeError as error:
@@ -87,7 +85,7 @@ class SnapshotFolders:
                 f"{self._committed} is damaged ({error}); delete it to have the standbys copied again"
             ) from error
 
-    def commit(self, standbys: Mapping[str, Standby]) -> None:
+    def commit(self, standbys: Mapping[str, CommittedSnapshot]) -> None:
         """Replace all standbys, durably."""
         files.write_atomic(self._committed, msgspec.json.encode(standbys))
 

@@ -39,7 +39,7 @@ from covey.errors import NotFound, Unavailable
 from covey.gotemplate import Template
 from covey.model.backups import series_by_copy
 from covey.model.names import listed, node_name
-from covey.model.objects import BackupSeries, location_id
+from covey.model.objects import location_id
 from covey.model.quantity import data_size
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.parse.labelled_options import BACKUP_OPTIONS, misspelled_labels
@@ -197,13 +197,9 @@ def ls(
                 found.volumes if quiet else await _with_standbys(ClusterClient(chosen.channel), found.volumes)
             )
         backups = series_by_copy(series, found.locations or ())
+        saved_at = {id: each.good_at_ns for id, each in backups.items()}
         shown = [
-            replace(
-                each,
-                last_backup_at_ns=backups.get(
-                    location_id(each.node_id, each.name), BackupSeries()
-                ).good_at_ns,
-            )
+            replace(each, last_backup_at_ns=saved_at.get(location_id(each.node_id, each.name), 0))
             for each in volumes
             if _wanted(each, filters)
         ]
