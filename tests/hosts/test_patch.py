@@ -11,6 +11,7 @@ from tests.support.hosts.systemd_hosts import TOOLS, WEB, Hosts
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 PATCH = "covey cluster patch root@192.0.2.1 admin@192.0.2.2"
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
+VOLUMES = "/var/lib/covey/volumes"
 CREATE = "covey service create --stop-grace-period 1s"
 
 
@@ -25,6 +26,10 @@ def patched(hosts: Hosts, options: str = "", code: int = 0) -> str:
     print(done.stdout)
     assert done.returncode == code, done.stdout
     return done.stdout
+
+
+def test_a_host_that_does_not_answer_stops_it(hosts: Hosts) -> None:
+    assert "--skip NODE in place of its login" in patched(hosts, "root@192.0.2.3", code=3)
 
 
 def test_sources_that_fail_or_offer_another_release_stop_it_before_any_host(hosts: Hosts) -> None:
@@ -108,7 +113,7 @@ def test_services_move_to_their_standbys_or_else_wait(hosts: Hosts) -> None:
     assert "the standby of stays is not used: it lacks folder /srv/uploads" in plan
     assert "stays would have no running task" in plan
     hosts.outside.run(f"{PATCH} --reboot >patch.log 2>&1 & echo $! >patch.pid")
-    hosts[2].until("grep -rq stop /var/lib/covey/volumes/moves", 600)
+    hosts[2].until(f"grep -rq stop {VOLUMES}/moves", 600)
     told = hosts.outside.run("kill -9 $(cat patch.pid); cat patch.log") + patched(hosts, "--reboot")
     assert "h2: continuing its reboot" in told
     assert "returns does not start on h1" in told
@@ -116,6 +121,20 @@ def test_services_move_to_their_standbys_or_else_wait(hosts: Hosts) -> None:
     assert log_of(hosts, "stays") == log_of(hosts, "returns")[-2:] == ["stop", "h2"]
     hosts.outside.until("covey volume ls | grep 'h2 *moves .*h1, .* behind  '")
     hosts.outside.run("covey service rm moves returns stays")
+
+
+def test_a_service_whose_move_fails_waits_for_its_host(hosts: Hosts) -> None:
+    with_standby(hosts, "fails")
+    hosts.outside.run("covey service update --standby 1h fails")  # so it is not late
+    hosts[1].run(f"""
+        mountpoint {VOLUMES}
+        fallocate -l $(($(df -m --output=avail {VOLUMES} | tail -n 1) - 40))M {VOLUMES}/.filler
+    """)
+    hosts[2].run("touch /run/reboot-required")
+    assert "the move has failed" in patched(hosts)
+    assert set(log_of(hosts, "fails")) == {"stop", "h2"}
+    hosts[1].run(f"rm {VOLUMES}/.filler")
+    hosts.outside.run("covey service rm fails")
 
 
 def test_a_database_in_an_anonymous_volume_stops_it(hosts: Hosts) -> None:

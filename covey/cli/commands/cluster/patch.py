@@ -155,6 +155,10 @@ async def _find_hosts(
         try:
             return await find_hosts(rebooter.managers.host, logins, skipped)
         except (Unavailable, FailedPrecondition) as error:
+            if begun is None and isinstance(error, Unavailable):
+                raise Unavailable(
+                    f"{error}; if a host is down, start it, or give --skip NODE in place of its login"
+                ) from error
             if begun is None or poll.expired:
                 raise
             if told != str(error):
