@@ -1,11 +1,15 @@
-"""From one changed line to its running task, side by side with Docker."""
+"""From one changed line to its running task, side by side with Docker; and its build by both of Docker's protocols."""
 
 import json
 import os
 import resource
+import socket
+import socketserver
 import subprocess
-from collections.abc import Sequence
-from contextlib import suppress
+import threading
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -13,9 +17,12 @@ import pytest
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.images import oci_layout
 from tests.bench.aged_node import covey_command
+from tests.bench.bench_cluster import dev_cluster
 from tests.bench.docker_packages import client
 from tests.bench.figures import COVEY, QUICK, REPEATS, Benchmark
-from tests.bench.swarm import Swarm
+from tests.bench.swarm import Swarm, covey_swarm
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.docker_api.buildx import buildx_client
 from tests.support.images.buildah import private_buildah
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
@@ -78,3 +85,58 @@ def test_a_changed_line(swarms: Sequence[Swarm], table: Benchmark, tmp_path: Pat
             if version:  # the first build fetches the base
                 table.add("CPU time", swarm.name, "s", after_s - before_s)
                 table.add("written", swarm.name, "MB", after_mb - before_mb)
+
+
+@contextmanager
+def counting_relay(path: Path, target: Path) -> Iterator[list[int]]:
+    """Pass the connections of a new socket on to `target`. Gives the sizes of the pieces that clients send."""
+    sent = list[int]()
+
+    def copy(source: socket.socket, sink: socket.socket, sizes: list[int]) -> None:
+        with suppress(ConnectionError):
+            while piece := source.recv(1 << 20):
+                sizes.append(len(piece))
+                sink.sendall(piece)
+        sink.shutdown(socket.SHUT_WR)
+
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            with socket.socket(socket.AF_UNIX) as gateway:
+                gateway.connect(str(target))
+                (answers := threading.Thread(target=copy, args=(gateway, self.request, []))).start()
+                copy(self.request, gateway, sent)
+                answers.join()
+
+    with socketserver.ThreadingUnixStreamServer(str(path), Handler) as server:
+        server.socket.listen(100)  # buildx opens several connections at once
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield sent
+        finally:
+            server.shutdown()
+
+
+def test_both_protocols(table: Benchmark, tmp_path: Path) -> None:
+    table.workload = (
+        "Debian 13's `docker build` on a manager of Covey, after one line has changed. The Dockerfile copies a folder "
+        "with 500 files of 4 kB. The context also has 50 MB that no step names. The CPU time counts the node "
+        "and the client."
+    )
+    docker = buildx_client(relay := tmp_path / "api", tmp_path)
+    docker.write({f"src/{at}": os.urandom(2000).hex() for at in range(500)})
+    (docker.folder / "unnamed").write_bytes(os.urandom(50 * 10**6))
+    with dev_cluster(CLUSTER, "p") as paths, counting_relay(relay, paths.docker_socket("m1")) as sent:
+        DevCluster(paths, CLUSTER).until_gateways_answer()
+        swarm = covey_swarm(paths, CLUSTER)
+        docker.write({"Dockerfile": f"FROM {swarm.image}\nCOPY src /src\n"})
+        docker.run("docker build -t app .")  # it fetches the base
+        for version in range(REPEATS):
+            for column, setting in (("buildx", 1), ("classic protocol", 0)):
+                docker.write({"src/version": f"{version}-{setting}\n"})
+                sent.clear()
+                used_s, began_s = used(swarm)[0], time.monotonic()
+                docker.run(f"DOCKER_BUILDKIT={setting} docker build -t app .")
+                table.add("time", column, "s", time.monotonic() - began_s)
+                table.add("CPU time", column, "s", used(swarm)[0] - used_s)
+                table.add("sent", column, "MB", sum(sent) / 1e6)
+                assert docker.inside("app", "cat /src/version") == [f"{version}-{setting}"]
