@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import IO, Any
 
@@ -65,6 +66,8 @@ class ClientInputs:
             target = "".join(build.values("target"))
             paths = None if whole else named_paths(text, self._options.arguments, target, contexts)
             self._receive("context", "build context", context, paths, Path(f"{dockerfile}{_IGNORE_FILE}"))
+            if any(may_lack_target(context, each) for each in paths or ()):
+                return self.complete(build, whole=True)
         flags = {**build.flags, "build_context": tuple(f"{name}={each}" for name, each in contexts.items())}
         return replace(
             build,
@@ -151,6 +154,25 @@ class ClientInputs:
                     return
                 yield self._connection.read(size)
         raise Unavailable("the client has stopped answering; try again")
+
+
+def may_lack_target(context: Path, pattern: str) -> bool:
+    """Return whether a client may have left out what a link on the way of a pattern points at.
+
+    Clients follow a link for only one of the paths that lead through it, and not at all below a wildcard.
+    """
+    parts, folders = pattern.split("/"), [context := context.resolve()]
+    for depth, part in enumerate(parts, 1):
+        inside = (each for folder in folders for each in folder.iterdir())
+        found = [
+            each for each in inside if each.name == part or fnmatchcase(each.name, part.replace("[^", "[!"))
+        ]
+        for link in filter(Path.is_symlink, found):
+            is_followed = depth == len(parts) and link.parent == context.joinpath(*parts[:-1])
+            if not is_followed or os.path.realpath(link) != os.path.normpath(link.parent / link.readlink()):
+                return True
+        folders = [each for each in found if not each.is_symlink() and each.is_dir()]
+    return False
 
 
 def ignore_patterns(text: str) -> tuple[str, ...]:

@@ -9,7 +9,6 @@ import socket
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import IO, cast
 
@@ -38,7 +37,7 @@ from .cgroup import BuildCgroup
 from .client_inputs import ClientInputs
 from .context import unpack_context
 from .folders import BuildFolders
-from .job import BuildJob, BuildOutcome, read_job, report
+from .job import BASE_LINE, BuildJob, BuildOutcome, read_job, report
 
 _OF_THE_BUILDER = re.compile(
     r"_?(LD|BUILDAH|CONTAINERS|LIBCONTAINER|XDG|LISTEN)_.*|GO(DEBUG|GC|MAXPROCS|MEMLIMIT|TRACEBACK)|GLIBC_TUNABLES"
@@ -63,8 +62,14 @@ def _build(job: BuildJob) -> str:
     host = Host(job.config.daemon_socket, user=job.user, caller=job.caller)
 
     def run(build: Build, login: Logins) -> str:
+        def base(buildah: Buildah, wanted: BaseRequest) -> str:
+            image_id = _base(job, host, login, buildah, wanted)
+            if options.session is not None:
+                tell(BASE_LINE.format(id=image_id, name=wanted.name))
+            return image_id
+
         what = options.names[0] if options.names else "the image"
-        return builder.build(build, what, None, quiet=False, bases=partial(_base, job, host, login))
+        return builder.build(build, what, None, quiet=False, bases=base)
 
     if options.session is None:
         dockerfile = unpack_context(sys.stdin.buffer, work / "context", options.dockerfile)

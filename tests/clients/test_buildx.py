@@ -1,5 +1,6 @@
 """The buildx and Compose of Debian 13 and of conda-forge build on a manager, with no setting."""
 
+import json
 import os
 import re
 from collections.abc import Iterator
@@ -108,6 +109,24 @@ def test_the_files_of_a_context(client: BuildxClient, host: SingleHost) -> None:
     client.write({"Dockerfile": "FROM docker.io/library/nosuch:latest\n"})
     client.run("docker build -t swapped --build-context nosuch=docker-image://child .")
     assert client.inside("swapped", "ls /real") == ["linked"]
+
+
+def test_sources_behind_links_arrive(client: BuildxClient, host: SingleHost) -> None:
+    client.write({"Dockerfile": f"FROM {host.image}\nCOPY link/a link/b* parts/*/c /got/\n"})
+    client.write({"real/a": "a\n", "real/b": "b\n", "shared": "c\n"})
+    client.run("ln -s real link; mkdir -p parts/one; ln -s ../../shared parts/one/c; docker build -t app .")
+    assert client.inside("app", "cat /got/*") == ["a", "b", "c"]
+
+
+def test_what_a_client_is_told_of_its_build(client: BuildxClient, host: SingleHost, origin: str) -> None:
+    client.write({"Dockerfile": f"FROM {host.image}\n"})
+    said = client.run("docker build -t app -t app:2 --label a=b --metadata-file facts .")
+    assert f"] FROM {host.image}\n" in said
+    assert "exporting to image" in said
+    assert "COVEY_" not in said
+    assert json.loads((client.folder / "facts").read_text())["image.name"] == "app:latest,app:2"
+    if origin == CONDA_FORGE:  # Debian's has no such command
+        assert "history of builds is not supported" in client.run("docker buildx history ls", fails=True)
 
 
 def test_compose_builds_several_images(client: BuildxClient, host: SingleHost, origin: str) -> None:

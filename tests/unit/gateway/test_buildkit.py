@@ -13,9 +13,9 @@ from covey.client.host import Host, RemoteCaller
 from covey.errors import AlreadyExists, CoveyError, InvalidArgument, Unavailable
 from covey.io.cleanup import temporary_directory
 from covey.model.node_config import NodeConfig
-from gateway.builds.client_inputs import ignore_patterns, mounted_ids
+from gateway.builds.client_inputs import ignore_patterns, may_lack_target, mounted_ids
 from gateway.builds.context import unpack_folder
-from gateway.builds.job import UNNAMED_LABEL
+from gateway.builds.job import BASE_LINE, UNNAMED_LABEL
 from gateway.docker_api.local.buildkit.file_sync import folder_archive
 from gateway.docker_api.local.buildkit.options import image_definition, read_recipe, recipe_warnings
 from gateway.docker_api.local.buildkit.progress import BuildProgress
@@ -146,14 +146,26 @@ def test_no_file_is_written_through_a_link(tmp_path: Path) -> None:
     assert os.listdir(tmp_path) == ["context"]
 
 
+def test_links_that_clients_may_not_have_followed(tmp_path: Path) -> None:
+    (tmp_path / "real/a").mkdir(parents=True)
+    for link, target in {"link": "real", "real/inner": "a", "chain": "link/a", "loop": "loop"}.items():
+        (tmp_path / link).symlink_to(target)
+    doubtful = ["link/a", "l*/b", "r*/inner", "chain", "loop/a"]
+    certain = ["real", "real/a", "real/*", "r*/a", "link", "real/inner", "absent/a"]
+    assert [each for each in doubtful + certain if may_lack_target(tmp_path, each)] == doubtful
+
+
 def test_buildahs_lines_become_steps() -> None:
     lines = [
+        BASE_LINE.format(id="2" * 64, name="base:1"),
+        f"[2/2] STEP 1/4: FROM {'2' * 64} AS covey-1",
         "[2/2] STEP 2/4: ARG A",
         "--> 0123456789ab",
         "[2/2] STEP 3/4: RUN a",
         "--> Using cache " + "0" * 64,
     ]
-    lines += ["STEP 4/4: RUN b", "1" * 64, "COMMIT", "--> 0123456789ab", "0" * 64]
+    lines += ["STEP 5: RUN b", "COMMIT", "1" * 64]  # after ONBUILD steps, the numbers exceed their total
+    lines += ['STEP 6: LABEL "$COVEY_LABEL_0"="$COVEY_VALUE_0"', "COMMIT", "--> 0123456789ab", "0" * 64]
 
     async def shown() -> Any:
         progress = BuildProgress()
@@ -165,8 +177,13 @@ def test_buildahs_lines_become_steps() -> None:
 
     (all,) = asyncio.run(shown())
     ended = [(each.name, each.cached) for each in all.vertexes if each.HasField("completed")]
-    assert ended == [("[stage-1 3/4] RUN a", True), ("[4/4] RUN b", False), ("exporting to image", False)]
-    assert [each.text for each in all.logs] == [b"1" * 64 + b"\n"]
+    assert ended == [
+        ("[stage-1 1/4] FROM base:1", False),
+        ("[stage-1 3/4] RUN a", True),
+        ("[5] RUN b", False),
+        ("exporting to image", False),
+    ]
+    assert [each.text for each in all.logs] == [b"COMMIT\n", b"1" * 64 + b"\n"]
 
 
 def test_a_session_belongs_to_its_caller(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -33,7 +33,7 @@ from gateway.v1 import buildkit_pb2 as pb
 from ....callers import admit
 from ..build_cache import CACHE_DESCRIPTION, CACHE_ID, MeasuredCache, measure_cache, prune_cache
 from ..local_request import LocalRequest
-from .options import image_definition, only_dockerfiles
+from .options import image_definition, image_names, only_dockerfiles
 from .progress import BuildProgress, timestamp
 from .sessions import SESSION_KEY, BuildSessions, relay
 from .solve import BuildkitSolve
@@ -85,6 +85,7 @@ class BuildkitControl:
             "Session": self._method(grpc.stream_stream_rpc_method_handler, pb.Data, self._session),
             "DiskUsage": self._method(one, pb.CacheChoice, self._disk_usage),
             "Prune": self._method(many, pb.CacheChoice, self._prune),
+            "ListenBuildHistory": many(_refuse_history),
         }
         of_frontends, of_solver = (
             [pb.Capabilities.Capability(id=id, enabled=True) for id in each.split()]
@@ -134,7 +135,10 @@ class BuildkitControl:
         if build.error:
             raise FailedPrecondition(build.error)
         keys = ("containerimage.digest", "containerimage.config.digest") if build.image_id else ()
-        return pb.Exported(facts=dict.fromkeys(keys, f"sha256:{build.image_id}"))
+        facts = dict[str, str].fromkeys(keys, f"sha256:{build.image_id}")
+        if names := image_names(order):  # scripts read them from --metadata-file
+            facts["image.name"] = ",".join(names)
+        return pb.Exported(facts=facts)
 
     async def _status(self, id: pb.Name, context: Any) -> None:
         async with aclosing(self._builds[id.name].progress.messages()) as messages:
@@ -186,6 +190,14 @@ def _constant(response: Message) -> Any:
         return response
 
     return grpc.unary_unary_rpc_method_handler(answer, pb.Empty.FromString, _serialize)
+
+
+async def _refuse_history(_request: object, context: Any) -> None:
+    """Before a build, buildx makes this call to find out if there is a history."""
+    await context.abort(
+        grpc.StatusCode.UNIMPLEMENTED,
+        "a history of builds is not supported by Covey; the log of coveyd has an audit line for each build",
+    )
 
 
 def _serialize(message: Message) -> bytes:

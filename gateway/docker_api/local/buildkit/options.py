@@ -52,9 +52,7 @@ def read_recipe(order: Order, recipe: Recipe) -> BuildOptions:
     """Return the options of a build. Raises `InvalidArgument`."""
     given = dict(recipe.options)
     _check_honoured(order, recipe)
-    outputs = _outputs(order)
-    written = (name for each in outputs for name in each.options.get("name", "").split(","))
-    names = tuple(dict.fromkeys(tag(each) for each in written if each))
+    outputs, names = _outputs(order), image_names(order)
     labels = _of_kind(given, "label") | ({UNNAMED_LABEL: "true"} if outputs and not names else {})
     flags: dict[str, bool | str | tuple[str, ...]] = {
         "target": given.get("target", ""),
@@ -84,6 +82,12 @@ def read_recipe(order: Order, recipe: Recipe) -> BuildOptions:
     return BuildOptions(
         names, given.get("filename", ""), pull, flags, _of_kind(given, "build-arg"), {}, session
     )
+
+
+def image_names(order: Order) -> tuple[str, ...]:
+    """Return the names that the image is to get. Raises `InvalidArgument`."""
+    written = (name for each in _outputs(order) for name in each.options.get("name", "").split(","))
+    return tuple(dict.fromkeys(tag(each) for each in written if each))
 
 
 def recipe_warnings(order: Order, recipe: Recipe) -> Iterator[str]:

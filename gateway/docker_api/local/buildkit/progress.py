@@ -11,8 +11,14 @@ from collections.abc import AsyncGenerator
 from covey.io.waiting import Broadcast
 from gateway.v1.buildkit_pb2 import Progress, Time
 
+from ....builds.job import BASE_LINE
+
 _UNSENT_MAX = 256  # messages; then the build waits for its client
-_STEP = re.compile(r"(?:\[(?P<stage>\d+)/\d+\] )?(?:STEP (?P<number>\d+/\d+): (?P<text>.*)|COMMIT)\n")
+_STEP = re.compile(r"(?:\[(?P<stage>\d+)/\d+\] )?STEP (?P<number>\d+(?:/\d+)?): (?P<text>.*)\n")
+_COMMIT = re.compile(r"(\[\d+/\d+\] )?COMMIT\n")
+_AFTER_COMMIT = ("--> ", "[Warning] ", "Getting image source signatures")
+_BASE = re.compile(BASE_LINE.format(id="(?P<id>[0-9a-f]{64})", name="(?P<name>.*)") + "\n")
+_HIDDEN = ("ARG ", 'LABEL "$COVEY_')  # BuildKit shows neither, and most are Covey's
 _IMAGE_ID = re.compile(r"(--> (?P<cached>Using cache )?[0-9a-f]{11,}|[0-9a-f]{64})\n")
 _PREPARING, EXPORTING = "[internal] prepare the build", "exporting to image"
 _OUTPUT, _WARNING = 1, 1  # the number of the stream, and the level
@@ -29,6 +35,7 @@ class BuildProgress:
     def __init__(self) -> None:
         self._unsent, self._changed, self._is_over = deque[Progress](), Broadcast(), False
         self._step: Progress.Vertex | None = None
+        self._base_names, self._commit_line = dict[str, str](), ""
         self.error = ""
 
     async def messages(self) -> AsyncGenerator[Progress, None]:
@@ -78,14 +85,23 @@ class BuildProgress:
 
     async def add_line(self, line: str) -> None:
         """Show a line of the builder, or a part of one."""
-        if step := _STEP.fullmatch(line):
-            if not step["text"]:
-                self.begin(EXPORTING)
-            elif step["text"].startswith("ARG "):  # BuildKit does not show these, and most are Covey's
+        held, self._commit_line = self._commit_line, ""
+        if held and line.startswith(_AFTER_COMMIT):
+            self.begin(EXPORTING)
+        elif held:
+            self._log(held)
+        if _COMMIT.fullmatch(
+            line
+        ):  # steps print this word too, as psql does; the next line tells whose it is
+            self._commit_line = line
+        elif base := _BASE.fullmatch(line):
+            self._base_names[base["id"]] = base["name"]
+        elif step := _STEP.fullmatch(line):
+            if step["text"].startswith(_HIDDEN):
                 self.end()
             else:
                 stage = f"stage-{int(step['stage']) - 1} " if step["stage"] else ""
-                self.begin(f"[{stage}{step['number']}] {step['text']}")
+                self.begin(f"[{stage}{step['number']}] {self._with_names(step['text'])}")
         elif image := _IMAGE_ID.fullmatch(line) if line.startswith("--> ") or self._is_exporting else None:
             if self._step is not None and image["cached"]:
                 self._step.cached = True
@@ -93,10 +109,19 @@ class BuildProgress:
             self.warn(line.removeprefix("Warning: ").strip())
         elif line:
             self.error = line.strip() if line.startswith("Error: ") else ""
-            log = Progress.Log(vertex=self._open().digest, time=_now(), stream=_OUTPUT, text=line.encode())
-            self._send(Progress(logs=[log]))
+            self._log(line)
         while len(self._unsent) > _UNSENT_MAX and not self._is_over:
             await self._changed.wait()
+
+    def _with_names(self, step: str) -> str:
+        """Return a step with the names of its images, and without Covey's name for its stage."""
+        for image_id, name in self._base_names.items():
+            step = step.replace(image_id, name)
+        return re.sub(r"^(FROM .*) AS covey-\S+$", r"\1", step)
+
+    def _log(self, line: str) -> None:
+        log = Progress.Log(vertex=self._open().digest, time=_now(), stream=_OUTPUT, text=line.encode())
+        self._send(Progress(logs=[log]))
 
     @property
     def _is_exporting(self) -> bool:
