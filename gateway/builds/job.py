@@ -22,8 +22,8 @@ UNNAMED_LABEL = "covey.build.unnamed"
 
 LOCAL, IMAGE = "local:", "docker-image://"
 """What the source of a named context begins with."""
-BASE_LINE = "--> Base image {id} is {name}"
-"""A line of a worker's output, for the progress of buildx. buildah's own lines have only the id."""
+BASE_LINE, EXPORT_LINE = "--> Base image {id} is {name}", "--> Loading the image into the cluster"
+"""Lines of a worker's output, for the progress of buildx. buildah's own lines tell neither."""
 PIECE_HEADER = struct.Struct("!I")
 
 

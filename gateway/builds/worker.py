@@ -37,7 +37,7 @@ from .cgroup import BuildCgroup
 from .client_inputs import ClientInputs
 from .context import unpack_context
 from .folders import BuildFolders
-from .job import BASE_LINE, BuildJob, BuildOutcome, read_job, report
+from .job import BASE_LINE, EXPORT_LINE, BuildJob, BuildOutcome, read_job, report
 
 _OF_THE_BUILDER = re.compile(
     r"_?(LD|BUILDAH|CONTAINERS|LIBCONTAINER|XDG|LISTEN)_.*|GO(DEBUG|GC|MAXPROCS|MEMLIMIT|TRACEBACK)|GLIBC_TUNABLES"
@@ -84,6 +84,7 @@ def _build(job: BuildJob) -> str:
             built_id = run(inputs.complete(build, whole=True), inputs.login)
     if not options.session.keeps_image:
         return built_id.removeprefix("sha256:")
+    tell(EXPORT_LINE)
     return send_built(host, builder, built_id, options.names).id
 
 

@@ -119,11 +119,11 @@ def test_sources_behind_links_arrive(client: BuildxClient, host: SingleHost) -> 
 
 
 def test_what_a_client_is_told_of_its_build(client: BuildxClient, host: SingleHost, origin: str) -> None:
-    client.write({"Dockerfile": f"FROM {host.image}\n"})
+    client.write({"Dockerfile": f"FROM {host.image}\nWORKDIR /app\n"})
     said = client.run("docker build -t app -t app:2 --label a=b --metadata-file facts .")
     assert f"] FROM {host.image}\n" in said
     assert "exporting to image" in said
-    assert "COVEY_" not in said
+    assert not re.search("COVEY_|covey-files|COMMIT", said)
     assert json.loads((client.folder / "facts").read_text())["image.name"] == "app:latest,app:2"
     if origin == CONDA_FORGE:  # Debian's has no such command
         assert "history of builds is not supported" in client.run("docker buildx history ls", fails=True)

@@ -15,7 +15,7 @@ from covey.io.cleanup import temporary_directory
 from covey.model.node_config import NodeConfig
 from gateway.builds.client_inputs import ignore_patterns, may_lack_target, mounted_ids
 from gateway.builds.context import unpack_folder
-from gateway.builds.job import BASE_LINE, UNNAMED_LABEL
+from gateway.builds.job import BASE_LINE, EXPORT_LINE, UNNAMED_LABEL
 from gateway.docker_api.local.buildkit.file_sync import folder_archive
 from gateway.docker_api.local.buildkit.options import image_definition, read_recipe, recipe_warnings
 from gateway.docker_api.local.buildkit.progress import BuildProgress
@@ -165,7 +165,7 @@ def test_buildahs_lines_become_steps() -> None:
         "--> Using cache " + "0" * 64,
     ]
     lines += ["STEP 5: RUN b", "COMMIT", "1" * 64]  # after ONBUILD steps, the numbers exceed their total
-    lines += ['STEP 6: LABEL "$COVEY_LABEL_0"="$COVEY_VALUE_0"', "COMMIT", "--> 0123456789ab", "0" * 64]
+    lines += ['STEP 6: LABEL "$COVEY_LABEL_0"="$COVEY_VALUE_0"', "COMMIT", EXPORT_LINE]
 
     async def shown() -> Any:
         progress = BuildProgress()

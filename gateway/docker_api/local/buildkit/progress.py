@@ -11,15 +11,16 @@ from collections.abc import AsyncGenerator
 from covey.io.waiting import Broadcast
 from gateway.v1.buildkit_pb2 import Progress, Time
 
-from ....builds.job import BASE_LINE
+from ....builds.job import BASE_LINE, EXPORT_LINE
 
 _UNSENT_MAX = 256  # messages; then the build waits for its client
 _STEP = re.compile(r"(?:\[(?P<stage>\d+)/\d+\] )?STEP (?P<number>\d+(?:/\d+)?): (?P<text>.*)\n")
 _COMMIT = re.compile(r"(\[\d+/\d+\] )?COMMIT\n")
 _AFTER_COMMIT = ("--> ", "[Warning] ", "Getting image source signatures")
 _BASE = re.compile(BASE_LINE.format(id="(?P<id>[0-9a-f]{64})", name="(?P<name>.*)") + "\n")
-_HIDDEN = ("ARG ", 'LABEL "$COVEY_')  # BuildKit shows neither, and most are Covey's
-_IMAGE_ID = re.compile(r"(--> (?P<cached>Using cache )?[0-9a-f]{11,}|[0-9a-f]{64})\n")
+# The steps that Covey adds. BuildKit shows no ARG either.
+_HIDDEN = re.compile(r'ARG |LABEL "\$COVEY_|COPY --from=covey-files (--chown=\S+ )?(empty|\d+) \.?/$')
+_IMAGE_ID = re.compile(r"--> (?P<cached>Using cache )?[0-9a-f]{11,}\n")
 _PREPARING, EXPORTING = "[internal] prepare the build", "exporting to image"
 _OUTPUT, _WARNING = 1, 1  # the number of the stream, and the level
 
@@ -86,23 +87,21 @@ class BuildProgress:
     async def add_line(self, line: str) -> None:
         """Show a line of the builder, or a part of one."""
         held, self._commit_line = self._commit_line, ""
-        if held and line.startswith(_AFTER_COMMIT):
-            self.begin(EXPORTING)
-        elif held:
+        if held and not line.startswith(_AFTER_COMMIT):
             self._log(held)
-        if _COMMIT.fullmatch(
-            line
-        ):  # steps print this word too, as psql does; the next line tells whose it is
+        if _COMMIT.fullmatch(line):  # a step may print this too; the next line tells whose it is
             self._commit_line = line
+        elif line == f"{EXPORT_LINE}\n":
+            self.begin(EXPORTING)
         elif base := _BASE.fullmatch(line):
             self._base_names[base["id"]] = base["name"]
         elif step := _STEP.fullmatch(line):
-            if step["text"].startswith(_HIDDEN):
+            if _HIDDEN.match(step["text"]):
                 self.end()
             else:
                 stage = f"stage-{int(step['stage']) - 1} " if step["stage"] else ""
                 self.begin(f"[{stage}{step['number']}] {self._with_names(step['text'])}")
-        elif image := _IMAGE_ID.fullmatch(line) if line.startswith("--> ") or self._is_exporting else None:
+        elif image := _IMAGE_ID.fullmatch(line):
             if self._step is not None and image["cached"]:
                 self._step.cached = True
         elif line.startswith("Warning: ") and (self._step is None or self._step.name == _PREPARING):
@@ -122,10 +121,6 @@ class BuildProgress:
     def _log(self, line: str) -> None:
         log = Progress.Log(vertex=self._open().digest, time=_now(), stream=_OUTPUT, text=line.encode())
         self._send(Progress(logs=[log]))
-
-    @property
-    def _is_exporting(self) -> bool:
-        return self._step is None or self._step.name == EXPORTING
 
     def _open(self) -> Progress.Vertex:
         return self._step or self.begin(_PREPARING)
