@@ -11,6 +11,7 @@ from covey.errors import FailedPrecondition, Unavailable
 from covey.model.address import join_host_port
 from covey.model.states import NodeRole
 from covey.wire.channel import connect_control
+from covey.wire.metadata import Metadata, operator_metadata
 
 from .connection import open_socket
 from .daemon import DaemonInfo, connect_daemon
@@ -34,7 +35,10 @@ async def open_manager(host: Host) -> AsyncIterator["Channel"]:
     if host.remote is None:
         await wait_for_manager(host)
     async with open_socket(host, "manager") as channel:
-        yield channel
+        if host.caller is None:
+            yield channel
+        else:  # the manager checks that certificate at each call, and names it in audit lines
+            yield channel.with_metadata(Metadata(operator_metadata(host.caller.serial, host.caller.address)))
 
 
 async def wait_for_manager(host: Host) -> None:

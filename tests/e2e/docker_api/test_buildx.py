@@ -1,6 +1,7 @@
 """Debian 13's buildx on a manager: one build, and the guards. `tests/clients` has the options, and newer clients."""
 
 import os
+import re
 import signal
 import subprocess
 import uuid
@@ -145,10 +146,24 @@ def test_operators_build_through_the_tls_port(client: BuildxClient, dev: DevClus
         assert "viewer" in client.run(
             f"DOCKER_CERT_PATH={tmp_path / 'vera'} docker build -t no .", fails=True
         )
-        client.write({"Dockerfile": f"FROM {dev.web}:1\nRUN echo begun; sleep 5\n"})
+        client.run(f"export DOCKER_CERT_PATH={tmp_path / 'vera'}; docker images; docker image inspect afar")
+        client.run(
+            "docker tag afar twin; docker save -o ../saved twin; docker load -i ../saved; docker rmi twin"
+        )
+        log = dev.paths.log("m1").read_text()
+        for call in ("FinishImageLoad", "TagImage", "UntagImage"):
+            assert re.search(rf"operator anna at \S+: {call} ", log)
+        client.write(
+            {"Dockerfile": f"FROM {dev.web}:1\nRUN trap 'exit 0' USR1; echo begun; sleep 300 & wait\n"}
+        )
         with in_a_step(client, "docker build -t late .") as process:
             dev.covey("cluster", "client-certificate", "--revoke", "anna")
-            assert process.wait(120)
+            for pid in cgroups.processes(f"{cgroup_of(dev)}/step"):
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGUSR1)
+            said = process.communicate(timeout=120)[0]
+            assert process.returncode
+            assert re.search("(?s)exporting to image.*revoked", said)
         assert {name for each in listed(dev).values() for name in each.image.names} == {"afar:latest"}
         dev.covey("cluster", "client-certificate", "--revoke", "vera")
     finally:
