@@ -108,13 +108,21 @@ class Buildah:
                 f"cannot copy {error.filename or build.context} for the build of {self._what}: {error.strerror}; add "
                 "it to .dockerignore if the image does not need it, or set TMPDIR if the disk is full"
             ) from error
-        for each in steps.warnings:
-            tell(f"Warning: the Dockerfile of {self._what}, {each}")
+        self._warn_of_steps(steps)
         image_id = self._build_stage(build, steps, target)
         generations.save()
         if version < KEEPS_TARGETS and mount_targets(steps.text()):
             self._warn_of_removals(store, image_id.removeprefix("sha256:"), steps)
         return image_id
+
+    def _warn_of_steps(self, steps: BuildahSteps) -> None:
+        for each in steps.warnings:
+            tell(f"Warning: the Dockerfile of {self._what}, {each}")
+        for each in steps.disputed_paths():
+            tell(
+                f"Warning: in the .dockerignore of {self._what}, the last line that matches {each} names a folder above "
+                "it. Covey obeys that line, and BuildKit does the opposite; end it with /** if you mean it, or remove it"
+            )
 
     def _warn_of_removals(self, store: Mapping[str, Any], image_id: str, steps: BuildahSteps) -> None:
         history = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])["history"]

@@ -110,6 +110,10 @@ class BuildahSteps:
         others |= {PREPARED: str(self._prepared.path)} if self._prepared.path.exists() else {}
         return others | {name: str(copy.path) for name, copy in self._copies.items()}
 
+    def disputed_paths(self) -> list[str]:
+        """Return a path of each context for which BuildKit reads `.dockerignore` in another way."""
+        return sorted({each.disputed for each in self._copies.values()} - {""})
+
     def add(self, index: int) -> str:
         """Add a stage after those that it needs, and return its name. Raises `OSError` if a file cannot be copied."""
         stage = self._file.stages[index]

@@ -44,7 +44,8 @@ def ignore_rules(context: str, dockerfile: str = "", *, only_dockers: bool = Fal
 class ContextCopy:
     """A copy of the folder `original` in `path`. It has only what was taken, so large folders cost nothing.
 
-    With `named_paths`, the original has only those.
+    With `named_paths`, the original has only those. `disputed` is the first path for which BuildKit reads the rules
+    in another way.
     """
 
     def __init__(
@@ -54,7 +55,7 @@ class ContextCopy:
         path: Path,
         named_paths: Sequence[str] | None = None,
     ) -> None:
-        self._named_paths = named_paths
+        self._named_paths, self.disputed = named_paths, ""
         self.original, self.rules, self.path = Path(original), rules, path
         self._copy = _FolderCopy(self.original, path)
         path.mkdir()
@@ -169,7 +170,11 @@ class ContextCopy:
         return sorted(os.listdir(self.original / path))
 
     def _is_kept(self, path: str) -> bool:
-        return bool(self.mode(path)) and not any(each.ignores(path) for each in self.rules)
+        if not self.mode(path):
+            return False
+        if not self.disputed and any(each.differs_in_buildkit(path) for each in self.rules):
+            self.disputed = path
+        return not any(each.ignores(path) for each in self.rules)
 
     def mode(self, path: str) -> int:
         """Return the mode of a path; 0 if it is missing, or is never copied."""

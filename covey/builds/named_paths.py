@@ -28,7 +28,7 @@ def named_paths(
     """
     with suppress(InvalidArgument):  # the build says what is wrong
         dockerfile = parse(text)
-        reading = _Reading(dockerfile, arguments, contexts)
+        reading = _SourceReader(dockerfile, arguments, contexts)
         reading.stage(dockerfile.target(target))
         paths = sorted({posixpath.normpath(f"/{each}").lstrip("/") for each in reading.sources})
         if reading.is_certain and not any(map(_MISREAD_BY_CLIENTS.search, paths)):
@@ -36,7 +36,7 @@ def named_paths(
     return None
 
 
-class _Reading:
+class _SourceReader:
     """Collects the sources of a stage, and of those that it needs."""
 
     def __init__(self, dockerfile: Dockerfile, given: Mapping[str, str], contexts: Collection[str]) -> None:

@@ -15,6 +15,8 @@ class IgnoreRules:
     def __init__(self, patterns: str | Sequence[str] = "", source: str = ".dockerignore") -> None:
         self._rules = list[tuple[re.Pattern[str], bool]]()
         self._exceptions = list[str]()  # of each, what comes before its first wildcard
+        self._exact = list[tuple[re.Pattern[str], bool]]()
+        self._deciding = {"": frozenset[int]()}  # by folder
         if isinstance(patterns, str):
             patterns = [each for each in patterns.removeprefix("\ufeff").splitlines() if each[:1] != "#"]
         for line in patterns:
@@ -22,12 +24,34 @@ class IgnoreRules:
                 continue
             pattern, ignores = posixpath.normpath(pattern).lstrip("/"), not line.strip().startswith("!")
             self._rules.append((_compiled(pattern, "(/.*)?", f"{line!r} in {source}"), ignores))
+            self._exact.append((_compiled(pattern, "", source), ignores))
             if not ignores:
                 self._exceptions.append(re.split(r"[*?[\\]", pattern)[0])
 
     def ignores(self, path: str) -> bool:
         """Return whether a path, relative to the context, is left out."""
         return next((ignores for rule, ignores in reversed(self._rules) if rule.fullmatch(path)), False)
+
+    def differs_in_buildkit(self, path: str) -> bool:
+        """Return whether BuildKit departs from Docker's reference for a path.
+
+        A pattern that matches a folder counts for the files in it only if it has changed the result for that folder.
+        """
+        if not self._exceptions:
+            return False
+        folder = ""
+        for part in path.split("/")[:-1]:
+            above, folder = self._deciding[folder], posixpath.join(folder, part)
+            if folder not in self._deciding:
+                self._deciding[folder] = self._applied(folder, above)[1]
+        return self._applied(path, self._deciding[folder])[0] != self.ignores(path)
+
+    def _applied(self, path: str, above: frozenset[int]) -> tuple[bool, frozenset[int]]:
+        is_ignored, deciding = False, above
+        for at, (rule, ignores) in enumerate(self._exact):
+            if at in above or (ignores != is_ignored and rule.fullmatch(path)):
+                is_ignored, deciding = ignores, deciding | {at}
+        return is_ignored, deciding
 
     def ignores_all_in(self, folder: str) -> bool:
         """Return whether a folder need not be looked into."""

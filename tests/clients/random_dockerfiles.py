@@ -106,7 +106,9 @@ class RandomBuild:
 
     def _rules(self, paths: Sequence[str]) -> list[str]:
         signs = self._pick([[""], ["", ""], ["", "!"], ["", "", "!"]])
-        return [sign + self._pattern(self._pick(paths), deep=True) for sign in signs]
+        rules = [sign + self._pattern(self._pick(paths), deep=True) for sign in signs]
+        # BuildKit may overlook an exception for a folder, which is a listed difference.
+        return rules + [f"{each}/**" for each in rules if each.startswith("!")]
 
     def _source(self) -> str:
         if self._chance(0.6):
@@ -194,7 +196,8 @@ class RandomBuild:
         target = self._pick(["/m", "m", *(["", "."] if self._has_directory else [])])
         options = self._pick([bind, self._pick(MOUNTS)])
         options += f",{self._pick(['target', 'dst', 'destination'])}={target}" if target else ""
-        script = f"find {target or '.'} -mindepth 1 -exec stat -c '%n %a %u' {{}} + | sort >/seen{len(self._lines)}"
+        listed = f"find {target or '.'} -mindepth 1 ! -name buildah-cache-lockfile"  # a listed difference
+        script = f"{listed} -exec stat -c '%n %a %u' {{}} + | sort >/seen{len(self._lines)}"
         if self.needs_debian13:
             script = f"<<EOF\n{script}\necho \\$V \"$V\" '$V' >/said\nEOF"
         if self._user != "root":

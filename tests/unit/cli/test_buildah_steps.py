@@ -118,6 +118,23 @@ def test_patterns_of_dockerignore(patterns: str, ignored: str, kept: str) -> Non
     assert [path for path in f"{ignored} {kept}".split() if rules.ignores(path)] == ignored.split()
 
 
+@pytest.mark.parametrize(
+    ("patterns", "is_disputed"),
+    [
+        ("d/key !d", True),
+        ("d* !d/key d", True),
+        ("d/key !d/**", False),
+        ("* !d **/key", False),
+        ("d !d/key", False),
+    ],
+)
+def test_a_rule_that_buildkit_overlooks_is_noticed(
+    machine: Machine, patterns: str, is_disputed: bool
+) -> None:
+    machine.write("d/key", ".dockerignore", text=patterns.replace(" ", "\n"))
+    assert machine.steps("FROM a\nCOPY . /").disputed_paths() == ["d/key"] * is_disputed
+
+
 def test_a_wrong_pattern_is_named() -> None:
     with pytest.raises(InvalidArgument, match=r"'\[z-a\]' in .dockerignore"):
         IgnoreRules("[z-a]")
