@@ -246,6 +246,11 @@ class BuildahSteps:
             can_exclude = step.flag("exclude") and self._version >= EXCLUDES
             if can_exclude and (split := through_stage(step, own, state, self._version)):
                 self._lines += (f"FROM scratch AS {own}", str(split[0]))
+                if any(state.expand(each).startswith("!") for each in step.flag_values("exclude")):
+                    self.warnings.append(
+                        f"line {step.line}: buildah may miss the files of --exclude=! in an excluded folder of a stage; "
+                        f"copy them in a step of their own, or {self.other_builder}"
+                    )
                 return [split[1]]
         self._warn_unchanged(
             step, state, "Covey cannot work out its files; write it without variables and --parents"

@@ -139,7 +139,7 @@ CASES = {
         "FROM base\nVOLUME /data\nCOPY a /\nRUN mkdir -p /data && cp /a /data && chown 77 /data"
     ),
     "volume of the base": Case(
-        "FROM parent\nRUN echo x >/data/added",
+        "FROM parent\nRUN echo x >/data/added\nCOPY a /",
         base="FROM base\nRUN mkdir /data\nVOLUME /data",
         says="drops what RUN steps change in the VOLUME /data",
     ),

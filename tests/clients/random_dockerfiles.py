@@ -161,7 +161,7 @@ class RandomBuild:
         folder = self._pick(["keep", "keep/deep", "keep/near"])
         rules = self._rules(self._inside(folder))
         flags = " ".join(f"--exclude={each}" for each in rules)
-        if self.needs_debian13:
+        if self.needs_debian13 and "=!" not in flags:  # with a stage, exceptions are a listed difference
             self._filtered(f"COPY --from=one {flags}", folder, rules, folder.replace("keep", "/s"))
         else:
             self._filtered(f"{self._pick(['COPY', 'ADD'])} {flags}", folder, rules, folder)

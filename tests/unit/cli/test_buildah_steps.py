@@ -265,6 +265,7 @@ def test_a_copied_here_document_is_expanded(machine: Machine) -> None:
     [
         ("COPY <<A /f\n\\$V ${V%x}\nA", "keep the backslashes"),
         ("COPY --exclude=${V%x} . /", "copy what --exclude names"),
+        ("COPY --from=b --exclude=* --exclude=!*/a /s /", "miss the files of --exclude=!"),
         ("ONBUILD COPY --exclude=x . /\nFROM one", "ONBUILD step"),
         ("USER node\nONBUILD WORKDIR /app\nFROM one", "WORKDIR to root"),
     ],
