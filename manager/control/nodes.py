@@ -9,6 +9,7 @@ from covey.errors import Conflict, FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node, NodeReboot, VolumeLocation
 from covey.model.specs import NodeSpec
+from covey.model.standbys import is_complete
 from covey.model.states import NodeRole, NodeState
 from covey.wording.nodes import unfinished_reboot_text
 from manager.ca.admission import check_feature_level
@@ -20,7 +21,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_NODE, View
 from manager.volumes.awaited_backups import awaited_backups
 from manager.volumes.claims import forget_node, of_present_services
-from manager.volumes.standbys import has_standby
+from manager.volumes.standbys import standby_of
 
 
 def update_node(
@@ -84,7 +85,7 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]
             f"node {name} has the only copy of {listed([f'image {each.title}' for each in images])}; start "
             "the node until another one has a copy, load the image again, or use --force to lose it"
         )
-    _check_standbys(draft, node)
+    _check_standbys(draft, node, force=force)
     forgotten = forget_node(draft, node_id, name)
     draft.delete(Node, node_id)
     awaited = {each.volume for each in awaited_backups(draft) if each.node_id == node_id}
@@ -95,10 +96,17 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]
     ]
 
 
-def _check_standbys(draft: Draft, node: Node) -> None:
-    """Refuse to remove a node whose slots would then start empty, although their data has a standby."""
+def _check_standbys(draft: Draft, node: Node, *, force: bool) -> None:
+    """Refuse to remove a node whose slots would then start empty, although their data has a standby.
+
+    A cluster that is recovered on new hosts removes all old nodes by force, and they may keep each other's standbys.
+    """
+    unheard = {id for cluster in draft.all(Cluster) for id in cluster.unheard_nodes}
     for copy in draft.find(VolumeLocation, BY_NODE, node.id):
-        if has_standby(draft, copy) and (claims := of_present_services(draft, copy.claims)):
+        standby = standby_of(draft, copy)
+        if standby is None or (force and {node.id, standby.node_id} <= unheard):
+            continue
+        if is_complete(standby) and (claims := of_present_services(draft, copy.claims)):
             name, service = node_name(node), claims[0].service
             keep = f"covey node update --availability drain --move-volumes {name}"
             give_up = f"covey service update --standby off {service}"

@@ -1,5 +1,7 @@
 """The leader keeps a standby on a node that could run the tasks, says how far behind it is, and never costs data."""
 
+from contextlib import nullcontext
+
 import pytest
 from msgspec.structs import replace
 
@@ -395,6 +397,19 @@ def test_the_source_cannot_be_removed(state: NodeState, remedy: str) -> None:
     cluster.set_node("c", state)
     with pytest.raises(FailedPrecondition, match=remedy):
         cluster.write(lambda draft: remove_node(draft, "c", force=True))
+
+
+@pytest.mark.parametrize("heard", ["a", "ab"])
+def test_a_recovered_cluster_removes_a_lost_source_unless_its_standby_has_survived(heard: str) -> None:
+    cluster = StandbyCluster("bc")
+    cluster.add()
+    restore(cluster, backup_of(cluster), heard=heard, on=("a", "a"))
+    cluster.set_node("c", NodeState.DOWN)
+    with pytest.raises(FailedPrecondition, match="node recover c") if "b" in heard else nullcontext():
+        cluster.write(lambda draft: remove_node(draft, "c", force=True))
+    cluster.write(lambda draft: remove_node(draft, "b", force=True))
+    cluster.keep(2)
+    assert all(not each.node_id for each in cluster.statuses())
 
 
 def test_all_advice_about_a_vanished_volume_leads_to_its_standby() -> None:
