@@ -9,7 +9,6 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from agent.runtime.oci.io.snapshot_folders import pin_standbys
 from covey import limits
 from covey.errors import Corrupt
 from covey.identity import NodeIdentity, node_identity
@@ -127,6 +126,8 @@ def forget(state: Path, run: Path) -> None:
             _remove_state(state / folder)
     TrashFolders(state).pin_containers(state / "kept", "leave")
     with logged_cleanup("the standby copies"):
+        from agent.runtime.oci.io.snapshot_folders import pin_standbys  # late, to keep coveyd small
+
         pin_standbys(state, "leave")
     files.remove(bootstrap.path_in(state))
     files.remove(state / _RECORD)

@@ -1,15 +1,15 @@
 """Writes the options of `RUN --mount` as buildah takes them. Pure."""
 
 import posixpath
-import re
 from collections.abc import Mapping, Sequence
+
+from covey.model.quantity import size_bytes
 
 from .patterns import is_within
 from .stage_state import StageBase
 
 LINK_PREFIX = ".covey-mount-"
 _FALSE = ("false", "f", "0")
-_SIZE = re.compile(r"(\d+(?:\.\d+)?) ?([kmgt]?)i?b?")
 _HAVE_VALUES = ("id", "source", "from")
 _USUAL_FOLDERS = (
     "/home", "/mnt", "/opt", "/root", "/srv", "/tmp", "/usr/local", "/usr/src", "/var/log", "/var/tmp",  # noqa: S108
@@ -32,9 +32,8 @@ def translated(given: Mapping[str, str], directory: str) -> dict[str, str]:
         options["ro"] = "true"
     if sharing := options.get("sharing", "").lower():
         options["sharing"] = "locked" if sharing == "private" else sharing  # both give a step sole use
-    if kind == "tmpfs" and (size := _SIZE.fullmatch(options.get("size", "").lower())):
-        del options["size"]
-        options["tmpfs-size"] = str(int(float(size[1]) * 1024 ** " kmgt".index(size[2] or " ")))
+    if kind == "tmpfs" and "size" in options:
+        options["tmpfs-size"] = str(size_bytes(options.pop("size")))
     if kind == "secret" and (name := options.pop("source", "") or options.get("id") or options.get("target")):
         options["id"] = posixpath.basename(name) if name == options.get("target") else name
     if kind in ("bind", "tmpfs"):

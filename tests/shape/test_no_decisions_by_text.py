@@ -21,7 +21,7 @@ ALLOWED = {
     "covey/model/cron.py": "Bad day-of-month",
     "covey/backups/io/restic.py": "_NOT_LOADED",
     "covey/wire/channel.py": "_SENDING_FAILED",
-    "covey/wire/gate.py": "SendStatusFromServerOperation",
+    "covey/wire/status.py": "SendStatusFromServerOperation",
     # These shorten or split a message that is then shown, and decide nothing:
     "agent/device_watcher.py": '.rpartition("; ")',
     "covey/cli/show/service_convergence.py": "paused due to ",

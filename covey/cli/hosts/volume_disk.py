@@ -84,7 +84,7 @@ echo "covey:mounted=$(stat --format %s $file)"
 _TYPE = f"cd {_VOLUMES} || cd /var/lib/covey && stat --file-system --format covey:%T ."
 
 
-def parse_size(text: str) -> int:
+def file_size(text: str) -> int:
     """Read the size of the file, and round it down to whole mebibytes."""
     if (size := size_bytes(text)) < limits.volume_disk_bytes_min:
         least = size_text(limits.volume_disk_bytes_min)

@@ -131,4 +131,4 @@ def test_the_steps_of_the_guide_keep_the_volumes_and_grow_the_file(host: Host, t
 
 def test_a_size_without_a_unit_is_refused() -> None:
     with pytest.raises(InvalidArgument, match="at least 1g"):
-        volume_disk.parse_size("50")
+        volume_disk.file_size("50")

@@ -58,7 +58,7 @@ _OF_ANY_NODE = {"advertise_address", "listen_address", "data_address", "availabi
 @click.option(
     "--btrfs",
     "btrfs_bytes",
-    type=ParsedType("size", volume_disk.parse_size),
+    type=ParsedType("size", volume_disk.file_size),
     help="Keep the host's volumes on Btrfs, as standby copies need: make a file of this size, such as 50g, and "
     "mount it by /etc/fstab. The host must have no volumes yet.",
 )
