@@ -724,6 +724,8 @@ class MissingData(Part, frozen=True):
     """The task has a backup of it, which somebody has restored for it."""
     is_lost: Annotated[bool, Option(since=6)] = False
     """The node is the task's own, and the files have vanished from it."""
+    is_new_member: Annotated[bool, Option(since=7)] = False
+    """Somebody has started a member empty while another one ran. A return to its old copy could harm the others."""
 
 
 class TaskMove(Part, frozen=True):

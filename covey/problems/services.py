@@ -117,7 +117,8 @@ class ServiceCheck:
         for task in self._tasks:
             missing = task.missing_data and left_data(task)
             is_news = task.desired_state.wants_up and self._is_recent(task.status.at_ns)
-            if missing and is_news and not (missing.is_restored or missing.is_lost):  # see `emptied_volumes`
+            is_meant = missing and (missing.is_restored or missing.is_new_member)
+            if missing and is_news and not (is_meant or missing.is_lost):  # see `emptied_volumes`
                 node_exists = self._facts.view.get(Node, missing.node_id) is not None
                 is_kept = node_exists and not is_folder(missing.volume)
                 if is_kept and not self._facts.view.get(

@@ -793,20 +793,22 @@ class Timeline(_message.Message):
     def __init__(self, reached_ms: _Optional[_Mapping[str, int]] = ..., begun_at_ns: _Optional[int] = ..., placement: _Optional[str] = ...) -> None: ...
 
 class MissingData(_message.Message):
-    __slots__ = ("volume", "node_id", "node_name", "state", "is_restored", "is_lost")
+    __slots__ = ("volume", "node_id", "node_name", "state", "is_restored", "is_lost", "is_new_member")
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_NAME_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     IS_RESTORED_FIELD_NUMBER: _ClassVar[int]
     IS_LOST_FIELD_NUMBER: _ClassVar[int]
+    IS_NEW_MEMBER_FIELD_NUMBER: _ClassVar[int]
     volume: str
     node_id: str
     node_name: str
     state: _types_pb2.DataState
     is_restored: bool
     is_lost: bool
-    def __init__(self, volume: _Optional[str] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.DataState, str]] = ..., is_restored: _Optional[bool] = ..., is_lost: _Optional[bool] = ...) -> None: ...
+    is_new_member: bool
+    def __init__(self, volume: _Optional[str] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.DataState, str]] = ..., is_restored: _Optional[bool] = ..., is_lost: _Optional[bool] = ..., is_new_member: _Optional[bool] = ...) -> None: ...
 
 class Task(_message.Message):
     __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary", "move", "awaited_move", "restarts", "files_left_on", "owner_id", "unloaded", "unchecked", "strict_confinement")

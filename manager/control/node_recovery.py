@@ -279,6 +279,7 @@ def _notes(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
             left
             and left.node_id in lost.ids
             and left.state is DataState.EMPTY
+            and not left.is_new_member
             and task.desired_state.wants_up
         ):
             service = view.get(Service, task.service_id)

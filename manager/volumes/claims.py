@@ -42,11 +42,14 @@ def assign(
     """
     left, writes = data.left_behind(node.id), volumes.names(task)
     missing = volumes.missing(left[0]) if left else task.missing_data
+    is_new_member = task.missing_data is not None and task.missing_data.is_new_member
     # The task lacks data if a copy stays behind, or if the node that had its data has been removed.
     if missing is not None and (left or draft.get(Node, missing.node_id) is None):
         here = draft.get(VolumeLocation, location_id(node.id, missing.volume))
         missing = replace(missing, state=DataState.OTHER_COPY if here and here.used else DataState.EMPTY)
         missing = replace(missing, is_restored=bool(left) and all(e.restored_on == node.id for e in left))
+        is_new_member = is_new_member and missing.state is DataState.EMPTY
+        missing = replace(missing, is_new_member=is_new_member)
     else:
         missing = _given_up(volumes, task, node, data)
     is_one_off, found_elsewhere = volumes.spec.one_off is not None, set[str]()
@@ -57,7 +60,7 @@ def assign(
         is_own = volumes.binding_claim(present, task) is not None
         if is_one_off and not is_own:
             found_elsewhere.add(copy.name)
-        elif (is_own or not present.claims) and not is_folder(copy.name):
+        elif (is_own or not present.claims) and not (is_folder(copy.name) or is_new_member):
             # `left_by` causes a note to users (`data_notes`). Folders get none, as no command could clear it.
             draft.put(copies.with_left_by(present, volumes.service.name))
     _note_losses(draft, volumes, task, node)

@@ -36,7 +36,7 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
             location_id(missing.node_id, missing.volume),
             view.get(Node, missing.node_id) is not None,
         )
-        if missing.is_restored and not node_exists:
+        if missing.is_new_member or (missing.is_restored and not node_exists):
             continue  # the recovery is complete, and there is nothing to go back to
         copy = view.get(VolumeLocation, id)
         if not node_exists or (copy is not None and (id in copies or task.desired_state.wants_up)):

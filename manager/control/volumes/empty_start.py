@@ -4,11 +4,14 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from covey.derived.lost_data import is_member
+from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition
-from covey.model.missing_data import awaited_data, gave_up_lost_data
+from covey.model.missing_data import awaited_data, counted_state, gave_up_lost_data
 from covey.model.objects import Node, Service, Task
 from covey.model.states import DataState, TaskState
 from covey.model.volume_doubts import is_gone
+from covey.model.volumes import is_folder, local_mounts, member_mounts
 from manager.control.services.changes import get_service, start_service
 from manager.orchestrator.data_wait import released
 from manager.orchestrator.slots import age_key
@@ -38,6 +41,7 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[
     for task in tasks:
         _refuse_doubt(draft, service, task)
     changed = [released(task) for task in tasks if awaited_data(task)]
+    changed = [_marked_if_new_member(draft, service, task) for task in changed]
     if service.stopped:
         done = {task.slot for task in changed}
         changed += _release_stopped(draft, service, [task for task in tasks if task.slot not in done])
@@ -55,6 +59,20 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[
     if service.stopped or not any(map(gave_up_lost_data, changed)):  # that much is allowed for one-off tasks
         start_service(draft, service.id)
     return sorted(changed, key=lambda task: task.slot)
+
+
+def _marked_if_new_member(view: View, service: Service, task: Task) -> Task:
+    """Mark a released task that can copy all its data from another member."""
+    spec, missing = stable_revision(view, service).spec, task.missing_data
+    if missing is None or missing.is_lost or is_folder(missing.volume) or not is_member(spec):
+        return task
+    if any(not each.read_only and each not in member_mounts(spec) for each in local_mounts(spec)):
+        return task
+    others = (
+        e for e in view.find(Task, BY_SERVICE, service.id) if e.slot != task.slot and not awaited_data(e)
+    )
+    runs = any(e.desired_state.wants_up and counted_state(e) is TaskState.RUNNING for e in others)
+    return replace(task, missing_data=replace(missing, is_new_member=runs))
 
 
 def _refuse_doubt(view: View, service: Service, task: Task) -> None:

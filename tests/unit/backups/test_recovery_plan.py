@@ -9,6 +9,7 @@ from covey.backups.selection import choose_backups
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import Backup, SeriesEntry
+from covey.model.missing_data import left_data, left_text
 from covey.model.objects import UnfinishedRestore
 from covey.model.specs import Mount
 from covey.model.states import NodeState
@@ -411,3 +412,45 @@ def test_no_warning_is_left_after_a_recovery_and_the_removal(cluster: LosingClus
     assert left_notes(cluster.tables, find_service(cluster.tables, id), cluster.running(id))
     cluster.remove_c()
     assert left_notes(cluster.tables, find_service(cluster.tables, id), cluster.running(id)) == []
+
+
+def lose_member(cluster: LosingCluster) -> str:
+    """Run three members, of which the first is on c, and lose that node."""
+    id = cluster.add("etcd", mount("etcd-{{.Task.Slot}}"), saved=False)
+    cluster.only("a", "b")
+    cluster.change(id, "replicas=3")
+    cluster.run(2)
+    cluster.lose_c()
+    return id
+
+
+@pytest.mark.parametrize("then", ["stays down", "returns", "is removed"])
+def test_a_replaced_member_is_not_told_to_go_back(cluster: LosingCluster, then: str) -> None:
+    id = lose_member(cluster)
+    cluster.write(lambda draft: start_empty(draft, id, 1))
+    cluster.run(8)
+    assert cluster.recovery().steps == ()
+    if then == "returns":
+        cluster.set_node("c", NodeState.READY)
+        cluster.report_volumes("c")
+        cluster.run(2)
+    elif then == "is removed":
+        assert cluster.remove_c() == []
+    (left,) = filter(None, map(left_data, cluster.running(id)))
+    assert left_text(left).endswith("as a new member: its old copy stays on node c")
+    assert left_notes(cluster.tables, cluster.service(id), cluster.tasks(id)) == []
+    assert cluster.problem("data-left:etcd") == ""
+
+
+def test_members_that_have_nobody_to_copy_from_are_told_the_way_back(cluster: LosingCluster) -> None:
+    id = cluster.add("etcd", mount("etcd-{{.Task.Slot}}"), words="replicas=2", saved=False)
+    cluster.lose_c()
+    cluster.write(lambda draft: start_empty(draft, id, None))
+    cluster.run(8)
+    assert "to switch back" in cluster.problem("data-left:etcd")
+
+
+def test_a_member_that_a_removal_has_emptied_is_a_problem(cluster: LosingCluster) -> None:
+    lose_member(cluster)
+    cluster.remove_c()
+    assert "empty volume etcd-1" in cluster.problem("data-left:etcd")

@@ -83,7 +83,11 @@ async def _start_empty(cluster: ClusterClient, target: str, *, detach: bool) -> 
     if detach or is_one_off:  # else the wait says so, once the tasks have their nodes
         print_notes(
             f"{service.name}.{task.slot} no longer waits for volume {missing.volume}: "
-            + ("it starts empty" if missing.is_lost else earlier_data_text(missing.volume, missing.node_name))
+            + (
+                "it starts empty"
+                if missing.is_lost or missing.is_new_member
+                else earlier_data_text(missing.volume, missing.node_name)
+            )
             for task in released
             if (missing := task.missing_data) is not None
         )
