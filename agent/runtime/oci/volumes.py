@@ -129,20 +129,20 @@ class Volumes:
             if copy and source is not None:
                 _copy_tree(source, fresh)
         self._note_filled(name, fresh)
+        self._move_in(name, fresh, data)
+
+    def _move_in(self, name: str, filled: Path, data: Path) -> None:
         if not data.exists():
-            fresh.rename(data)
-            return
-        if subvolumes.is_subvolume(
-            data
-        ):  # nothing can be renamed into it, so a crash may leave it half-filled
-            _copy_tree(fresh, data)
+            filled.rename(data)
+        elif subvolumes.is_subvolume(data):
+            _copy_tree(filled, data)  # nothing can be renamed into it, so a crash may leave it half-filled
             self._note_filled(name, data)
-            remove_tree(fresh)
-            return
-        _copy_owner(fresh.stat(), fresh, data)
-        for each in list(fresh.iterdir()):
-            each.rename(data / each.name)
-        fresh.rmdir()
+            remove_tree(filled)
+        else:
+            _copy_owner(filled.stat(), filled, data)
+            for each in list(filled.iterdir()):
+                each.rename(data / each.name)
+            filled.rmdir()
 
 
 def _exists(path: Path) -> bool:

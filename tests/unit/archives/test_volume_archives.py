@@ -34,7 +34,7 @@ END = bytes(1024)
 @pytest.fixture(autouse=True)
 def no_wait_for_the_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     """syncfs(2) would wait for all that other tests have written."""
-    monkeypatch.setattr(volume_files, "_sync", lambda _: None)
+    monkeypatch.setattr(volume_files, "syncfs", lambda _: None)
 
 
 @pytest.fixture
