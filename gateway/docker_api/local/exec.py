@@ -106,7 +106,7 @@ async def _start(request: LocalRequest) -> web.StreamResponse:
         for container in await list_containers(request.host, instance.task_id):
             check_runs(container)
     if instance.started:
-        return json_answer(409, {"message": f"exec command {instance.id} has already run"})
+        return await _refuse_second_start(request, instance, options)
     instance.started = True
     if (size := _size(options.ConsoleSize)) and instance.wanted.HasField("terminal"):
         instance.wanted.terminal.CopyFrom(size)
@@ -125,6 +125,18 @@ async def _start(request: LocalRequest) -> web.StreamResponse:
     if running.done():
         running.result()
     return web.Response(status=200) if options.Detach else Hijacked()
+
+
+async def _refuse_second_start(
+    request: LocalRequest, instance: ExecInstance, options: _ExecStart
+) -> web.StreamResponse:
+    """Like Docker, tell an attached client in the stream: `docker compose watch` starts each command twice."""
+    message = f"exec command {instance.id} has already run"
+    if options.Detach:
+        return json_answer(409, {"message": message})
+    stream = await hijack(request.http, frames=not options.Tty)
+    await stream.write(f"{message}\r\n".encode())
+    return Hijacked()
 
 
 async def _follow(

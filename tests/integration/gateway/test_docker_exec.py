@@ -130,6 +130,18 @@ def test_a_command_is_started_detached(api: Path) -> None:
     wait_until("its exit code", lambda: json.loads(ask(api, f"/exec/{id}/json")[1])["ExitCode"] == 0)
 
 
+def test_a_second_start_is_refused_in_the_stream_and_the_command_goes_on(api: Path) -> None:
+    wanted = {"Cmd": ["cat"], "AttachStdin": True, "AttachStdout": True}
+    id = json.loads(ask(api, f"/containers/{TASK}/exec", "POST", given=wanted)[1])["Id"]
+    with closing(UnixConnection(api)) as connection:
+        connection.request("POST", f"/exec/{id}/start", "{}")
+        assert connection.sock.recv(4096).endswith(b"\r\n\r\n")
+        for detach, status in ((False, 200), (True, 409)):
+            answer, body = ask(api, f"/exec/{id}/start", "POST", given={"Detach": detach})
+            assert (answer.status, b"has already run" in body) == (status, True)
+        assert json.loads(ask(api, f"/exec/{id}/json")[1])["Running"]
+
+
 def test_unknown_detach_keys_are_refused(api: Path) -> None:
     answer = ask(api, f"/containers/{TASK}/exec", "POST", given={"Cmd": ["sh"], "DetachKeys": "alt-x"})
     assert "Invalid detach keys" in json.loads(answer[1])["message"]
