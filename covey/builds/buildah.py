@@ -162,6 +162,7 @@ class Buildah:
                 has_history=bool(described.get("history")),
                 alias=given,
                 user=config.get("User", ""),
+                shell=tuple(config.get("Shell", ())),
             )
         return self._images[name, platform]
 

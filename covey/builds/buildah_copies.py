@@ -44,6 +44,12 @@ class PreparedFiles:
             return BuildStep(line, "COPY", (f"--from={PREPARED}", f"--chown={user}"), "empty ./")
         return BuildStep(line, "COPY", (f"--from={PREPARED}",), "empty /")
 
+    def folder(self, line: int, path: str, user: str) -> BuildStep:
+        """Return a step that creates a folder for a user, unless it exists."""
+        (self.path / "empty").mkdir(parents=True, exist_ok=True)
+        step = BuildStep(line, "COPY", (f"--from={PREPARED}", f"--chown={user}"))
+        return _with_words(step, "empty", _quoted(f"{path}/"))
+
     def links(self, line: int, targets: Mapping[str, str]) -> BuildStep:
         """Return a step that creates links in the root."""
         folder = self._new_folder()

@@ -11,6 +11,7 @@ from .stage_state import StageBase
 LINK_PREFIX = ".covey-mount-"
 _FALSE = ("false", "f", "0")
 _HAVE_VALUES = ("id", "source", "from")
+_SYSTEM_FOLDERS = ("/dev", "/etc", "/proc", "/root", "/run", "/sys", "/usr/lib")
 _USUAL_FOLDERS = (
     "/home", "/mnt", "/opt", "/root", "/srv", "/tmp", "/usr/local", "/usr/src", "/var/log", "/var/tmp",  # noqa: S108
     "/var/cache/apk", "/var/cache/apt/archives", "/var/lib/apt/lists",
@@ -65,6 +66,23 @@ def through_links(
             if options["type"] == "cache":
                 options.setdefault("id", target)
     return changed, links
+
+
+def parent_folders(mounts: Sequence[Mapping[str, str]], stage: StageBase) -> list[str]:
+    """Return the folders above mounts that must be created for the stage's user, unless they exist.
+
+    Both builders create them for root, but only BuildKit removes them after the step. A mount at `~/.cache/pip` would
+    leave the user a `~/.cache` that it cannot write to.
+    """
+    if stage.user.partition(":")[0] in ("", "0", "root") or "$" in stage.user:
+        return []
+    targets = [each["target"] for each in mounts if each.get("target", "").startswith("/")]
+    return [
+        parent
+        for parent in sorted({posixpath.dirname(each) for each in targets})
+        if not any(is_within(parent, each) for each in (*targets, *_SYSTEM_FOLDERS))
+        and not any(is_within(each, parent) for each in (stage.directory, *_USUAL_FOLDERS))
+    ]
 
 
 def mount_flag(options: Mapping[str, str]) -> str:

@@ -7,12 +7,14 @@ inputs gets `ARG COVEY_KEY_<their digest>=` before it.
 Steps read copies of the contexts. `buildah_copies` and `buildah_mounts` rewrite what buildah would read in another way.
 Beyond that, `--link` is dropped, WORKDIR creates its folder at once, EXPOSE names single ports, VOLUME goes to the end of
 its stage, a stage repeats the ARGs of the one that it is built on, and stages that the target does not need are left out.
+CMD and ENTRYPOINT name the stage's SHELL, and an ARG wins over an earlier ENV until its stage ends.
 
 A value that cannot be worked out for certain keeps a `$`. A step whose mount or base depends on one is left as it was
 written, and gets a random key: it is built without the cache.
 """
 
 import hashlib
+import json
 import os
 import posixpath
 import re
@@ -29,7 +31,7 @@ from covey.model.names import listed
 from covey.parse.exposed_ports import single_ports
 
 from .buildah_copies import PREPARED, PreparedFiles, take_sources, through_stage
-from .buildah_mounts import mount_flag, through_links, translated
+from .buildah_mounts import mount_flag, parent_folders, through_links, translated
 from .buildah_syntax import (
     ADDS_GIT,
     EXCLUDES,
@@ -43,13 +45,22 @@ from .buildah_syntax import (
 )
 from .cache_generations import CacheGenerations
 from .contexts import ContextCopy, ignore_rules
-from .dockerfile import BuildStep, Dockerfile, declared, expand, mount_options, read_steps
+from .dockerfile import (
+    BuildStep,
+    Dockerfile,
+    declared,
+    expand,
+    mount_options,
+    read_steps,
+    unknown_instructions,
+)
 from .patterns import has_wildcards, is_within
 from .stage_state import StageBase, StageState
 
 _KEEPS_VOLUMES: Version = (1, 37)
 _IMAGE_PREFIXES = ("docker-image://", "container-image://", "docker://")
 _PORTS_PER_STEP = 5000  # buildah reads lines of up to 64 KiB
+_NEEDS_ESCAPE = re.compile(r'[$"\\`\r\n]')
 _VARIABLE_NAME = re.compile(r"\$\{?(\w+)")
 
 
@@ -98,6 +109,10 @@ class BuildahSteps:
         self._copies = {"": main}
         self._prepared = PreparedFiles(main.path.with_name("prepared"))
         self.warnings, self.lacks, self.wildcard_lines = list[str](), list[str](), list[str]()
+        # `add` refuses those of a stage that is needed. buildah never sees the other stages.
+        for steps in (dockerfile.head, *(each.steps for each in dockerfile.stages)):
+            self.warnings += unknown_instructions(steps, dockerfile.escape)
+        self.lacks += lacking(dockerfile.head, version)
         self.can_use_cache = True
 
     def text(self) -> str:
@@ -121,6 +136,8 @@ class BuildahSteps:
         name = stage.name if is_last_of_name else f"covey-{index}"
         if index in self._added:
             return name
+        if mistake := next(unknown_instructions(stage.steps, self._file.escape), ""):
+            raise InvalidArgument(f"the Dockerfile, {mistake}")
         start, state = self._begin(index)
         is_root = bool(state.has.id) or start.endswith(" scratch")  # other stages follow their parent
         if (
@@ -137,12 +154,15 @@ class BuildahSteps:
         self.can_use_cache &= len(state.inputs) == known  # no key can stand before an ONBUILD step
         steps, last = list[BuildStep](), list[BuildStep]()
         for step in (*inherited, *stage.steps):
-            changed = self._step(step, state)
+            if step in inherited:  # it does not win over an ENV again
+                self._declare(step, state)
+            changed = [step] if step in inherited else self._step(step, state)
             if state.inputs:
                 digest = hashlib.sha256(ascii(state.inputs).encode()).hexdigest()
                 steps.append(BuildStep(step.line, "ARG", rest=f"COVEY_KEY_{digest[:24]}="))
                 state.inputs.clear()
             (last if step.instruction == "VOLUME" and "$" not in step.rest else steps).extend(changed)
+        last += _set_environment(stage.start.line, state.overridden, state)
         volumes = (word for step in stage.steps if step.instruction == "VOLUME" for word in step.words())
         self._added[index] = replace(
             state.has, id="", volumes=(*state.has.volumes, *map(state.expand, volumes))
@@ -166,6 +186,7 @@ class BuildahSteps:
             for earlier in range(index):
                 self.add(earlier)
             names = _VARIABLE_NAME.findall(" ".join(str(s) for each in self._file.stages for s in each.steps))
+            self.lacks += lacking([start], self._version)
             name, state.has = written, StageBase(unknown=tuple(names))
             state.inputs.append(uuid.uuid4())
         elif (parent := self._stage_called(name, index)) is not None:
@@ -188,6 +209,8 @@ class BuildahSteps:
             _note_arguments(step, state)
             if context := self._source(step, state)[1]:
                 take_sources(step, context, state)
+        elif step.instruction == "ARG":
+            self._warn_overridden(step, self._declare(step, state), state)
         else:
             self._step(step, state)
         self._warn_unchanged(step, state, "it is an ONBUILD step of the base; move it to this stage")
@@ -200,26 +223,20 @@ class BuildahSteps:
             self._warn_of_volumes(step, state)
             return self._run(step, state)
         if step.instruction == "ARG":
-            outer = {name: self._globals[name] for name in step.words() if name in self._globals}
-            found = declared(step, {**outer, **self._given}, values, state.escape)
-            state.arguments |= found
-            # Docker's builders differ in whether an ARG wins over an earlier ENV.
-            both = {k: f"$({v},{values[k]})" for k, v in found.items() if has.environment.get(k, v) != v}
-            state.has = replace(
-                has, environment={**has.environment, **both}, argument_steps=(*has.argument_steps, step)
-            )
-            return [step]
+            return [step, *self._override(step, self._declare(step, state), state)]
         _note_arguments(step, state)
         if step.instruction == "ENV":
-            state.has = replace(
-                has, environment={**has.environment, **declared(step, {}, values, state.escape)}
-            )
+            found = declared(step, {}, values, state.escape)
+            state.has = replace(has, environment={**has.environment, **found})
+            state.overridden = {name: each for name, each in state.overridden.items() if name not in found}
         elif step.instruction == "WORKDIR":
             directory = posixpath.join(has.directory, state.expand(step.rest))
             state.has = replace(has, directory=directory, made=(*has.made, partial(is_within, directory)))
             return [step, self._prepared.working_directory(step.line, has.user)]
         elif step.instruction == "USER":
             state.has = replace(has, user=state.expand(step.rest))
+        elif step.instruction == "SHELL":
+            state.has = replace(has, shell=tuple(step.words()))
         elif step.instruction == "EXPOSE":
             return _exposing(step, state)
         elif step.instruction == "ONBUILD":
@@ -232,7 +249,32 @@ class BuildahSteps:
             made = (self._prepared.made_by(each, context, state) for each in steps)
             state.has = replace(has, made=(*has.made, *made))
             return steps
-        return [step]
+        return [_with_shell(step, has.shell)]
+
+    def _declare(self, step: BuildStep, state: StageState) -> dict[str, str]:
+        """Note an ARG, and return those of its values that differ from an ENV of the same name."""
+        outer = {name: self._globals[name] for name in step.words() if name in self._globals}
+        found = declared(step, {**outer, **self._given}, state.values(), state.escape)
+        state.arguments |= found
+        state.has = replace(state.has, argument_steps=(*state.has.argument_steps, step))
+        return {name: each for name, each in found.items() if state.has.environment.get(name, each) != each}
+
+    def _override(self, step: BuildStep, values: Mapping[str, str], state: StageState) -> list[BuildStep]:
+        """Return the steps that let an ARG win over an earlier ENV, as in BuildKit. `add` restores the ENV."""
+        before = state.has.environment
+        plain = {name: each for name, each in values.items() if not _NEEDS_ESCAPE.search(each + before[name])}
+        self._warn_overridden(step, {name: each for name, each in values.items() if name not in plain}, state)
+        state.overridden = {name: before[name] for name in plain} | state.overridden
+        return _set_environment(step.line, plain, state)
+
+    def _warn_overridden(self, step: BuildStep, values: Mapping[str, str], state: StageState) -> None:
+        """Say that an ENV wins over these values of an ARG, and treat them as uncertain."""
+        both = {name: f"$({each},{state.has.environment[name]})" for name, each in values.items()}
+        state.has = replace(state.has, environment={**state.has.environment, **both})
+        self.warnings += (
+            f"line {step.line}: buildah uses the earlier ENV {name}, and Docker the ARG of that name; rename the ARG"
+            for name in values
+        )
 
     def _copy(self, step: BuildStep, context: ContextCopy | None, state: StageState) -> list[BuildStep]:
         if context:
@@ -288,10 +330,14 @@ class BuildahSteps:
 
     def _run(self, step: BuildStep, state: StageState) -> list[BuildStep]:
         found = [(flag, self._mount(flag, state)) for flag in step.flags]
-        mounts, before = [options for _, options in found if options], list[BuildStep]()
+        mounts = [options for _, options in found if options]
+        before = [
+            self._prepared.folder(step.line, each, state.has.user)
+            for each in parent_folders(mounts, state.has)
+        ]
         changed, links = through_links(mounts, state.has)
         if links and self._version < KEEPS_TARGETS:
-            mounts, before = changed, [self._prepared.links(step.line, links)]
+            mounts, before = changed, [*before, self._prepared.links(step.line, links)]
         others = (flag for flag, options in found if not options)
         return [*before, replace(step, flags=(*others, *map(mount_flag, mounts)))]
 
@@ -378,6 +424,19 @@ class BuildahSteps:
 def _note_arguments(step: BuildStep, state: StageState) -> None:
     used = sorted(state.arguments.keys() & _VARIABLE_NAME.findall(str(step)))
     state.inputs += ((name, state.arguments[name]) for name in used)
+
+
+def _set_environment(line: int, values: Mapping[str, str], state: StageState) -> list[BuildStep]:
+    """Note values that need no escapes, and return the steps that set them."""
+    state.has = replace(state.has, environment={**state.has.environment, **values})
+    return [BuildStep(line, "ENV", rest=f'{name}="{each}"') for name, each in values.items()]
+
+
+def _with_shell(step: BuildStep, shell: Sequence[str]) -> BuildStep:
+    """Put the SHELL before a CMD or an ENTRYPOINT in the shell form. buildah would always use /bin/sh."""
+    if shell and step.instruction in ("CMD", "ENTRYPOINT") and step.rest and step.json_form() is None:
+        return replace(step, rest=json.dumps([*shell, step.rest], ensure_ascii=False))
+    return step
 
 
 def _exposing(step: BuildStep, state: StageState) -> list[BuildStep]:

@@ -16,6 +16,7 @@ EXCLUDES: Version = (1, 38)
 KEEPS_TARGETS: Version = (1, 29)
 _OF_DEBIAN_13: Version = (1, 39)
 _NONE: Version = (2, 0)
+_EXPRESSION = r"(?!CMD|ENTRYPOINT|HEALTHCHECK).*(?<!\\)\$\{\w+"  # those three leave it to the shell
 
 _SYNTAX: tuple[tuple[str, str, Version, str], ...] = (
     ("a here-document", r".*\n", (1, 34), "put the text into a file"),
@@ -40,6 +41,9 @@ _SYNTAX: tuple[tuple[str, str, Version, str], ...] = (
     ("ADD --unpack", r"(COPY|ADD) .*--unpack", _NONE, "run tar to unpack, and use COPY not to"),
     ("ADD of a Git repository", rf"ADD.*{GIT_SOURCE}", ADDS_GIT, "run git clone"),
     ("HEALTHCHECK --start-interval", r"HEALTHCHECK .*--start-interval", (1, 38), "leave it out"),
+    ("${NAME%pattern}, # and /", _EXPRESSION + "[#%/]", _OF_DEBIAN_13, "pass the result as a build argument"),
+    ("${NAME-word} without a colon", _EXPRESSION + "[-+?]", _NONE, "write :-, :+ or :?"),
+    ("${NAME:?message}", _EXPRESSION + r":\?", _OF_DEBIAN_13, "check the value in a RUN step"),
 )
 """Its name, how a step with it begins, from which version on it is not blamed, and a remedy. It refuses no build."""
 

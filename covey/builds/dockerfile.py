@@ -1,10 +1,11 @@
-"""Reads a Dockerfile as far as is needed to know what its steps read. What is wrong with it, the builder says."""
+"""Reads a Dockerfile as far as is needed to know what its steps read. Most mistakes are left to the builder."""
 
 import json
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from difflib import get_close_matches
 from itertools import takewhile
 
 from covey.errors import InvalidArgument
@@ -13,11 +14,15 @@ from covey.model.names import listed
 _DIRECTIVE = re.compile(r"\s*#\s*(\w+)\s*=\s*(\S+)\s*")
 _WORD = r"""(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|\S)+"""
 _FLAG = re.compile(rf"(--{_WORD})\s*")
-_HERE_DOCUMENT = re.compile(r"""<<(-?)[ \t]*(["'\\]?)([\w.-]+)["']?|"(?:\\.|[^"\\])*"|'[^']*'""")
+_HERE_DOCUMENT = re.compile(r"""<<(-?)[ \t]*(["'\\]?)([^\s"'<>|;&()]+)["']?|"(?:\\.|[^"\\])*"|'[^']*'""")
 _VARIABLE = r"\$(?P<bare>\w+)|\$\{(?P<name>\w+)(?P<modifier>(?:[^{}]|\{[^{}]*\})*)\}"
 _PIECE = re.compile(rf"""\\(?P<escaped>.)|'(?P<single>[^']*)'|"(?P<double>(?:\\.|[^"\\])*)"|{_VARIABLE}""")
 _QUOTED_PIECE = re.compile(rf"""\\(?P<escaped>["$\\])|{_VARIABLE}""")
 _TEXT_PIECE = re.compile(rf"\\(?P<escaped>.)|(?P<special>\$(?:\d+|[-@*#?$!]))|{_VARIABLE}|\$\{{", re.DOTALL)
+_INSTRUCTIONS = (
+    "ADD", "ARG", "CMD", "COPY", "ENTRYPOINT", "ENV", "EXPOSE", "FROM", "HEALTHCHECK", "LABEL", "MAINTAINER", "ONBUILD",
+    "RUN", "SHELL", "STOPSIGNAL", "USER", "VOLUME", "WORKDIR",
+)  # fmt: skip
 _MOUNT_OPTIONS = {
     "src": "source",
     "dst": "target",
@@ -84,10 +89,15 @@ class BuildStep:
 
     def words(self) -> list[str]:
         """Return what follows the flags, be it a JSON list or words. Words keep their quotes."""
+        items = self.json_form()
+        return re.findall(_WORD, self.rest) if items is None else items
+
+    def json_form(self) -> list[str] | None:
+        """Return the JSON list that follows the flags; None if the step has the shell form."""
         with suppress(ValueError):
             if self.rest.startswith("["):
                 return [str(each) for each in json.loads(self.rest)]
-        return re.findall(_WORD, self.rest)
+        return None
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,6 +211,20 @@ def _here_documents(step: BuildStep, following: Sequence[str]) -> tuple[str, ...
             if name in lines[end:]:  # else it is the shell's `<<`, as in $((1<<2))
                 end = lines.index(name, end) + 1
     return tuple(following[:end])
+
+
+def unknown_instructions(steps: Iterable[BuildStep], escape: str) -> Iterator[str]:
+    """Yield a message with a remedy for each step that is not an instruction."""
+    for step in steps:
+        if step.instruction not in _INSTRUCTIONS:
+            word = step.instruction.partition("=")[0]  # the value may be a password
+            close = get_close_matches(word, _INSTRUCTIONS, 1, 0.65)
+            remedy = (
+                f"did you mean {close[0]}?"
+                if close
+                else f"if it continues a step, end the line before with {escape}"
+            )
+            yield f"line {step.line}: unknown instruction {word}; {remedy}"
 
 
 def is_address(source: str) -> bool:

@@ -1,6 +1,6 @@
 """Says which files of its context a build needs, so that a client sends only those. Pure.
 
-The Dockerfile does not show what its base images add: ONBUILD steps, and an ENV with the name of an ARG. So a build that
+The Dockerfile does not show what its base images add: ONBUILD steps and variables. So a build that
 got only these paths must be told (`Build.named_paths`). It raises `IncompleteContext` if it needs any other.
 """
 

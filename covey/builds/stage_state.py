@@ -25,13 +25,17 @@ class StageBase:
     argument_steps: tuple[BuildStep, ...] = ()
     alias: str = ""
     user: str = ""
+    shell: tuple[str, ...] = ()
     unknown: tuple[str, ...] = ()
     made: tuple[Callable[[str], bool], ...] = ()
 
 
 @dataclass(slots=True)
 class StageState:
-    """A stage while its steps are gone through. `inputs` are those of the next step that the cache overlooks."""
+    """A stage while its steps are gone through. `inputs` are those of the next step that the cache overlooks.
+
+    `overridden` has the values that the image keeps for variables that an ARG has changed.
+    """
 
     index: int
     platform: str
@@ -39,6 +43,7 @@ class StageState:
     escape: str
     arguments: dict[str, str] = field(default_factory=dict[str, str])
     inputs: list[object] = field(default_factory=list[object])
+    overridden: dict[str, str] = field(default_factory=dict[str, str])
 
     def expand(self, word: str) -> str:
         """Return the value of a word."""

@@ -55,6 +55,20 @@ CASES = {
         "FROM base\nENV abc=src\nENV abc=in def=$abc\nRUN --mount=type=bind,target=/$def cp /src/a /$def-$abc",
     ),
     "ENV that reads what it sets, in COPY": Case("FROM base\nENV f=a\nENV f=d g=$f\nCOPY $g /$f"),
+    "argument after ENV": argument(
+        "FROM parent AS one\nARG V\nRUN echo $V >/1\nCOPY a /$V\nFROM one\nRUN echo $V >/2\nARG V\nLABEL v=$V",
+        base="FROM base\nENV V=old",
+    ),
+    "commands with a SHELL": Case(
+        'FROM parent\nCMD echo "é $A"\nSHELL ["/bin/sh", "-xc"]\nENTRYPOINT exec old',
+        edit("old", "new"),
+        base='FROM base\nSHELL ["/bin/ash", "-ec"]',
+    ),
+    "folders above a mount": Case(
+        "FROM base\nUSER node\nWORKDIR /own\n"
+        "RUN --mount=type=cache,target=.cache/deep/pip --mount=source=a,target=/bin/a cp /bin/a .\n"
+        "RUN mkdir -p .cache/deep/other"
+    ),
     "two arguments in a line": argument("FROM base\nARG U=u V\nENV E=$U$V"),
     "default of an argument": Case("ARG V=old\nFROM base\nARG V\nENV E=$V", edit("old", "new")),
     "arguments of the platform": Case(

@@ -187,7 +187,7 @@ def test_an_env_sees_only_the_values_from_before_its_line(machine: Machine) -> N
     [
         "FROM a\nENV V=${W%x}",
         "FROM a\nENV W=${U%x}\nENV V=${W:+y}",
-        "FROM a\nENV V=1\nARG V=2",
+        "FROM a\nENV V=1\nARG V=${W%x}",
         "# escape=`\nFROM a\nENV V=a\\b",
     ],
 )
@@ -305,3 +305,57 @@ def test_a_workdir_is_created_for_its_user_and_ports_are_single(machine: Machine
         "EXPOSE 80",
         "EXPOSE 1/udp 2/udp",
     ]
+
+
+def test_an_argument_wins_over_an_earlier_env_until_its_stage_ends(machine: Machine) -> None:
+    machine.base = StageBase("1", {"V": "3.12.1", "W": "old", "SAME": "1"})
+    mount = "RUN --mount=type=tmpfs,target=/{} true".format
+    text = f"FROM a AS one\nARG V=3.12 W=new SAME=1\nENV W=$W\n{mount('$V')}\nFROM one\n{mount('$V')}"
+    assert [each for each in machine.plain(text) if each.startswith(("ENV", "RUN"))] == [
+        *('ENV V="3.12"', 'ENV W="new"', "ENV W=$W", mount("3.12"), 'ENV V="3.12.1"', mount("3.12.1"))
+    ]
+    assert not machine.steps(text).warnings
+    (warning,) = machine.steps(text, V="two\nlines").warnings
+    assert "line 2: buildah uses the earlier ENV V" in warning
+
+
+def test_commands_in_the_shell_form_use_the_shell(machine: Machine) -> None:
+    assert machine.plain("FROM a\nCMD serve")[-1] == "CMD serve"
+    machine.base = StageBase("1", shell=("bash", "-c"))
+    text = 'FROM a AS one\nCMD [ -e "$A" ]\nSHELL ["zsh", "-ec"]\nFROM one\nENTRYPOINT serve\nCMD []'
+    assert [each for each in machine.plain(text) if each.startswith(("CMD", "ENTRYPOINT"))] == [
+        *(r'CMD ["bash", "-c", "[ -e \"$A\" ]"]', 'ENTRYPOINT ["zsh", "-ec", "serve"]', "CMD []")
+    ]
+
+
+def test_new_folders_above_a_mount_belong_to_the_user(machine: Machine) -> None:
+    targets = ("/home/u/.cache/pip", "/home/u/.cache/pip/a/b", "/tmp/a", "/run/secrets/a", "/a")
+    step = f"RUN {' '.join(f'--mount=type=cache,target={each}' for each in targets)} true"
+    assert [each for each in machine.plain(f"FROM a\n{step}\nUSER u\n{step}") if "COPY" in each] == [
+        'COPY --from=covey-files --chown=u ["empty", "/home/u/.cache/"]'
+    ]
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [("coppy a /", "COPPY; did you mean COPY?"), ("&& b", "&&; if it continues"), ("KEY=hush", "KEY; if it")],
+)
+def test_an_unknown_instruction_is_named_with_its_line(machine: Machine, line: str, said: str) -> None:
+    text, said = f"FROM a\nRUN cat <<!\ntext\n!\n{line}\n", f"line 5: unknown instruction {said}"
+    with pytest.raises(InvalidArgument, match=re.escape(said)):
+        machine.steps(text)
+    (warning,) = machine.steps(f"{text}FROM a").warnings
+    assert warning.startswith(said)
+
+
+@pytest.mark.parametrize(
+    ("text", "counts"),
+    [
+        ("ARG A=${V#v}\nFROM a", [1, 0]),
+        ("FROM a:${V%.*}", [1, 0]),
+        ("FROM a\nENV A=${V:?} B=${V-x}", [2, 1]),
+        ("FROM a\nENV A=${V:-x}\nRUN ${V%x}\nCMD ${V-x}", [0, 0]),
+    ],
+)
+def test_expressions_that_buildah_lacks_are_named(machine: Machine, text: str, counts: list[int]) -> None:
+    assert [len(machine.steps(text, each).lacks) for each in ((1, 28), (1, 39))] == counts

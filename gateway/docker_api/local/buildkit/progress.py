@@ -19,7 +19,9 @@ _COMMIT = re.compile(r"(\[\d+/\d+\] )?COMMIT\n")
 _AFTER_COMMIT = ("--> ", "[Warning] ", "Getting image source signatures")
 _BASE = re.compile(BASE_LINE.format(id="(?P<id>[0-9a-f]{64})", name="(?P<name>.*)") + "\n")
 # The steps that Covey adds. BuildKit shows no ARG either.
-_HIDDEN = re.compile(r'ARG |LABEL "\$COVEY_|COPY --from=covey-files (--chown=\S+ )?(empty|\d+) \.?/$')
+_HIDDEN = re.compile(
+    r'ARG |LABEL "\$COVEY_|COPY --from=covey-files (--chown=\S+ )?((empty|\d+) \.?/$|\["empty", )'
+)
 _IMAGE_ID = re.compile(r"--> (?P<cached>Using cache )?[0-9a-f]{11,}\n")
 _PREPARING, EXPORTING = "[internal] prepare the build", "exporting to image"
 _OUTPUT, _WARNING = 1, 1  # the number of the stream, and the level
