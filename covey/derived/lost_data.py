@@ -10,6 +10,7 @@ from covey.model.names import node_name
 from covey.model.objects import BackupSeries, Cluster, LostData, Node, Service, VolumeLocation, location_id
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import is_complete, standby_id
+from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.volume_doubts import NodeNames
 from covey.model.volumes import has_members, is_folder
@@ -38,9 +39,34 @@ def data_on(view: StoredObjects, node_id: str) -> Iterator[tuple[Service, int, l
 
 
 def is_restored(view: StoredObjects, service: Service, slot: int, copy: VolumeLocation) -> bool:
-    """Tell whether a backup of a slot's copy is on another node, by a restore that is complete."""
+    """Tell whether a backup of a slot's copy is on another node, by a restore that is complete.
+
+    It does not count if that node has failed too, before any slot claimed the restored copy.
+    """
     there = view.get(VolumeLocation, location_id(copy.restored_on, copy.name))
-    return there is not None and there.unfinished_restore is None and str(slot) not in service.unloaded
+    if there is None or (_is_down(view, there.node_id) and not there.claims):
+        return False
+    return there.unfinished_restore is None and str(slot) not in service.unloaded
+
+
+def _is_down(view: StoredObjects, node_id: str) -> bool:
+    node = view.get(Node, node_id)
+    return node is not None and node.status.state is NodeState.DOWN
+
+
+def last_standbys_on(view: StoredObjects, node_id: str) -> list[VolumeLocation]:
+    """List the copies that services need and cannot reach, and whose standby is on this node."""
+    rows = (e for e in view.all(VolumeLocation) if e.node_id == node_id and is_complete(e))
+    ids = sorted(location_id(e.standby.source_node_id, e.name) for e in rows if e.standby)
+    sources = filter(None, (view.get(VolumeLocation, id) for id in ids))
+    return [e for e in sources if (e.lost or _is_down(view, e.node_id)) and services_needing(view, e)]
+
+
+def services_needing(view: StoredObjects, copy: VolumeLocation) -> list[str]:
+    """Name the services that claim a copy, and have no restored backup in its place."""
+    services = {each.name: each for each in view.all(Service) if not each.pending_delete}
+    claims = (each for each in copy.claims if each.service in services)
+    return [e.service for e in claims if not is_restored(view, services[e.service], e.slot, copy)]
 
 
 def loss_of(view: StoredObjects, node: Node, slot: int, copies: Sequence[VolumeLocation]) -> LostData:

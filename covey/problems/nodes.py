@@ -4,7 +4,15 @@ from collections import Counter
 from collections.abc import Iterator
 
 from covey import limits
-from covey.derived.lost_data import data_on, is_member, is_restored, loss_of, recover_command, standby_node
+from covey.derived.lost_data import (
+    data_on,
+    is_member,
+    is_restored,
+    last_standbys_on,
+    loss_of,
+    recover_command,
+    standby_node,
+)
 from covey.derived.stable_revision import stable_revision
 from covey.model.conditions import LEADER_UNREACHABLE, excluding, in_effect
 from covey.model.names import listed, node_name
@@ -39,11 +47,18 @@ def down(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             ProblemSeverity.ADVICE if is_meant else ProblemSeverity.CRITICAL,
             f"Node {name} is down",
             node.status.message,
-            (_JOIN_AGAIN if has_left else _START_AGAIN) + _if_lost(facts, node, word),
+            (_JOIN_AGAIN if has_left else _START_AGAIN)
+            + _last_standbys(facts, node)
+            + _if_lost(facts, node, word),
             began_at_ns=_down_since(node),
             caused_by=ProblemKind.LOG_LOST if node.id in ahead else silence,
             node_id=node.id,
         )
+
+
+def _last_standbys(facts: ProblemFacts, node: Node) -> str:
+    names = [each.name for each in last_standbys_on(facts.view, node.id)]
+    return f"It has the standby of volume {listed(names)}, which may be the last copy. " if names else ""
 
 
 def _if_lost(facts: ProblemFacts, node: Node, word: str) -> str:

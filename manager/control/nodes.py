@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from covey.derived.copy_state import has_local_data
+from covey.derived.lost_data import last_standbys_on, services_needing
 from covey.errors import Conflict, FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node, NodeReboot, VolumeLocation
@@ -97,7 +98,8 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]
 
 
 def _check_standbys(draft: Draft, node: Node, *, force: bool) -> None:
-    """Refuse to remove a node whose slots would then start empty, although their data has a standby.
+    """Refuse to remove a node whose slots would then start empty, although their data has a standby, or that keeps
+    the standby of a lost volume.
 
     A cluster that is recovered on new hosts removes all old nodes by force, and they may keep each other's standbys.
     """
@@ -106,8 +108,8 @@ def _check_standbys(draft: Draft, node: Node, *, force: bool) -> None:
         standby = standby_of(draft, copy)
         if standby is None or (force and {node.id, standby.node_id} <= unheard):
             continue
-        if is_complete(standby) and (claims := of_present_services(draft, copy.claims)):
-            name, service = node_name(node), claims[0].service
+        if is_complete(standby) and (services := services_needing(draft, copy)):
+            name, service = node_name(node), services[0]
             keep = f"covey node update --availability drain --move-volumes {name}"
             give_up = f"covey service update --standby off {service}"
             if node.status.state is not NodeState.READY:
@@ -116,6 +118,11 @@ def _check_standbys(draft: Draft, node: Node, *, force: bool) -> None:
                 f"node {name} has volume {copy.name} of service {service}, which has a standby; switch to that "
                 f"first ({keep}), or give it up ({give_up})"
             )
+    if not force and (sources := last_standbys_on(draft, node.id)):
+        raise FailedPrecondition(
+            f"node {node_name(node)} has the standby of volume {sources[0].name}, which may be its last copy; first "
+            f"run `covey service recover {services_needing(draft, sources[0])[0]}`, or use --force to give it up"
+        )
 
 
 def _check_promotion(draft: Draft, node: Node) -> None:

@@ -4,10 +4,12 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
+from covey.derived.lost_data import loss_of, services_needing
 from covey.derived.recovery_plan import RecoverySwitch
 from covey.errors import FailedPrecondition
+from covey.model.backups import moment_text
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, VolumeLocation, location_id
+from covey.model.objects import BackupSeries, Node, VolumeLocation, location_id
 from covey.model.standbys import is_complete
 from covey.model.states import NodeState
 from covey.model.volume_doubts import NodeNames
@@ -50,7 +52,7 @@ def plan_switches(view: View, node_id: str, equal_at: Mapping[str, int]) -> list
             if not at_ns:
                 raise FailedPrecondition(
                     f"cannot read its standby on node {switch.node_name}; start or check that node, and run this again. "
-                    f"To go on without the standby: covey backup restore {slots[0]}"
+                    f"If it is lost too, {_without_standby(view, bundle)}"
                 )
             _check(view, bundle, move, room)
         except FailedPrecondition as refusal:
@@ -59,6 +61,24 @@ def plan_switches(view: View, node_id: str, equal_at: Mapping[str, int]) -> list
             room.reserve(bundle.slots, target)
         found.append(switch)
     return found
+
+
+def _without_standby(view: View, bundle: VolumeBundle) -> str:
+    """Say how each volume's slots go on without it: by its newest backup, whichever service made that, or empty."""
+    steps = list[str]()
+    for copy in bundle.sources:
+        series = filter(None, (view.get(BackupSeries, id) for id in loss_of(view, Node(), 0, [copy]).series))
+        if newest := max((e for e in series if e.good_id), key=lambda e: e.good_at_ns, default=None):
+            slot = f"{newest.source.service}.{newest.source.place}"
+            steps.append(
+                f"restore the backup of {moment_text(newest.good_at_ns)} (covey backup restore {slot})"
+            )
+        else:
+            writers = " ".join(dict.fromkeys(services_needing(view, copy)))
+            steps.append(
+                f"give up volume {copy.name}, which has no known backup (covey service start --empty {writers})"
+            )
+    return ", and ".join(sorted(set(steps), reverse=True))  # the restores come first
 
 
 def check_switch(view: View, move: PlannedMove) -> None:

@@ -454,3 +454,17 @@ def test_a_member_that_a_removal_has_emptied_is_a_problem(cluster: LosingCluster
     lose_member(cluster)
     cluster.remove_c()
     assert "empty volume etcd-1" in cluster.problem("data-left:etcd")
+
+
+def test_a_stopped_service_is_restored_again_if_its_new_node_is_lost_too(cluster: LosingCluster) -> None:
+    id = cluster.add("files")
+    cluster.lose_c()
+    cluster.stop(id)
+    cluster.run(1)
+    cluster.take(*cluster.recovery().steps)
+    cluster.set_node("a", NodeState.DOWN)
+    (step,) = cluster.recovery().steps
+    cluster.take(step)
+    cluster.stop(id, False)
+    cluster.run(2)
+    assert (cluster.where(id), cluster.recovery().steps) == (["b"], ())

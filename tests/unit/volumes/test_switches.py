@@ -20,6 +20,7 @@ from manager.control.node_recovery import (
     plan_recovery,
     wanted_series,
 )
+from manager.control.nodes import remove_node
 from manager.control.volumes.move_plan import plan_drain, plan_moves, plan_standby_moves
 from manager.volumes import copies
 from manager.volumes.standbys import all_standbys
@@ -291,3 +292,41 @@ def test_a_standby_whose_node_cannot_run_the_tasks_is_skipped(cluster: Switching
     assert "node b is drained" in cluster.recover().switches[0].skipped
     with pytest.raises(FailedPrecondition, match="node b is drained"):
         cluster.begin_planned(move)
+
+
+def test_if_the_standby_is_lost_too_each_service_gets_a_step_that_works(cluster: SwitchingCluster) -> None:
+    cluster.covered("bare")
+    cluster.covered("web", saved=True)
+    cluster.deploy("reader", "", mount("web", read_only=True))
+    cluster.lose_c()
+    cluster.equal_at.clear()
+    bare, web = cluster.recover().switches
+    assert bare.skipped.endswith("has no known backup (covey service start --empty bare)")
+    assert web.skipped.endswith("(covey backup restore web.1)")
+
+
+def test_the_standby_of_a_lost_volume_is_removed_only_by_force(cluster: SwitchingCluster) -> None:
+    cluster.covered("data")
+    cluster.set_node("b", NodeState.DOWN)
+    assert "last copy" not in cluster.problem("node-down:b")
+    cluster.lose()
+    assert "standby of volume data, which may be the last copy" in cluster.problem("node-down:b")
+    with pytest.raises(FailedPrecondition, match="covey service recover data"):
+        cluster.write(lambda draft: remove_node(draft, "b", force=False))
+    cluster.write(lambda draft: remove_node(draft, "b", force=True))
+
+
+def test_a_standby_does_not_keep_the_node_of_a_stopped_service_that_is_restored(
+    cluster: SwitchingCluster,
+) -> None:
+    id = cluster.covered("data", saved=True)
+    cluster.now_ms += 60_000
+    cluster.lose_c()
+    cluster.stop(id)
+    cluster.run(1)
+    (step,) = cluster.recover().steps
+    cluster.take(step)
+    assert cluster.remove_c() == []
+    cluster.stop(id, False)
+    cluster.run(2)
+    assert cluster.where(id) == [step.node_id]
