@@ -171,6 +171,11 @@ def left_text(missing: MissingData, *, node_exists: bool = True, verb: str = "st
         return f"{verb} with {has} {volume}: its files had vanished from node {node}"
     if not node_exists:
         return f"{verb} with {has} {volume}: its data was on node {node}, which was removed"
+    if missing.is_restored:
+        return (
+            f"{verb} with a restored backup of volume {volume}: changes made after that backup are only in the old "
+            f"copy on node {node}"
+        )
     if missing.is_new_member:
         return f"{verb} with {has} {volume}, as a new member: its old copy stays on node {node}"
     return f"{verb} with {has} {volume}: {earlier_data_text(volume, node)}"

@@ -21,16 +21,25 @@ from covey.derived.slot_key import is_global_place, slot_number
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import BACKUPS, DATABASES, GUARDED_RESTORES, SET_ASIDE, FeatureScope, cluster_level
-from covey.model.backups import has_dump, time_text
+from covey.model.backups import SeriesEntry, has_dump, series_name, time_text
 from covey.model.missing_data import awaits_lost_data
 from covey.model.names import listed, node_name
-from covey.model.objects import AwaitedBackup, Cluster, Node, Service, Task, VolumeLocation, location_id
+from covey.model.objects import (
+    AwaitedBackup,
+    BackupSeries,
+    Cluster,
+    Node,
+    Service,
+    Task,
+    VolumeLocation,
+    location_id,
+)
 from covey.model.quantity import plural
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
 from covey.model.states import NodeState, TaskState
 from covey.version_gate import require_nodes
 from manager.store.draft import Draft
-from manager.store.lookup import find_node
+from manager.store.lookup import find_node, get_cluster
 from manager.store.view import BY_SLOT, BY_VOLUME, View
 from manager.volumes.awaited_backups import end_waits
 from manager.volumes.claims import claim_restored
@@ -352,6 +361,12 @@ def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: b
         )
     if target.spec.mode.kind.job:
         raise FailedPrecondition(f"a dump is loaded by a task that keeps running, and {target.name} is a job")
+    own = view.get(Node, slot.task.node_id) if slot.task and slot.task.desired_state.wants_up else None
+    if own is not None and own.status.keeps_tasks:
+        raise FailedPrecondition(
+            f"most workers stopped responding at once, so {target.shown} stays on node {node_name(own)} for now; check "
+            "the network, and try again when `covey cluster status` no longer says so, in a few minutes"
+        )
     for other in target.nodes_in_use(view):
         if other.id != node.id:
             raise FailedPrecondition(
@@ -470,6 +485,8 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
             awaits_dump=plan.dump is not None and plan.place in _service(draft, plan).unloaded,
         )
         draft.put(location)
+        for chosen in filter(None, (volume.chosen, plan.dump) if location.lineage else ()):
+            _continue_series(draft, chosen.series)
         met = [each for each in plan.awaited if volume.mount and each.source == volume.mount.source]
         for each in end_waits(draft, met.__contains__, plan.node.id):
             if is_global_place(each.place):
@@ -483,6 +500,20 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
                 plan.node.id in (each.node_id, each.restored_on) for each in claimed
             ):  # else it is a spare copy
                 note_recovered(draft, service, plan.place, [each.name for each in plan.volumes])
+
+
+def _continue_series(draft: Draft, entry: SeriesEntry) -> None:
+    """Store the newest backup of a restored series again, if the cluster has forgotten it.
+
+    It does so once the slot claims a copy without the lineage. A waiting task may do that before `note_written`.
+    """
+    cluster = get_cluster(draft)
+    series = draft.get(BackupSeries, entry.name) or BackupSeries(entry.name, source=entry.source)
+    if entry.backups and not series.good_id and entry.name == series_name(cluster.id, entry.source):
+        newest = entry.backups[-1]
+        draft.put(
+            replace(series, address=cluster.backups.address, good_id=newest.id, good_at_ns=newest.at_ns)
+        )
 
 
 def set_awaits_dump(draft: Draft, plan: RestorePlan, awaits: bool) -> bool:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup, choose_backups
-from covey.derived.lost_data import data_on, is_member, is_restored, loss_of
+from covey.derived.lost_data import data_on, is_member, is_restored, loss_of, services_needing
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
@@ -113,6 +113,7 @@ def find_lost_node(view: View, text: str) -> LostNode:
 def find_lost_service(view: View, text: str) -> LostNode:
     """Find the node that has lost the data of a service, or refuse a service that has it."""
     service, names = find_service(view, text), NodeNames(view.all(Node))
+    service = _writer_for(view, service)
     claimed = {
         each.node_id: each
         for each in sorted(view.find(VolumeLocation, BY_SERVICE, service.name), key=lambda e: e.lost)
@@ -140,6 +141,16 @@ def find_lost_service(view: View, text: str) -> LostNode:
     lost = find_lost_node(view, ids[0])
     removed = (each.node_name for each in service.lost_data if node is None and each.node_id == ids[0])
     return lost._replace(name=next(removed, lost.name), service=service.name)
+
+
+def _writer_for(view: View, service: Service) -> Service:
+    """Return the service whose volume a mere reader waits for; any other service stands for itself."""
+    if not view.find(VolumeLocation, BY_SERVICE, service.name):
+        for missing in filter(None, map(awaited_data, view.find(Task, BY_SERVICE, service.id))):
+            copy = copies.get_or_new(view, missing.node_id, missing.volume)
+            if writers := services_needing(view, copy):
+                return find_service(view, writers[0])
+    return service
 
 
 def lost_switches(view: View, lost: LostNode, equal_at: Mapping[str, int]) -> list[RecoverySwitch]:

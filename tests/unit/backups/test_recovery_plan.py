@@ -409,7 +409,8 @@ def test_no_warning_is_left_after_a_recovery_and_the_removal(cluster: LosingClus
     id = cluster.add("files")
     cluster.lose_c()
     cluster.take(*cluster.recovery().steps)
-    assert left_notes(cluster.tables, find_service(cluster.tables, id), cluster.running(id))
+    (note,) = left_notes(cluster.tables, find_service(cluster.tables, id), cluster.running(id))
+    assert ("started with a restored backup" in note, "switch back" in note) == (True, False)
     cluster.remove_c()
     assert left_notes(cluster.tables, find_service(cluster.tables, id), cluster.running(id)) == []
 
@@ -468,3 +469,38 @@ def test_a_stopped_service_is_restored_again_if_its_new_node_is_lost_too(cluster
     cluster.stop(id, False)
     cluster.run(2)
     assert (cluster.where(id), cluster.recovery().steps) == (["b"], ())
+
+
+def test_the_backup_stays_known_if_the_task_starts_before_the_restore_has_ended(
+    cluster: LosingCluster,
+) -> None:
+    id = cluster.add("files")
+    cluster.lose_c()
+    plan = plan_restore(cluster.tables, choose_backups(cluster.listed, ["files"]), "a", "", force=False)
+    cluster.volume("a", "files", used=True, restored_ns=cluster.now_ns())
+    cluster.run(8)
+    cluster.begun()
+    assert (cluster.where(id), [each.good_id for each in cluster.series()]) == (["a"], [""])
+    cluster.write(lambda draft: note_written(draft, plan, plan.volumes[0], is_whole=True))
+    cluster.begun()
+    cluster.set_node("a", NodeState.DOWN)
+    assert "files (backup from 3 hours ago)" in cluster.problem("node-down:a")
+
+
+def test_the_dump_of_a_removed_node_is_known_again_after_its_restore(cluster: LosingCluster) -> None:
+    cluster.add("db", POSTGRES, backup_database="postgres")
+    cluster.lose_c()
+    cluster.remove_c()
+    (step,) = cluster.recovery("db").steps
+    cluster.take(step)
+    cluster.set_node(step.node_id, NodeState.DOWN)
+    assert "db (backup from 3 hours ago)" in cluster.problem(f"node-down:{step.node_id}")
+
+
+def test_no_dump_is_restored_while_the_silent_node_keeps_the_task(cluster: LosingCluster) -> None:
+    """The load would fail, and the slot would later start on the volume that was emptied for it."""
+    cluster.add("db", POSTGRES, backup_database="postgres")
+    cluster.lose_c()
+    cluster.set_node("c", NodeState.DOWN, keeps_tasks=True)
+    with pytest.raises(FailedPrecondition, match=r"db\.1 stays on node c for now"):
+        plan_restore(cluster.tables, choose_backups(cluster.listed, ["db"]), "", "", force=False)

@@ -191,6 +191,7 @@ def test_after_a_loss_all_that_share_volumes_switch_together(cluster: SwitchingC
     assert "app (standby on b)" in cluster.problem("node-down:c")
     assert len(cluster.recover().switches) == 2
     plan = cluster.recover("app")
+    assert cluster.recover("reader") == plan
     (switch,) = plan.switches
     assert (switch.slots, plan.steps) == (("app.1", "reader.1", "worker.1"), ())
     assert "gives up what was written after " in plan_text(plan, cluster.now_ns())
