@@ -230,7 +230,7 @@ class Standbys:
 
         self._unfit = {k: e for k, e in self._unfit.items() if time.monotonic() < e[1]}
         least, _ = self._unfit.get(key, (0, 0))
-        if least and await asyncio.to_thread(self._lack, least + least // 10):
+        if least > 0 and await asyncio.to_thread(self._lack, least + least // 10) is not None:
             raise ResourceExhausted(
                 f"the snapshot of volume {volume.name} needs more than {data_size(least)}, which the disk of "
                 f"{self._volumes.directory} cannot spare; free some space, or enlarge it"
