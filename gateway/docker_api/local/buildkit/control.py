@@ -135,7 +135,7 @@ class BuildkitControl:
         if build.error:
             raise FailedPrecondition(build.error)
         keys = ("containerimage.digest", "containerimage.config.digest") if build.image_id else ()
-        facts = dict[str, str].fromkeys(keys, f"sha256:{build.image_id}")
+        facts: dict[str, str] = dict.fromkeys(keys, f"sha256:{build.image_id}")
         if names := image_names(order):  # scripts read them from --metadata-file
             facts["image.name"] = ",".join(names)
         return pb.Exported(facts=facts)
