@@ -111,7 +111,7 @@ paths_of() {
     for place in "${places[@]}"; do
         [[ -f $root$place/$1 && -x $root$place/$1 ]] && printf '%s\n' "$root$place/$1" && return
     done
-    [[ " ${dev[*]} " == *"=$1 "* ]] && type -P "$1"
+    [[ $1 != runc && " ${dev[*]} " == *"=$1 "* ]] && type -P "$1" # nodes need runc too, and ignore this PATH
 }
 
 is_there() {
