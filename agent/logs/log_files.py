@@ -4,7 +4,8 @@ import os
 import sys
 from collections import deque
 from collections.abc import Iterable, Iterator
-from itertools import chain
+from contextlib import ExitStack
+from itertools import chain, takewhile
 from pathlib import Path
 
 from agent.session.messages import LogSelection
@@ -50,14 +51,12 @@ class LogFiles:
         self.has_gap = bool(self._ranges) and None in (stdout, stderr)
 
     def _open_history(self) -> None:
-        path = self._path
-        numbers = (int(each.suffix[1:]) for each in path.parent.glob(f"{path.name}.[0-9]*"))
-        for number in sorted(numbers, reverse=True):
-            if (fd := _open(path.with_name(f"{path.name}.{number}"))) >= 0:
+        for each in reversed(_numbered(self._path)):
+            if (fd := _open(each)) >= 0:
                 self._older.append(fd)
         current = [self._current] if self._current >= 0 else []
-        # The current file has a second name, which it keeps after a rotation.
-        older = [fd for fd in self._older if not current or not os.path.sameopenfile(fd, self._current)]
+        # The current file has a second name, which it keeps after a rotation. What follows it is newer.
+        older = takewhile(lambda fd: not current or not os.path.sameopenfile(fd, self._current), self._older)
         for fd in (*older, *current):
             size = os.fstat(fd).st_size
             self._ranges.append((fd, size))
@@ -198,8 +197,28 @@ class LogFiles:
             self._place += len(block)
             if block or not rotated:  # checked in this order, no line from before the rotation is missed
                 return block
-            os.close(self._current)
-            self._current = -1
+            ended, self._current, self._offset = self._current, _open_next(self._path, self._current), 0
+            os.close(ended)
+
+
+def _numbered(path: Path) -> list[Path]:
+    """The numbered names of a log's files, the newest first."""
+    return sorted(path.parent.glob(f"{path.name}.[0-9]*"), key=lambda each: int(each.suffix[1:]))
+
+
+def _open_next(path: Path, ended: int) -> int:
+    """Open the file that follows one, which may have been rotated too. Returns -1 for the current file."""
+    with ExitStack() as opened:
+        newer = -1
+        for fd in map(_open, _numbered(path)):
+            if fd < 0:
+                continue
+            opened.callback(os.close, fd)
+            if os.path.sameopenfile(fd, ended):
+                return os.dup(newer) if newer >= 0 else -1
+            if os.fstat(fd).st_size:
+                newer = fd
+    return -1
 
 
 def _skip(text: bytes, place: int, joiner: LineJoiner) -> None:

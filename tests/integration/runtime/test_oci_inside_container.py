@@ -366,7 +366,7 @@ def test_as_many_layers_as_the_kernel_allows(bed: ContainerBed) -> None:
 
 
 def test_the_log_is_rotated_and_no_line_is_lost(bed: ContainerBed, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nine times the size limit: if a rotation did not reset conmon's own limit, conmon would begin a new file itself."""
+    """Nine times the size limit: conmon also begins new files by itself, at about the same moments."""
     monkeypatch.setattr("agent.runtime.oci.io.log_rotation.CONTAINER_LOG_CHECK_MS", 20)
     line = "x" * 100
     script = f"""

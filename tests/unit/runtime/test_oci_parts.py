@@ -1,10 +1,12 @@
 """Small parts of the OCI runtime: cgroup paths, users, error messages, paths inside a container."""
 
 import os
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from agent.logs.log_files import LogFiles
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.bundle import Bundle, ContainerRecord, RecordedPhase
 from agent.runtime.oci.cgroups import CgroupHierarchy, CgroupLayout
@@ -14,6 +16,7 @@ from agent.runtime.oci.io.conmon import explain
 from agent.runtime.oci.open_in_root import directory_in_root, read_in_root
 from agent.runtime.oci.users import ContainerUser, resolve_user
 from agent.runtime.runtime import CommandNotStarted
+from agent.session.messages import LogSelection
 from covey.errors import InvalidArgument, Unavailable
 
 HYBRID = """\
@@ -189,6 +192,35 @@ def test_replaced_logs_live_on_within_their_bound(tmp_path: Path, files: int, ke
     assert bundle.next_log.read_text() == "", "ready for conmon"
     bundle.next_log.unlink()
     assert {path.name: path.read_text() for path in tmp_path.iterdir()} == kept
+
+
+@pytest.mark.parametrize("agent_looks_between", [False, True])
+@pytest.mark.parametrize("reader_is_first", [False, True])
+def test_no_line_is_lost_if_conmons_own_limit_meets_a_rotation(
+    tmp_path: Path, agent_looks_between: bool, reader_is_first: bool
+) -> None:
+    bundle = Bundle(tmp_path)
+    record = ContainerRecord("a", RecordedPhase.RUNNING, "", "", log_bytes_max=3, log_files=5)
+
+    def begin(text: str) -> None:
+        bundle.next_log.write_text(f"2026-01-01T00:00:00.000000000+00:00 stdout F {text}\n")
+        bundle.next_log.rename(bundle.log)
+
+    begin("1")
+    assert log_rotation.keep_current(bundle, record)
+    assert log_rotation.keep_next(bundle)
+    with closing(LogFiles(bundle.log, LogSelection())) as follower:
+        followed = list(follower.history())
+        begin("2")
+        if agent_looks_between:
+            log_rotation.keep_current(bundle, record)
+        begin("3")
+        if not reader_is_first:
+            log_rotation.keep_current(bundle, record)
+        followed += [each for _ in range(3) for each in follower.appended(flush=False)]
+    with closing(LogFiles(bundle.log, LogSelection())) as reader:
+        assert list(reader.history()) == followed
+    assert [each.data.strip() for each in followed] == [b"1", b"2", b"3"]
 
 
 def test_an_unreadable_record_counts_as_none(tmp_path: Path) -> None:

@@ -5,6 +5,9 @@ the old file, whose content would be lost. So the current file always has a seco
 the old content lives on under it. When `log` and `log.1` are found to be different files, the older files move up one
 number, and the new file gets the second name.
 
+conmon's own count goes on across the files that it is told to begin, so it may replace the log twice within a moment.
+Before it is told, the next file therefore gets a second name too, `log.0`.
+
 If conmon cannot open the new file, it exits, and the container loses its monitor and its output. So the file is made
 beforehand. On a full disk, an old log file is reused.
 """
@@ -33,7 +36,7 @@ async def rotate_logs(
         await asyncio.sleep(aligned_s(CONTAINER_LOG_CHECK_MS / 1000))
         for bundle, record in list(running()):
             try:
-                if keep_current(bundle, record):
+                if keep_current(bundle, record) and keep_next(bundle):
                     reopen_log(str(bundle.control))
                     await _keep_new_log(bundle, record)
             except OSError as error:  # a full disk, say: the logs of other containers must still be rotated
@@ -59,6 +62,10 @@ def keep_current(bundle: Bundle, record: ContainerRecord) -> bool:
     try:
         current = os.stat(log)
         new = not _is_same(current, second)
+        if new and os.path.exists(begun := f"{log}.0") and not _is_same(os.stat(begun), str(bundle.next_log)):
+            _move_up(bundle, record)
+            os.rename(begun, second)
+            new = not _is_same(current := os.stat(log), second)
         if new and os.path.exists(second):
             _move_up(bundle, record)
         _prepare_next(bundle, record)
@@ -67,6 +74,13 @@ def keep_current(bundle: Bundle, record: ContainerRecord) -> bool:
     except FileNotFoundError:  # not written yet, or removed with its container
         return False
     return 0 < record.log_bytes_max <= current.st_size
+
+
+def keep_next(bundle: Bundle) -> bool:
+    """Give the next log its second name. Returns False if conmon has just begun a new file by itself."""
+    with suppress(OSError):  # it has one, conmon has taken it, or the disk is full and needs the rotation
+        os.link(bundle.next_log, f"{bundle.log}.0")
+    return not is_replaced(bundle)
 
 
 def _prepare_next(bundle: Bundle, record: ContainerRecord) -> None:
