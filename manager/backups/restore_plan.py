@@ -31,6 +31,7 @@ from covey.model.objects import (
     Node,
     Service,
     Task,
+    VolumeClaim,
     VolumeLocation,
     location_id,
 )
@@ -42,7 +43,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_node, get_cluster
 from manager.store.view import BY_SLOT, BY_VOLUME, View
 from manager.volumes.awaited_backups import end_waits
-from manager.volumes.claims import claim_restored
+from manager.volumes.claims import claim_before_start, claim_restored
 from manager.volumes.copies import confirmed, filled_from_backup, get_or_new, without_awaited_dump
 from manager.volumes.inventory import mounted_volumes
 from manager.volumes.lost_data import note_recovered
@@ -495,11 +496,18 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
                 claim_restored(draft, each, location)
         service = draft.get(Service, plan.service_id)
         if service and is_whole and volume == plan.volumes[-1] and plan.place not in service.unloaded:
-            claimed = draft.find(VolumeLocation, BY_SLOT, (service.name, slot_number(plan.place)))
-            if all(
-                plan.node.id in (each.node_id, each.restored_on) for each in claimed
-            ):  # else it is a spare copy
-                note_recovered(draft, service, plan.place, [each.name for each in plan.volumes])
+            _note_complete(draft, plan, service)
+
+
+def _note_complete(draft: Draft, plan: RestorePlan, service: Service) -> None:
+    """Record that the slot has its data back, unless the restore has only made a spare copy."""
+    slot, names = slot_number(plan.place), [each.name for each in plan.volumes]
+    claimed = draft.find(VolumeLocation, BY_SLOT, (service.name, slot))
+    if all(plan.node.id in (each.node_id, each.restored_on) for each in claimed):
+        lost = {name for each in service.lost_data if each.slot == slot for name in each.volumes}
+        for name in () if claimed else sorted(lost.intersection(names)):
+            claim_before_start(draft, VolumeClaim(service.name, slot), plan.node.id, name)
+        note_recovered(draft, service, plan.place, names)
 
 
 def _continue_series(draft: Draft, entry: SeriesEntry) -> None:

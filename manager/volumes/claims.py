@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from covey.derived.lost_data import data_on
+from covey.derived.lost_data import data_on, is_restored
 from covey.derived.slot_key import slot_number
 from covey.model.constraint import parse_all
 from covey.model.objects import (
@@ -305,6 +305,8 @@ def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
     node = draft.get(Node, node_id) or Node(id=node_id)
     for service, slot, claimed in list(data_on(draft, node_id)):
         note_loss(draft, service.id, slot, node, claimed)
+        for each in (each for each in claimed if is_restored(draft, service, slot, each)):
+            claim_before_start(draft, VolumeClaim(service.name, slot), each.restored_on, each.name)
     locations = list(draft.find(VolumeLocation, BY_NODE, node_id))
     for location in locations:
         copies.delete(draft, location)
@@ -312,6 +314,14 @@ def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
         for task in (each for each in _last_tasks(draft, location) if _mounts(draft, each, location)):
             draft.put(replace(task, missing_data=missing))
     return locations
+
+
+def claim_before_start(draft: Draft, own: VolumeClaim, node_id: str, name: str) -> None:
+    """Give a slot of a removed node its restored copy. Otherwise nothing says whose data that is, until it starts."""
+    node, copy = draft.get(Node, node_id), copies.get_or_new(draft, node_id, name)
+    has_it = any((each.service, each.slot) == (own.service, own.slot) for each in copy.claims)
+    if node is not None and not has_it and not copy.shared:
+        draft.put(copies.claimed(copy, own.service, (*copy.claims, accepted_on(draft, own, node))))
 
 
 def _mounts(view: View, task: Task, location: VolumeLocation) -> bool:

@@ -471,6 +471,27 @@ def test_a_stopped_service_is_restored_again_if_its_new_node_is_lost_too(cluster
     assert (cluster.where(id), cluster.recovery().steps) == (["b"], ())
 
 
+@pytest.mark.parametrize("is_removed_first", [False, True])
+def test_a_stopped_service_is_restored_again_after_its_old_node_was_removed(
+    cluster: LosingCluster, is_removed_first: bool
+) -> None:
+    id = cluster.add("files")
+    cluster.lose_c()
+    cluster.stop(id)
+    cluster.run(1)
+    if is_removed_first:
+        cluster.remove_c()
+    cluster.take(*cluster.recovery().steps)
+    if not is_removed_first:
+        cluster.remove_c()
+    cluster.set_node("a", NodeState.DOWN)
+    (step,) = cluster.recovery(node="a").steps
+    cluster.take(step)
+    cluster.stop(id, False)
+    cluster.run(2)
+    assert cluster.where(id) == ["b"]
+
+
 def test_the_backup_stays_known_if_the_task_starts_before_the_restore_has_ended(
     cluster: LosingCluster,
 ) -> None:
