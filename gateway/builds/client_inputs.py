@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import IO, Any
 
@@ -15,6 +14,7 @@ import msgspec
 from covey.builds.builder_process import Build, tell
 from covey.builds.dockerfile import mount_options, parse
 from covey.builds.named_paths import named_paths
+from covey.builds.patterns import name_pattern
 from covey.errors import InvalidArgument, Unavailable
 from covey.io.syscalls import memfd_create
 from covey.io.trees import remove_tree
@@ -163,10 +163,9 @@ def may_lack_target(context: Path, pattern: str) -> bool:
     """
     parts, folders = pattern.split("/"), [context := context.resolve()]
     for depth, part in enumerate(parts, 1):
+        wildcard = name_pattern(part)
         inside = (each for folder in folders for each in folder.iterdir())
-        found = [
-            each for each in inside if each.name == part or fnmatchcase(each.name, part.replace("[^", "[!"))
-        ]
+        found = [each for each in inside if each.name == part or wildcard.fullmatch(each.name)]
         for link in filter(Path.is_symlink, found):
             is_followed = depth == len(parts) and link.parent == context.joinpath(*parts[:-1])
             if not is_followed or os.path.realpath(link) != os.path.normpath(link.parent / link.readlink()):
