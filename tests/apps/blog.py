@@ -2,6 +2,7 @@
 
 import http.client
 import secrets
+import time
 import xmlrpc.client
 from pathlib import Path
 from typing import Any
@@ -35,12 +36,14 @@ class Blog(Sample):
 
     def post(self) -> None:
         title = f"post{secrets.token_hex(8)}"
-        self.posts[self._call("wp.newPost", post_title=title, post_status="publish")] = title
+        id = self._call("wp.newPost", post_title=title, post_status="publish")
+        self.acknowledged_s[id], self.posts[id] = time.time(), title
 
     def upload(self) -> None:
         data = secrets.token_hex(5_000).encode()
         stored = self._call("wp.uploadFile", name=f"{secrets.token_hex(8)}.txt", type="text/plain", bits=data)
-        self.uploads[urlsplit(stored["url"]).path] = data
+        path = urlsplit(stored["url"]).path
+        self.acknowledged_s[path], self.uploads[path] = time.time(), data
 
     def _call(self, method: str, **fields: Any) -> Any:
         body = xmlrpc.client.dumps((1, "admin", self.password, fields), method).encode()

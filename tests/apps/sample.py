@@ -29,6 +29,7 @@ class Sample:
     def __init__(self, dev: AppCluster, file: Path, folder: Path, host: str) -> None:
         self.dev, self.folder, self.host = dev, folder, host
         self.variables = dev.variables() | {"NO_COLOR": "1"}
+        self.acknowledged_s = dict[str, float]()  # when, by the key of a write
         shutil.copytree(file.parent, folder, ignore=shutil.ignore_patterns("secrets", ".env"))
         (folder / "secrets").mkdir(mode=0o700)
         for name in re.findall(r"file: (secrets/\w+)", file.read_text()):

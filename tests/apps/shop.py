@@ -2,6 +2,7 @@
 
 import json
 import secrets
+import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
@@ -147,13 +148,15 @@ class Shop(Sample):
     def order(self, job_s: int = 0) -> str:
         item = secrets.token_hex(8)
         answer = json.loads(self.request(f"/order?seconds={job_s}", f"item={item}".encode()))
+        self.acknowledged_s[item] = time.time()
         self.orders.append(item)
         self.replicas.append(answer["replica"])
         return item
 
     def upload(self) -> None:
         data = secrets.token_bytes(20_000)
-        self.uploads[json.loads(self.request("/upload", data, "image/png"))["url"]] = data
+        url = json.loads(self.request("/upload", data, "image/png"))["url"]
+        self.acknowledged_s[url], self.uploads[url] = time.time(), data
 
     def customers(self, *, slow: bool = False, may_lose: bool = False) -> AbstractContextManager[Traffic]:
         """All send POSTs, which nginx does not retry. With `slow`, long requests and jobs are running at all times."""

@@ -6,6 +6,7 @@
 #   hosts.sh on N CMD...      run a command in it, without ssh
 #   hosts.sh outside CMD...   run a command of this machine at 192.0.2.100, where ssh reaches the hosts as root or admin
 #   hosts.sh cut N...         cut its power
+#   hosts.sh cable N out|in   take it off the network, or put it back; it keeps running
 #   hosts.sh down             stop this set of hosts, and delete their disks
 #   hosts.sh clean            do that for all sets of this checkout, and stop its builds
 #
@@ -197,6 +198,15 @@ cut() { # All hosts stop at once, and lose their cables before the kernel would 
     for n; do remove_group "$group/h$n"; done
 }
 
+cable() { # The host keeps its carrier, as when a switch further away fails.
+    check_numbers "${1:-}"
+    case ${2:-} in
+        out) ip -n "$netns" link set "h$1" nomaster ;;
+        in) ip -n "$netns" link set "h$1" master switch ;;
+        *) fail "use: hosts.sh cable $1 out|in" ;;
+    esac
+}
+
 down() { # All mounts are in the hosts' namespaces, and end with their processes.
     [[ -d $folder ]] || return 0
     rm -f "$folder/complete"
@@ -211,7 +221,7 @@ clean() {
 }
 
 case ${1:-} in
-    up | on | cut | down | clean | _power | _plug | _boot) "$@" ;;
+    up | on | cut | cable | down | clean | _power | _plug | _boot) "$@" ;;
     outside) exec_outside "${@:2}" ;;
-    *) sed -n '2,13s/^# \{0,1\}//p' "$self"; exit 2 ;;
+    *) sed -n '2,14s/^# \{0,1\}//p' "$self"; exit 2 ;;
 esac

@@ -3,6 +3,7 @@
 import re
 
 from tests.apps import shop as releases
+from tests.month.host_events import cut_off_host, lost_host, patched_hosts
 from tests.month.team import Team
 from tests.support.hosts.systemd_hosts import APT, Host
 
@@ -27,6 +28,30 @@ def bad_release(team: Team) -> None:
     print(mistake.name)
     with team.visitors(*[team.shop] * (mistake in releases.GET_TRAFFIC)):
         assert re.search(mistake.cause, team.shop.fail_and_recover(mistake))
+
+
+def erroring_release(team: Team) -> None:
+    """Its tasks are healthy, but answer orders with errors. Covey takes it back by itself."""
+    with team.visitors(team.shop):
+        assert releases.BROKEN_PAGE.cause in team.shop.fail_and_recover(releases.BROKEN_PAGE)
+
+
+def careless_changes(team: Team) -> None:
+    """Each would give a database other files or a second copy. All are refused, and no task changes."""
+    cluster, blog = team.cluster, team.blog
+    tasks, (node,) = cluster.running_tasks(), cluster.nodes_of("blog_db")
+    mounts = "db:/var/lib/mysql", "db:/var/lib/mariadb"
+    with team.visitors():
+        blog.edit("compose.yaml", *mounts)
+        for command in (
+            "compose up -d",
+            "service scale shop_db=2",
+            "service update --mount-add source=orders,target=/var/lib/postgresql/data shop_db",
+            f"service update --constraint-add node.hostname!={node} blog_db",
+        ):
+            assert "--accept-risk" in blog.covey(*command.split(), exit_code=1)
+        blog.edit("compose.yaml", *reversed(mounts))
+    assert cluster.running_tasks() == tasks
 
 
 def rollback(team: Team) -> None:
@@ -119,6 +144,6 @@ def restore(team: Team) -> None:
 
 
 EVENTS = (
-    *(good_release, bad_release, rollback, scaling, drain_and_reboot),
-    *(package_updates, power_cut, removed_volumes, restore),
+    *(good_release, bad_release, erroring_release, careless_changes, rollback, scaling, drain_and_reboot),
+    *(package_updates, patched_hosts, power_cut, cut_off_host, lost_host, removed_volumes, restore),
 )

@@ -5,6 +5,7 @@ import os
 import random
 import socket
 import subprocess
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -22,8 +23,9 @@ class HostCluster:
 
     domain = "test"
 
-    def __init__(self, hosts: Hosts, code: Path) -> None:
+    def __init__(self, hosts: Hosts, code: Path, btrfs: str = "") -> None:
         self.hosts, self.code = hosts, code
+        self.btrfs = btrfs  # for new hosts
         self.nodes = self.entries = list(hosts)
 
     @contextmanager
@@ -99,6 +101,20 @@ class HostCluster:
             return found
         managers = json.loads(self.covey("cluster", "status", "--format=json"))[0]["managers"]
         return [each["hostname"] for each in managers if each["reachability"] != "reachable"]
+
+    def until_sent(self, *volumes: str) -> None:
+        """Wait until the standbys of these volumes have what was written before this call."""
+        now_ns = time.time_ns()
+
+        def behind() -> set[str]:
+            standbys = (
+                each.get("standby") for each in json.loads(self.covey("volume", "ls", "--format=json"))
+            )
+            return set(volumes) - {
+                each["volume"] for each in standbys if each and each["equal_at_ns"] >= now_ns
+            }
+
+        self.until_none("standbys that are behind", behind)
 
     def nodes_of(self, *services: str) -> set[str]:
         listed = self.covey(

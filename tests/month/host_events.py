@@ -1,22 +1,24 @@
-"""The events that take all hosts, or take one away: patching, and a loss for good."""
+"""The events that take all hosts, or take one away: patching, a loss for good, and a lost network."""
 
 import json
 import os
 import re
+import secrets
 import signal
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.month.team import Team
+from tests.month.team import SAVED, Team
 from tests.support.commands.pages import BLOCK, ROOT
 from tests.support.hosts.package_source import offer_update, version_of
 from tests.support.hosts.systemd_hosts import Host, prepare
 
 _BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 _PACKAGE = "asks-for-reboot"
+_VOLUMES = "/var/lib/covey/volumes"
 _PATCH_S = 2400
 _GUIDE = ROOT / "docs/how-to/when-a-host-is-lost.md"
 
@@ -34,7 +36,8 @@ def patched_hosts(team: Team) -> None:
     before = {each: (each.run(_BOOT_ID), int(version_of(each, _PACKAGE))) for each in cluster.nodes}
     logins = [f"root@{each.address}" for each in cluster.nodes]
     plan = team.covey("cluster", "patch", "--plan", *logins)
-    assert all(f"{each} would have no running task" in plan for each in ("shop_db", "blog_db"))
+    for each in ("shop_db", "blog_db"):
+        assert (f"{each} would have no running task" in plan) == (each not in team.standbys)
     with team.visitors(team.shop, team.blog), cluster.through(*cluster.nodes):
         with _patch(team, logins) as rebooted:
             first = next(rebooted)
@@ -82,59 +85,72 @@ def _patch(team: Team, logins: list[str]) -> Iterator[Iterator[Host]]:
 
 
 def lost_host(team: Team, host: Host | None = None) -> None:
-    """A host is lost for good, and a new one is added. Only its writes since the last backups may be lost."""
-    host, package = host or team.chance.choice(team.cluster.nodes), prepare()
+    """A host with a database is lost for good, and a new one is added."""
+    cluster, package = team.cluster, prepare()
+    host = host or cluster.named(*cluster.nodes_of(team.chance.choice(("shop_db", "blog_db"))))
     with team.visitors(team.shop, team.blog, team.etcd):
-        _back_up_and_cut(team, host)
-        _replace(team, host, _recover(team, host), package)
+        cluster.hosts.save_logs()
+        _replace(team, host, _recover(team, host, lambda: cluster.hosts.cut(host.number)), package)
     assert " Down " not in team.covey("node", "ls")
 
 
-def _back_up_and_cut(team: Team, host: Host) -> None:
-    cluster, shop, blog = team.cluster, team.shop, team.blog
-    records = {
-        "shop_db": (shop, "orders"),
-        "shop_web": (shop, "uploads"),
-        "blog_db": (blog, "posts"),
-        "blog_wordpress": (blog, "uploads"),
-    }
-    saved = {
-        service: getattr(*record).copy()
-        for service, record in records.items()
-        if host.name in cluster.nodes_of(service)
-    }
-    for service in saved:
-        assert saved[service]
-        team.covey("backup", "run", service)
-    print(f"\n{time.strftime('%X')} {host.name} is lost, with the data of {list(saved)}", flush=True)
+def cut_off_host(team: Team) -> None:
+    """The host of the shop's database runs on without a network, and returns after the switch with unsent writes."""
+    cluster, mark = team.cluster, secrets.token_hex(4)
+    host = cluster.named(*cluster.nodes_of("shop_db"))
+    with team.visitors(team.shop, team.blog, team.etcd):
+        said = _recover(team, host, lambda: cluster.hosts.cable(host.number, "out"))
+        assert "Switched volume shop_db" in said
+        host.run(f"pgrep -x postgres && touch {_VOLUMES}/shop_db/data/{mark}")
+        cluster.hosts.cable(host.number, "in")
+        cluster.nodes = [*cluster.nodes, host]
+        host.until("! pgrep -x postgres")
+        team.until_every_host_serves()
+        cluster.entries = cluster.nodes
+    assert host.name not in cluster.nodes_of("shop_db")
+    rows = (line.split() for line in team.follow(said, "trash ls").splitlines())
+    (id,) = (row[0] for row in rows if {"shop_db", host.name, "unsent-writes"} <= set(row))
+    team.covey("trash", "restore", id, "--into", "rescued")
+    host.run(f"test -e {_VOLUMES}/rescued/data/{mark}")
+    team.covey("volume", "rm", "--force", "rescued")
+
+
+def _recover(team: Team, host: Host, take_away: Callable[[], None]) -> str:
+    """Lose a host soon after the backups, and bring the applications back as Covey advises. Returns what it says."""
+    cluster = team.cluster
+    services = [each for each in SAVED if host.name in cluster.nodes_of(each)]
+    for each in services:
+        team.covey("backup", "run", each)
+    cluster.until_sent(*team.standbys.values())
+    print(f"\n{time.strftime('%X')} {host.name} is lost, with the data of {services}", flush=True)
     cluster.nodes = cluster.entries = cluster.others(host)
-    cluster.hosts.save_logs()
-    cluster.hosts.cut(host.number)
+    take_away()
     cluster.until("the node to be down", lambda: " Down " in cluster.covey("node", "ls"))
-    for service, record in saved.items():
-        setattr(*records[service], record)
     team.etcd.until_written()
-
-
-def _recover(team: Team, host: Host) -> str:
-    """Bring the applications back as Covey advises. Returns its list of what is still to do."""
-    status = team.cluster.attempt(("cluster", "status"), os.environ, team.shop.folder).stdout
-    print(status)
-    said = _type(team, status, f"node recover {host.name}", exit_code=1)  # etcd's member is left
-    to_do = said.partition("Still to do:")[2]
-    assert set(re.findall(r"(?m)^- (\w+)\.\d", to_do)) <= {"etcd_etcd", "shop_redis"}
-    _type(team, to_do, f"node demote {host.name}")
-    if "shop_redis" in to_do:  # the queue has no backup
-        _type(team, to_do, "service start --empty shop_redis.1")
-    return to_do
+    status, command = team.status(), f"node recover {host.name}"
+    plan = team.follow(status, command, "--plan")
+    for each in services:
+        if each in team.standbys:
+            team.give_up(each, re.findall(rf"{each}\.1\b.*written after (.*? UTC)", plan)[0])
+        else:
+            team.give_up(
+                each, re.findall(r"backup of (.*? UTC)", team.covey("service", "ps", "--no-trunc", each))[0]
+            )
+    said = team.follow(status, command, exit_code=1)  # etcd's member is left
+    left = set(re.findall(r"(?m)^- (\w+)\.\d", said))
+    assert left <= {"etcd_etcd", "shop_redis"} - team.standbys.keys()
+    if "shop_redis" in left:  # the queue has no backup
+        team.follow(said, "service start --empty shop_redis.1")
+    return said
 
 
 def _replace(team: Team, host: Host, to_do: str, package: Path) -> None:
     cluster = team.cluster
-    (new,) = cluster.hosts.up(max(each.number for each in cluster.hosts) + 1)
-    _type(team, to_do, "node add --role manager --package", str(package), f"root@{new.address}")
+    team.follow(to_do, f"node demote {host.name}")
+    (new,) = cluster.hosts.up(max(each.number for each in cluster.hosts) + 1, btrfs=cluster.btrfs)
+    team.follow(to_do, "node add --role manager --package", str(package), f"root@{new.address}")
     _replace_member(team, int(re.findall(r"start --empty etcd_etcd\.(\d)", to_do)[0]))
-    _type(team, to_do, f"node rm {host.name}")
+    team.follow(to_do, f"node rm {host.name}")
     cluster.nodes = [*cluster.nodes, new]
     team.until_every_host_serves()
     cluster.entries = cluster.nodes
@@ -146,8 +162,3 @@ def _replace_member(team: Team, slot: int) -> None:
     script = script.replace("lost=2 other=1", f"lost={slot} other={slot % 3 + 1}")
     manager = f"ssh://root@{team.cluster.entries[0].address}"
     print(team.cluster.hosts.outside.run(f"export COVEY_HOST={manager}; exec 2>&1; set -x\n{script}"))
-
-
-def _type(team: Team, advice: str, command: str, *more: str, exit_code: int = 0) -> str:
-    assert f"covey {command}" in advice
-    return team.covey(*command.split(), *more, exit_code=exit_code)

@@ -5,6 +5,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from datetime import datetime
 from itertools import pairwise
 from pathlib import Path
 from threading import Event, Thread
@@ -16,6 +17,8 @@ from tests.apps.stores import Etcd
 from tests.month.host_cluster import HostCluster
 from tests.support.hosts.served_tasks import https, until_serves
 
+SAVED = ("shop_db", "shop_web", "blog_db", "blog_wordpress")  # the services with backups
+
 
 class Team:
     def __init__(self, cluster: HostCluster, folder: Path, seed: int) -> None:
@@ -25,6 +28,7 @@ class Team:
         self.covey = self.shop.covey
         self.good_version = self.shop.version
         self.requests = Counter[str]()
+        self.standbys = dict[str, str]()  # the volume of each service that has one
         # These hosts have no cgroup controllers.
         self.shop.edit("stack.yml", "      resources: {limits: {memory: 256M}}\n", "")
         html, db = '    volumes: ["html:/var/www/html"]\n', '    volumes: ["db:/var/lib/mysql"]\n'
@@ -47,6 +51,29 @@ class Team:
         self.until_every_host_serves()
         self.shop.upload()
         self.blog.upload()
+
+    def status(self) -> str:
+        return self.covey("cluster", "status")
+
+    def follow(self, advice: str, command: str, *more: str, exit_code: int = 0) -> str:
+        """Type a command that Covey has advised."""
+        assert f"covey {command}" in advice
+        return self.covey(*command.split(), *more, exit_code=exit_code)
+
+    def give_up(self, service: str, moment: str) -> None:
+        """Stop expecting what a service has acknowledged after a moment that Covey has named."""
+        app, name = {
+            "shop_db": (self.shop, "orders"),
+            "shop_web": (self.shop, "uploads"),
+            "blog_db": (self.blog, "posts"),
+            "blog_wordpress": (self.blog, "uploads"),
+        }[service]
+        record, after_s = getattr(app, name), datetime.fromisoformat(moment.replace(" UTC", "Z")).timestamp()
+        later = [key for key in list(record) if app.acknowledged_s[key] > after_s]
+        print(f"{service} may lose {len(later)} of {len(record)} {name}, those after {moment}", flush=True)
+        for key in later:
+            record.pop(record.index(key) if isinstance(record, list) else key)
+        assert record
 
     @contextmanager
     def _outages(self) -> Iterator[None]:
@@ -98,6 +125,7 @@ class Team:
         shop.until_invoiced([shop.order()] if shop in interrupted else shop.orders[earlier:])
         blog.check_data()
         etcd.check_data()
+        self.cluster.until_sent(*self.standbys.values())
 
     def until_every_host_serves(self) -> None:
         def serves() -> bool:

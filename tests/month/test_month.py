@@ -13,7 +13,7 @@ import yaml
 from covey.cli.hosts.package_file import read_package
 from tests.month.events import EVENTS
 from tests.month.host_cluster import HostCluster
-from tests.month.team import Team
+from tests.month.team import SAVED, Team
 from tests.support.hosts.readme_cluster import readme_cluster
 from tests.support.hosts.systemd_hosts import Hosts, build_package
 from tests.support.releases.released import LATEST, ROOT, Release
@@ -21,15 +21,18 @@ from tests.support.runs.campaign import SEED
 
 EVENTS_S = 60 * float(os.environ.get("COVEY_MONTH_MINUTES", "45"))
 NEW_KEYS = ("x-update-max-errors",)  # the keys of stack files that were added since the last release
-pytestmark = [pytest.mark.root, pytest.mark.timeout(EVENTS_S + 5400)]
+BTRFS = "4G"
+pytestmark = [pytest.mark.root, pytest.mark.timeout(EVENTS_S + 9000)]
 
 
 def test_a_month(hosts: Hosts, package: Path, tmp_path: Path) -> None:
     release = Release(tmp_path / "release")
+    hosts.up(1, 2, 3, btrfs=BTRFS)
     with readme_cluster(hosts, build_package(LATEST), release.folder):
-        team = Team(HostCluster(hosts, release.folder), tmp_path, SEED)
+        team = Team(HostCluster(hosts, release.folder, BTRFS), tmp_path, SEED)
         open_on_the_last_release(team)
         upgrade(team, package)
+        protect(team)
         play_events(team)
         team.cluster.until(
             "a clean audit", lambda: "No problems on 3" in team.cluster.covey("system", "audit")
@@ -55,12 +58,12 @@ def open_on_the_last_release(team: Team) -> None:
         for_the_last_release(team.etcd.folder / "stack.yml"),
     ):
         team.open()
-    for service in ("shop_db", "shop_web"):
+    for service in SAVED:
         team.covey("backup", "run", service)
 
 
 def upgrade(team: Team, package: Path) -> None:
-    """No request fails, and no task restarts. Afterwards, the team deploys today's files."""
+    """No request fails, and no task restarts."""
     cluster = team.cluster
     tasks, cluster.code = cluster.running_tasks(), ROOT
     with team.visitors():
@@ -74,8 +77,20 @@ def upgrade(team: Team, package: Path) -> None:
     versions = cluster.covey("node", "ls", "--format={{.EngineVersion}}").split()
     assert versions == [read_package(str(package)).covey_version] * 3
     assert cluster.running_tasks() == tasks
+
+
+def protect(team: Team) -> None:
+    """Deploy today's files, and turn on what is new. The shop's volumes get standbys; the blog has only its backups."""
     with team.visitors():
         team.deploy_all()
+        team.follow(team.status(), "cluster update --confinement strict")
+        team.covey("cluster", "update", "--risky-changes", "refuse")
+    team.standbys = {"shop_db": "shop_db", "shop_redis": "shop_redis", "shop_web": "shop_uploads"}
+    for mount in ("db:/var/lib/postgresql/data", "redis:/data", "uploads:/srv/uploads"):
+        team.shop.edit("stack.yml", f'["{mount}"]\n', f'["{mount}"]\n    x-standby: true\n')
+    with team.visitors(team.shop):  # its tasks restart once
+        team.covey("stack", "deploy", "-c", "stack.yml", "shop")
+        team.cluster.until_sent(*team.standbys.values())
 
 
 def play_events(team: Team) -> None:
@@ -87,4 +102,5 @@ def play_events(team: Team) -> None:
         played[event.__name__] += 1
         print(f"\n=== {time.strftime('%X')} event {played.total()}: {event.__name__}", flush=True)
         event(team)
+        team.status()
     print(f"\nevents: {dict(played)}\nrequests: {dict(team.requests)}")

@@ -130,6 +130,10 @@ class Hosts:
         """Cut the power of hosts. Unlike real ones, they lose no cached writes."""
         self._call("cut", *numbers)
 
+    def cable(self, number: int, where: str) -> None:
+        """Take a running host `out` of the network, or put it `in` again."""
+        self._call("cable", number, where)
+
     def down(self) -> None:
         self._call("down")
 
