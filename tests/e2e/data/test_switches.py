@@ -12,6 +12,9 @@ from devcluster import cluster, nodes
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.commands import warm_covey
 from tests.support.data.standbys import until_sent
+from tests.support.docker_api.docker_command import shown
+from tests.support.faults.injected_bug import metric
+from tests.support.monitoring.dashboard import run_dashboard
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900), pytest.mark.usefixtures("quick_commands")]
 # Each line has a number, the node and the time. The last one is written after the signal.
@@ -124,3 +127,18 @@ def test_a_volume_that_has_vanished_comes_back_from_its_standby(dev: DevCluster)
     dev.until("the wait", lambda: "vanished" in dev.covey("service", "ps", "--no-trunc", "db"))
     assert "has lost a volume" in run(dev, "service", "recover", "db")
     assert until_writing(dev, "w2")[: len(written)] == written
+
+
+@pytest.mark.campaign
+def test_a_label_asks_for_a_standby_and_people_see_it(btrfs_dev: DevCluster) -> None:
+    dev = btrfs_dev
+    options = (
+        "--detach --no-resolve-image --name=db --label=covey.standby=1s --mount=source=rows,target=/rows"
+    )
+    shown(dev.paths.docker_socket("m1"), "service", "create", *options.split(), dev.tools, "idle")
+    (standby,) = until_sent(dev)
+    (node,) = re.findall(r"(\w+), .* behind", run(dev, "volume", "ls"))
+    assert dev.call(lambda client: client.get_node(node)).id == standby.node_id
+    with run_dashboard(dev.paths.socket("m1")) as dashboard:
+        assert re.search(rf"nodes/{standby.node_id}.* behind", dashboard.request("volumes")[1])
+    assert metric(dev.paths.run("m1") / "metrics/manager.sock", r"covey_standby_up_to_date\S+") == 1
