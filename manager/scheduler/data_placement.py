@@ -237,7 +237,7 @@ class DataPlacer:
     def _spare_nodes(self, task: Task) -> tuple[frozenset[str], frozenset[str]]:
         """Return `ServiceVolumes.spare_nodes`. An empty copy does not draw a task to a service that it avoids."""
         filled, existing = self._volumes.spare_nodes(task)
-        self._group.is_avoided = self._group.service.name in self._nodes.avoided
+        self._placer.prepare(self._group)
         away, nodes = AwayFromServices(), self._nodes.nodes
         if not away.prepare(self._group):
             return filled, existing

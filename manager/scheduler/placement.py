@@ -104,6 +104,11 @@ class Placer:
         self._answers = AnswerCache(nodes)
         self._label_values: dict[str, int] = {}  # interned as numbers, for numpy
 
+    def prepare(self, group: TaskGroup) -> None:
+        """Give a group what its preferences need to know of the nodes and their tasks."""
+        group.ranked_last = self._nodes.ranked_last
+        group.is_avoided = group.service.name in self._nodes.avoided
+
     def place(
         self,
         group: TaskGroup,
@@ -117,10 +122,7 @@ class Placer:
         capacity, but do not count for spreading: otherwise each rollout would leave the service less even.
         """
         infos, order = self._nodes.infos, self._nodes.order
-        group.ranked_last, group.is_avoided = (
-            self._nodes.ranked_last,
-            group.service.name in self._nodes.avoided,
-        )
+        self.prepare(group)
         capacities = self._capacities(group)
         feasible = self._by_last_failure(order[capacities[order] > 0], group.last_failure_ms)
         of_service = np.zeros(len(infos), np.int64)
