@@ -318,8 +318,14 @@ class ServiceVolumes:
     def fallback_nodes(
         self, task: Task, data: SlotData, among: frozenset[str], spare: Iterable[frozenset[str]]
     ) -> Iterator[frozenset[str]]:
-        """Yield the sets of nodes for a task that cannot go to its data, the best first. See `spare_nodes`."""
-        yield among.intersection(copy.node_id for copy in self.claimed(task))
+        """Yield the sets of nodes for a task that cannot go to its data, the best first. See `spare_nodes`.
+
+        The copies that its slot has mounted last come before those to which it returns.
+        """
+        claimed = self.claimed(task)
+        in_use = (copy for copy in claimed if (claim := self.claim_of(copy, task)) and claim.mounts)
+        yield among.intersection(copy.node_id for copy in in_use)
+        yield among.intersection(copy.node_id for copy in claimed)
         yield among.intersection(copy.node_id for copies in data.copies for copy in copies)
         yield from (among & each for each in self.sharing.preferred_nodes())
         yield from (among & each for each in spare)

@@ -10,7 +10,7 @@ from covey.derived.stable_revision import current_revision
 from covey.model.missing_data import data_wait_ns
 from covey.model.objects import Node, Service, Storage, Task
 from covey.model.specs import FOREVER_NS, Mount
-from covey.model.states import Availability, TaskState
+from covey.model.states import Availability, NodeState, TaskState
 from covey.model.storage import storage_at
 from covey.model.task_changes import needs_new_tasks
 from covey.model.volume_sharing import most_replicas
@@ -90,9 +90,12 @@ class Forecast:
         if storage != held.storage or not held.node_id or self.spec.mode.kind.everywhere:
             return NextFiles(storage)
         data = self.data(slot)
-        if held.copy is not None and any(held.copy.id == copy.id for each in data.copies for copy in each):
+        if self._gives_up_a_volume(data, held.node_id):
+            nodes = self.fallback_nodes(slot, data)
+        elif held.copy is not None and any(held.copy.id == copy.id for each in data.copies for copy in each):
             return NextFiles(storage)  # it waits for them, if need be
-        nodes = self._next_nodes(slot, data, held, history)
+        else:
+            nodes = self._next_nodes(slot, data, held, history)
         return NextFiles(storage) if held.node_id in nodes else NextFiles(storage, leaves=True, nodes=nodes)
 
     def data(self, slot: SlotKey) -> SlotData:
@@ -108,6 +111,18 @@ class Forecast:
         """The nodes that satisfy the constraints, and are neither paused nor drained."""
         nodes = filter(None, (self.view.get(Node, id) for id in self.sharing.allowed_nodes))
         return frozenset(each.id for each in nodes if each.spec.availability is Availability.ACTIVE)
+
+    @cached_property
+    def ready_nodes(self) -> frozenset[str]:
+        """The `open_nodes` that are up."""
+        nodes = filter(None, (self.view.get(Node, id) for id in self.open_nodes))
+        return frozenset(each.id for each in nodes if each.status.state is NodeState.READY)
+
+    def _gives_up_a_volume(self, data: SlotData, node_id: str) -> bool:
+        """Tell whether no node has all volumes of a slot, and its data wait ends by itself."""
+        if self._volumes is None or not data.copies or data.nodes or data.restored_nodes or data.moving:
+            return False
+        return self._volumes.wait_ns(node_id, data) != FOREVER_NS
 
     def _next_nodes(
         self, slot: SlotKey, data: SlotData, held: HeldFiles, history: SlotHistory

@@ -7,7 +7,6 @@ from typing import NamedTuple
 from covey.derived.slot_key import SlotKey
 from covey.model.objects import Node, Service, VolumeLocation
 from covey.model.risks import Risk, RiskKind
-from covey.model.states import NodeState
 from covey.model.volumes import depends_on_node, local_mounts, volume_name
 from manager.store.view import BY_VOLUME, View
 from manager.volumes.held_files import SlotHistory
@@ -32,9 +31,15 @@ def old_copy_risks(before: View, after: View, service: Service, reported: Sequen
     known = {} if earlier is None else _arrivals(Forecast(before, earlier), history)
     for copy, slots in _arrivals(forecast, history).items():
         told = {number for risk in reported if risk.path == copy.path for number in risk.slots}
-        if copy not in known and not told.issuperset(slots):
+        untold = (each for each in slots if each.number not in told)
+        if copy not in known and not all(_has_already(history, each, copy) for each in untold):
             text = texts.old_copy(after, service.name, *copy)
             yield Risk(RiskKind.OLDER_FILES, service.name, (), copy.path, text)
+
+
+def _has_already(history: SlotHistory, slot: SlotKey, copy: _OldCopy) -> bool:
+    """Tell whether a slot runs on an old copy now. A reader does until its task is replaced."""
+    return any(_OldCopy(each.path, each.storage.volume, each.node_id) == copy for each in history.files(slot))
 
 
 def _has_old_copies(forecast: Forecast) -> bool:
@@ -50,13 +55,13 @@ def _old_nodes(view: View, volume: str) -> frozenset[str]:
     return frozenset(each.node_id for each in copies if each.superseded and each.used)
 
 
-def _arrivals(forecast: Forecast, history: SlotHistory) -> dict[_OldCopy, list[int]]:
-    """Find the old copies that slots will have, with their numbers. New slots may get their nodes in another order."""
-    found = defaultdict[_OldCopy, list[int]](list)
+def _arrivals(forecast: Forecast, history: SlotHistory) -> dict[_OldCopy, list[SlotKey]]:
+    """Find the old copies that slots will have, with those slots. New slots may get their nodes in another order."""
+    found = defaultdict[_OldCopy, list[SlotKey]](list)
     spec, slots = forecast.spec, forecast.all_slots(history)
     nodes = {slot: _nodes_of(forecast, slot, is_first=slot == slots[0]) for slot in slots}
     for mount in (each for each in local_mounts(spec) if not depends_on_node(each)):
-        free = _ready(forecast).difference(*(each for each in nodes.values() if each and len(each) == 1))
+        free = forecast.ready_nodes.difference(*(each for each in nodes.values() if each and len(each) == 1))
         for slot, possible in nodes.items():
             volume = volume_name(mount, spec, forecast.task(slot), Node())
             old = _old_nodes(forecast.view, volume)
@@ -64,7 +69,7 @@ def _arrivals(forecast: Forecast, history: SlotHistory) -> dict[_OldCopy, list[i
                 possible = frozenset(sorted(free - old or free)[:1])
                 free -= possible
             if possible and possible <= old:
-                found[_OldCopy(mount.target, volume, min(possible))].append(slot.number)
+                found[_OldCopy(mount.target, volume, min(possible))].append(slot)
     return found
 
 
@@ -88,8 +93,3 @@ def _binds_further_slot(forecast: Forecast, slot: SlotKey, data: SlotData) -> bo
         for copies in (*data.copies, data.excluded)
         for copy in copies
     )
-
-
-def _ready(forecast: Forecast) -> frozenset[str]:
-    nodes = filter(None, (forecast.view.get(Node, id) for id in forecast.open_nodes))
-    return frozenset(each.id for each in nodes if each.status.state is NodeState.READY)

@@ -7,7 +7,7 @@ from covey.derived.database_servers import database_server, newest_reports
 from covey.derived.server_programs import database_of_program
 from covey.derived.slot_key import SlotKey
 from covey.derived.stable_revision import current_revision
-from covey.model.objects import Revision, Service, Storage, Task, VolumeLocation
+from covey.model.objects import Node, Revision, Service, Storage, Task, VolumeLocation
 from covey.model.risks import Risk, RiskKind
 from covey.model.specs import Mount
 from covey.model.storage import is_on_file_server, may_hold_data, storage_of
@@ -15,7 +15,8 @@ from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import SEPARATE, most_replicas
 from covey.model.volumes import is_common
 from manager.store.view import BY_SERVICE, BY_VOLUME, View
-from manager.volumes.held_files import nodes_of_database
+from manager.volumes.held_files import SlotHistory, nodes_of_database
+from manager.volumes.rejoined_hosts import rejoined_as
 
 from . import texts
 from .forecast import Forecast
@@ -71,7 +72,7 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
                 text = texts.replicas_split(name, storage)
                 yield (storage, name), danger(RiskKind.SECOND_COPY, files, text, copies)
             elif not is_tool(view, forecast.service) and (holders := _out_of_reach(forecast, storage)):
-                text = texts.starts_elsewhere(view, name, storage, holders)
+                text = texts.starts_elsewhere(view, name, storage, holders, forecast.sharing.allowed_nodes)
                 yield (storage, ""), danger(RiskKind.SECOND_COPY, files, text)
 
 
@@ -123,10 +124,21 @@ def _out_of_reach(forecast: Forecast, storage: Storage) -> set[str]:
     """Return the nodes that have a database's files, if the service has no copy and cannot run on any of them."""
     if not storage.volume:
         nodes = nodes_of_database(forecast.view, forecast.spec, storage)
-        return set() if nodes & forecast.sharing.allowed_nodes else set(nodes)
+        return set() if not nodes or _reaches_folder(forecast, storage, nodes) else set(nodes)
     copies = copies_to_follow(forecast.view.find(VolumeLocation, BY_VOLUME, storage.volume))
     holders = {each.node_id for each in copies if each.used}
     followed = {copy.name for each in forecast.data(SlotKey(1)).copies for copy in each}
     is_restored = any(each.restored_on in forecast.sharing.allowed_nodes for each in copies)
     is_reached = storage.volume in followed or holders & forecast.sharing.allowed_nodes or is_restored
     return set() if is_reached else holders
+
+
+def _reaches_folder(forecast: Forecast, folder: Storage, holders: frozenset[str]) -> bool:
+    """Tell whether a service can run on a node with another one's folder. A new slot does not wait for that node."""
+    view, ready = forecast.view, forecast.ready_nodes
+    history = SlotHistory(view, forecast.service.name, forecast.service)
+    held = (each for slot in forecast.slots(history) for each in history.files(slot))
+    if not ready or any(each.storage == folder and each.node_id for each in held):
+        return bool(holders & forecast.sharing.allowed_nodes)
+    rejoined = {rejoined_as(view, node, folder) for id in holders if (node := view.get(Node, id))}
+    return bool(holders & ready) or ready <= rejoined

@@ -49,7 +49,9 @@ def _readers(view: View, service: Service, held: HeldFiles) -> list[str]:
     found = set[str]()
     for name, task in mounted_volumes(view, view.get(Node, held.node_id) or Node()):
         other = view.get(Service, task.service_id)
-        if other and name == held.copy.name and all(each.service != other.name for each in held.copy.claims):
+        if other is None or other.pending_delete:
+            continue
+        if name == held.copy.name and all(each.service != other.name for each in held.copy.claims):
             found.add(other.name)
     return sorted(found)
 

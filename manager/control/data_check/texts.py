@@ -157,13 +157,18 @@ def replicas_split(service: str, storage: Storage) -> str:
     )
 
 
-def starts_elsewhere(view: View, service: str, storage: Storage, holders: Collection[str]) -> str:
-    """Say that a database cannot run on a node that has its files."""
+def starts_elsewhere(
+    view: View, service: str, storage: Storage, holders: Collection[str], allowed: frozenset[str]
+) -> str:
+    """Say that a database cannot run on a node that has its files. Its constraints hold on the `allowed` nodes."""
+    why, remedy = "it cannot start on", "first make that node available"
+    if allowed.isdisjoint(holders):
+        why, remedy = "its constraints exclude", "change the constraints"
     nodes = listed(sorted(map(NodeNames(view.all(Node)).shown, holders)))
     move = f"first move the volume (covey volume move {storage.volume} --to NODE), " * bool(storage.volume)
     return (
-        f"service {service}: its constraints exclude node {nodes}, which has the database in {storage_text(storage)}, "
-        f"so it gets a separate copy; change the constraints, {move}or {USE_SEPARATE}"
+        f"service {service}: {why} node {nodes}, which has the database in {storage_text(storage)}, "
+        f"so it gets a separate copy; {remedy}, {move}or {USE_SEPARATE}"
     )
 
 

@@ -5,8 +5,8 @@ import pytest
 from covey.model.assignments import ReportedVolume
 from covey.model.states import Availability
 from manager.volumes.inventory import write_inventory
+from tests.support.planners.data_changes import OTHER, folder, mounting, on, updated, volume
 from tests.support.planners.data_cluster import DataCluster, with_mounts
-from tests.unit.volumes.test_data_check import OTHER, folder, mounting, on, updated, volume
 
 
 def copied(source: str = "/srv/data", *nodes: str, stops: bool = True) -> DataCluster:

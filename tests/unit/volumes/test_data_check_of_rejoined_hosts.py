@@ -1,0 +1,100 @@
+"""The data check, and its remedies, for a host that has joined again as another node."""
+
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Node
+from covey.model.risks import RiskKind
+from covey.model.states import NodeState
+from covey.model.volumes import FOLDERS_LABEL
+from manager.control.nodes import remove_node
+from manager.control.volumes.other_copy import use_volume
+from tests.support.planners.data_changes import (
+    folder,
+    kinds,
+    on,
+    removed,
+    service,
+    started,
+    updated,
+    volume,
+)
+from tests.support.planners.data_cluster import with_constraints
+
+
+def rejoined(cluster):
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.run(1)
+    old = cluster.tables.get(Node, "a")
+    cluster.node("a2", cpus=2, memory=1 << 30)
+    cluster.describe("a2", hostname="a", feature_level=old.description.feature_level)
+    cluster.volume("a2", "data", used=True)
+    cluster.run(3)
+    (waiting,) = cluster.waiting("svc-db")
+    return waiting.status.err
+
+
+def test_a_host_that_joins_again_gets_a_remedy_that_works() -> None:
+    cluster = started(service())
+    assert "covey volume use data --node a2" in rejoined(cluster)
+    cluster.write(lambda draft: use_volume(draft, "data", "a2", "", cluster.rng, cluster.now_ns()))
+    cluster.wait(20)
+    assert cluster.where("svc-db") == ["a2"]
+    assert removed(cluster, "a") == []
+
+
+def test_removing_the_old_node_of_such_a_host_is_no_risk() -> None:
+    cluster = started(service())
+    rejoined(cluster)
+    assert removed(cluster, "a") == []
+    assert cluster.where("svc-db") == ["a2"]
+
+
+def test_a_folder_on_such_a_host_is_reached_by_a_constraint() -> None:
+    cluster = started(service("", folder(target="/f"), volume(), labels={FOLDERS_LABEL: "/f"}))
+    assert "covey service update --constraint-add node.id==a2 db" in rejoined(cluster)
+    assert updated(cluster, on("a2")) == []
+    assert cluster.where("svc-db") == ["a2"]
+
+
+def test_a_host_that_has_joined_again_counts_once() -> None:
+    cluster = started(service("image=postgres constraint=node.hostname==a"))
+    rejoined(cluster)
+    assert RiskKind.SECOND_COPY not in kinds(cluster, lambda: cluster.scale("svc-db", 2))
+
+
+def test_removing_the_old_node_of_such_a_host_says_how_to_keep_its_folder() -> None:
+    cluster = started(service("", folder(), labels={FOLDERS_LABEL: "/data"}))
+    rejoined(cluster)
+    (risk,) = cluster.risks_of(lambda: cluster.write(lambda draft: remove_node(draft, "a", force=False)))
+    assert "covey service update --constraint-add node.id==a2 db" in risk.text
+
+
+def test_an_old_copy_stays_old_when_its_host_joins_again() -> None:
+    cluster = started(service())
+    updated(cluster, on("b"))
+    cluster.node("a2")
+    cluster.describe("a2", hostname="a", feature_level=FEATURE_LEVEL)
+    cluster.volume("a2", "data", used=True)
+    assert cluster.location("a2").superseded
+
+
+def test_the_remedy_for_such_a_host_also_works_with_copies_on_other_nodes() -> None:
+    cluster = started(service("replicas=2"))
+    assert "covey volume use data --node a2" in rejoined(cluster)
+    cluster.write(lambda draft: use_volume(draft, "data", "a2", "", cluster.rng, cluster.now_ns()))
+    cluster.wait(20)
+    assert sorted(cluster.where("svc-db")) == ["a2", "b"]
+
+
+def test_an_earlier_restore_on_such_a_host_does_not_count_again() -> None:
+    cluster = started(service())
+    cluster.volume("a", "data", used=True, restored_ns=5)
+    updated(cluster, on("b"))
+    updated(cluster, with_constraints)
+    cluster.set_node("b", NodeState.DOWN)
+    cluster.wait(20)
+    cluster.node("a2", cpus=2, memory=1 << 30)
+    cluster.describe("a2", hostname="a", feature_level=FEATURE_LEVEL)
+    cluster.volume("a2", "data", used=True, restored_ns=5)
+    cluster.wait(20)
+    assert not cluster.location("b").restored_on
+    assert len(cluster.waiting("svc-db")) == 1
