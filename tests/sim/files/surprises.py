@@ -68,6 +68,12 @@ class Surprises:
         self._restored_ms: dict[Place, float] = {}  # when a restore has last replaced the files
         self._given_up: set[Place] = set()  # the copies whose writers were reported to leave them
         self._had: dict[Slot, _Had] = {}
+        self._wrote_ms: dict[
+            tuple[str, Place], float
+        ] = {}  # by service: when it last had or got files writable
+        self._own_copies: dict[tuple[Slot, str], Place] = {}  # by source: the last that a slot has written to
+        self._given: dict[Slot, RunningContainer] = {}  # the last task that was removed before it could start
+        self._surplus: set[Slot] = set()  # those that were scaled away before the last command
         self._notices: list[_Notice] = []
         self._happened: set[tuple[str, str, str]] = set()  # since the last command: topic, service and path
         self._outages: dict[str, list[list[float]]] = defaultdict(list)  # by node: begin and end
@@ -90,6 +96,9 @@ class Surprises:
         prepared = (t for t in self.world.tables.all(Task) if t.status.state <= TaskState.READY)
         waiting = {self.world.history.name_of(t.service_id) for t in prepared if t.desired_state.wants_up}
         self._happened = {(FILES, name, _ANY) for name in waiting | self._started_late}
+        self._surplus = {
+            slot for slot, had in self._had.items() if slot.number > self._asked(had.container).mode.replicas
+        }
         served = ((id, self.world.served(each)) for id, each in self.world.containers.running.items())
         self._on_file_server = {id for id, place in served if place and place.host == FILE_SERVER}
 
@@ -103,7 +112,8 @@ class Surprises:
             unwanted = {
                 e.number
                 for e in self._had
-                if e.service == risk.service and (e.number > spec.mode.replicas or not self._is_wanted(e))
+                if e.service == risk.service
+                and (e in self._surplus or e.number > spec.mode.replicas or not self._is_wanted(e))
             }
             slots = {*risk.slots, *unwanted} if topic == FILES and risk.slots else set(_ALL_SLOTS)
             self._notices.append(_Notice(topic, risk.service, slots, risk.path if topic == FILES else ""))
@@ -142,6 +152,18 @@ class Surprises:
                         outages[-1][1] = min(outages[-1][1], now_ms)
                 case Task() as task if task.status.state in (TaskState.STARTING, TaskState.RUNNING):
                     self._heard.setdefault(task.id, now_ms)
+                case Task() as task if (
+                    task.status.state is TaskState.ASSIGNED and task.desired_state.wants_up
+                ):
+                    container = self.world.container_of(task)
+                    for place in (
+                        each.place for each in self.world.mounted(container).values() if each.writes
+                    ):
+                        self._wrote_ms[container.revision.spec.name, place] = now_ms
+                case None if isinstance(task := change.before, Task) and task.node_id:
+                    if task.id not in self._heard:
+                        container = self.world.container_of(task)
+                        self._given[self._slot(container)] = container
                 case Revision() as revision if change.before is None:
                     tasks = (
                         each.id for each in self.world.tables.find(Task, BY_SERVICE, revision.service_id)
@@ -158,6 +180,8 @@ class Surprises:
         had, mounts = self._had.get(self._slot(container)), self.world.mounted(container)
         before = had.mounts if had else {}
         self._check_file_server(container)
+        if not had:
+            self._note_given_files(container, mounts)
         for path, old in before.items():
             now = mounts.get(path)
             if had and old.is_data and (how := difference(old.rows, now.rows if now else frozenset())):
@@ -172,6 +196,10 @@ class Surprises:
         for path, now in mounts.items():
             if path not in before or (before[path].place != now.place and not before[path].is_data):
                 self._check_new_place(container, path, now)
+            elif before[path].place != now.place and now.place in self.world.disks.moved_away:
+                self._happened.add(
+                    (FILES, container.revision.spec.name, path)
+                )  # even if it has all of its rows
         if (place := self.world.served(container)) and place.host != FILE_SERVER:
             self._check_copies(container, place, had)
         for host, source in (each.place for each in mounts.values()):
@@ -187,14 +215,43 @@ class Surprises:
             return
         mounts = self.world.mounted(container)
         self._had[self._slot(container)] = _Had(container, mounts, self.world.clock.now_ms)
+        for place in (each.place for each in mounts.values() if each.writes):
+            self._wrote_ms[container.revision.spec.name, place] = self.world.clock.now_ms
+            self._own_copies[self._slot(container), place.source] = place
+
+    def _note_given_files(self, container: RunningContainer, mounts: dict[str, Mounted]) -> None:
+        """Once a task is deleted, nothing says whether it has run. So a report may take its files for the slot's."""
+        given = self._given.get(self._slot(container))
+        for path, old in self.world.mounted(given).items() if given else ():
+            if (old.is_data or _is_unseen(old.place)) and (
+                path not in mounts or mounts[path].place != old.place
+            ):
+                self._happened.add((FILES, container.revision.spec.name, path))
 
     def _check_new_place(self, container: RunningContainer, path: str, now: Mounted) -> None:
         """A slot that comes to a volume or folder must not get an outdated copy of it, even if it had no data."""
         if now.place in self.world.disks.moved_away:
             text = f"has older files at {path}: {now.place}, which a move has left"
-            self._judge(container, FILES, path, text, self._declared(container))
+            excuse = (
+                "reported for its writer"
+                if self._is_taken_back(container, now.place)
+                else self._declared(container)
+            )
+            self._judge(container, FILES, path, text, excuse)
         elif self.world.disks.elsewhere(now.place):
             self._happened.add((FILES, container.revision.spec.name, path))
+
+    def _is_taken_back(self, container: RunningContainer, place: Place) -> bool:
+        """Whether another slot was sent to write to an old copy after a report. Which one starts first is chance."""
+        tasks = (
+            e for e in self.world.tables.all(Task) if e.node_id == container.node and e.desired_state.wants_up
+        )
+        return any(
+            each.writes and each.place == place and self._is_told(other, FILES, path)
+            for other in map(self.world.container_of, tasks)
+            if self._slot(other) != self._slot(container)
+            for path, each in self.world.mounted(other).items()
+        )
 
     def _check_file_server(self, container: RunningContainer) -> None:
         place = self.world.served(container)
@@ -237,20 +294,23 @@ class Surprises:
     def _judge(
         self, container: RunningContainer, topic: str, path: str, text: str, excuse: str, also: str = ""
     ) -> None:
+        self._happened |= {(topic, container.revision.spec.name, path), (topic, also, path)}
+        is_told = self._is_told(container, topic, path, also)
+        self.world.trace(f"      {self.world.title(container)} {text} ({'told' if is_told else excuse})")
+        if not (is_told or excuse):
+            raise InvariantViolation(f"{self.world.title(container)} {text}, and nobody was told")
+        self.seen[excuse or topic] += 1
+
+    def _is_told(self, container: RunningContainer, topic: str, path: str, also: str = "") -> bool:
         name, number = container.revision.spec.name, container.task.slot
-        self._happened |= {(topic, name, path), (topic, also, path)}
         # The report that a server leaves its files stands for the copy that it begins elsewhere.
-        is_told = any(
+        return any(
             each.topic in (topic, FILES if each.service == name and topic == SECOND_COPY else topic)
             and each.service in (name, also)
             and number in each.slots
             and (not path or each.path in ("", path))
             for each in self._notices
         )
-        self.world.trace(f"      {self.world.title(container)} {text} ({'told' if is_told else excuse})")
-        if not (is_told or excuse):
-            raise InvariantViolation(f"{self.world.title(container)} {text}, and nobody was told")
-        self.seen[excuse or topic] += 1
 
     def _excuse(self, container: RunningContainer, had: _Had, old: Mounted, now: Mounted | None) -> str:
         """Say why a change of a slot's files needs no report; empty if it does."""
@@ -259,12 +319,8 @@ class Surprises:
         was_removed = had.container.task.service_id != container.task.service_id
         if was_removed and not (is_same_source and old.writes and self.world.has_host(old.place.host)):
             return "created again"  # all that is kept of a service is which copies it has written to
-        others = (
-            each for slot, each in self._had.items() if slot.service != spec.name and each.at_ms >= had.at_ms
-        )
-        if was_removed and any(
-            e.writes and e.place == old.place for each in others for e in each.mounts.values()
-        ):
+        others = (each for each in stack.NAMES if each != spec.name)
+        if was_removed and any(self._wrote_ms.get((each, old.place), -1) >= had.at_ms for each in others):
             return "created again"  # and meanwhile another service has taken its copy over
         if (
             not self.world.has_host(old.place.host)
@@ -273,9 +329,8 @@ class Surprises:
         ):
             return "removed node"
         if now is None or not is_same_source:
-            if (
-                self._heard.get(had.container.task.id, float("inf"))
-                > self.world.made_ms[container.revision.id]
+            if self._heard.get(had.container.task.id, float("inf")) > self._mounts_changed_ms(
+                container.revision
             ):
                 return "start not yet reported"
             return self._declared(container) if now and (now.place.source, spec.name) in self._chosen else ""
@@ -292,6 +347,17 @@ class Surprises:
         if not (now.writes and old.writes) and self._has_writer(container, now.place):
             return "reader"  # it follows the service that writes, whose change was judged
         return "data wait" if self._has_waited(container, had) else self._declared(container)
+
+    def _mounts_changed_ms(self, revision: Revision) -> float:
+        """Return when a service got the mounts of a revision. Later changes have no reason to report them."""
+        own = [
+            e
+            for e in self.world.history.revisions.values()
+            if e.service_id == revision.service_id and e.number <= revision.number
+        ]
+        mounts = revision.spec.task.container.mounts
+        last_other = max((e.number for e in own if e.spec.task.container.mounts != mounts), default=0)
+        return min(self.world.made_ms[each.id] for each in own if each.number > last_other)
 
     def _was_unknown(self, had: _Had) -> bool:
         """Whether a slot had nothing to lose with its node: its start was never reported, or it was scaled away."""
@@ -311,7 +377,9 @@ class Surprises:
         return ""
 
     def _has_writer(self, container: RunningContainer, place: Place) -> bool:
-        """Whether a slot has written to these files, or another service has been sent there."""
+        """Whether this is the last copy that some slot has written to, or another service has been sent there."""
+        if place in self._own_copies.values():
+            return True
         tasks = (
             each
             for each in self.world.tables.all(Task)
@@ -320,7 +388,6 @@ class Surprises:
             and each.service_id != container.task.service_id
         )
         mounts = [self.world.mounted(self.world.container_of(task)) for task in tasks]
-        mounts += (each.mounts for each in self._had.values())
         return any(each.writes and each.place == place for by_path in mounts for each in by_path.values())
 
     def _may_leave_folder(self, container: RunningContainer, had: _Had) -> bool:
