@@ -107,9 +107,10 @@ def restore_advice(view: StoredObjects, spec: ServiceSpec, copy: VolumeLocation)
     """
     if standby := standby_node(view, copy):
         return f"switch to the standby on {standby} ({recover_command(view, copy.node_id)})"
+    slot = next((each.slot for each in copy.claims if each.service == spec.name), 0)
+    loss = loss_of(view, Node(id=copy.node_id), slot, [copy])
     if is_member(spec):
-        return REPLACE_MEMBER
-    loss = loss_of(view, Node(id=copy.node_id), 0, [copy])
+        return shard_advice(spec.name, loss) + REPLACE_MEMBER
     if not loss.series:
         return ""
     backup = (
@@ -118,6 +119,16 @@ def restore_advice(view: StoredObjects, spec: ServiceSpec, copy: VolumeLocation)
         else "a backup, if one was made"
     )
     return f"restore {backup} ({recover_command(view, copy.node_id, spec.name)})"
+
+
+def shard_advice(service: str, loss: LostData) -> str:
+    """Begin the advice for a member that has a backup. Covey cannot tell whether the others have its data."""
+    if not loss.backup_at_ns:
+        return ""
+    return (
+        f"restore the backup of {moment_text(loss.backup_at_ns)} only if no other replica has its data "
+        f"(covey backup restore {service}.{loss.slot}); otherwise "
+    )
 
 
 def open_losses(service: Service) -> list[LostData]:

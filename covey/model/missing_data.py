@@ -108,7 +108,7 @@ def waiting_text(
         hint = ", or ".join(filter(None, (remedy, move, f"restore a backup elsewhere {archive}", empty)))
     else:
         restore = if_lost or f"there is no scheduled backup, so restore an archive {archive}"
-        joint = "then" if if_lost == REPLACE_MEMBER else "or"
+        joint = "then" if if_lost.endswith(REPLACE_MEMBER) else "or"
         hint = f"{lost}{restore}, {joint} {empty}; only once {node} is back can you {move}"
     return f"{begin} volume {volume} is on node {node} ({obstacle}); hint: {hint}"
 

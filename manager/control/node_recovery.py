@@ -11,7 +11,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup, choose_backups
-from covey.derived.lost_data import data_on, is_member, is_restored, loss_of, services_needing
+from covey.derived.lost_data import data_on, is_member, is_restored, loss_of, services_needing, shard_advice
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
@@ -363,7 +363,8 @@ class _Planner:
                 slot.spec.task.placement.max_replicas_per_node
             )
             return (
-                f"it is a member of clustered software; {host}{REPLACE_MEMBER}, then run: {slot.start_empty}"
+                f"it is a member of clustered software; {shard_advice(slot.service.name, slot.loss)}"
+                f"{host}{REPLACE_MEMBER}, then run: {slot.start_empty}"
             )
         if folders := [each.name for each in slot.waiting if is_folder(each.name)]:
             then = f"; `covey backup ls {slot.service.name}` lists what can be restored then" * bool(

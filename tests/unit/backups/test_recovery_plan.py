@@ -443,6 +443,16 @@ def test_a_replaced_member_is_not_told_to_go_back(cluster: LosingCluster, then: 
     assert cluster.problem("data-left:etcd") == ""
 
 
+def test_a_shard_is_led_to_its_backup_before_an_empty_start(cluster: LosingCluster) -> None:
+    id = cluster.add("shard", mount("shard-{{.Task.Slot}}"), words="replicas=2")
+    cluster.lose_c()
+    (task,) = (each for each in cluster.waiting(id) if each.slot == 2)
+    for text in (task.status.err, cluster.recovery().steps[1].skipped):
+        assert in_order(text, ["no other replica has its data", "backup restore shard.2", "then", "--empty"])
+    cluster.take(RecoveryStep(backups=("shard.2",)))
+    assert [each.slot for each in cluster.recovery().steps] == ["shard.1"]
+
+
 def test_members_that_have_nobody_to_copy_from_are_told_the_way_back(cluster: LosingCluster) -> None:
     id = cluster.add("etcd", mount("etcd-{{.Task.Slot}}"), words="replicas=2", saved=False)
     cluster.lose_c()
