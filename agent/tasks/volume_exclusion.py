@@ -140,7 +140,7 @@ class _Start:
         mine, stops = self.mine, other.goal >= Goal.STOP
         both = [name for name in mine.writable if name in theirs.names]
         replaces = self._replaces(other, theirs) and bool(mine.targets and theirs.targets)
-        if not (replaces or (both and (stops or self._is_in_slot(theirs)))):
+        if not (replaces or (both and (stops or self._replaces(other, theirs)))):
             return None
         spec, what = self._spec_of(self.record), self._shared(theirs)
         text = f"waits for task {other.name} to end, which still uses {what}"
@@ -214,12 +214,10 @@ class _Start:
     def _is_overdue(self) -> bool:
         return self.now_ms >= self.since_ms + limits.database_scan_wait_ms
 
-    def _is_in_slot(self, theirs: VolumeUse) -> bool:
-        return (theirs.service_name, theirs.slot) == (self.mine.service_name, self.mine.slot)
-
     def _replaces(self, other: TaskRecord, theirs: VolumeUse) -> bool:
         """Tell whether this task takes the other's place. A canary is meant to run beside it."""
-        return self._is_in_slot(theirs) and (other.goal >= Goal.STOP or not self.record.task.canary)
+        is_in_slot = (theirs.service_name, theirs.slot) == (self.mine.service_name, self.mine.slot)
+        return is_in_slot and (other.goal >= Goal.STOP or not self.record.task.canary)
 
     def _has_database(self, other: TaskRecord) -> bool:
         """Tell whether the spec of either task, or what was found in the other, suggests a server with files."""

@@ -71,6 +71,8 @@ def with_old_task() -> TaskHost:
         (S.RUNNING, new(), db("r2", update=FIRST), False),
         (S.SHUTDOWN, new(), db("r2", update=FIRST), False),
         (S.RUNNING, new(slot=2), db("r2"), False),
+        (S.RUNNING, new(canary=True), db("r2"), False),
+        (S.SHUTDOWN, new(canary=True), db("r2"), True),
         (S.RUNNING, new(service_id="other"), db("r2", name="other"), False),
         (S.SHUTDOWN, new(), db("r2", replace(DATA, read_only=True)), False),
         (S.SHUTDOWN, new(), db("r2", replace(DATA, source="other")), False),
