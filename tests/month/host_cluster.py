@@ -5,9 +5,9 @@ import os
 import random
 import socket
 import subprocess
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 
 from covey.errors import Unavailable
@@ -104,14 +104,14 @@ class HostCluster:
 
     def until_sent(self, *volumes: str) -> None:
         """Wait until the standbys of these volumes have what was written before this call."""
-        now_ns = time.time_ns()
+        now = f"{datetime.now(UTC):%FT%T.%f}"
 
         def behind() -> set[str]:
             standbys = (
                 each.get("standby") for each in json.loads(self.covey("volume", "ls", "--format=json"))
             )
             return set(volumes) - {
-                each["volume"] for each in standbys if each and each["equal_at_ns"] >= now_ns
+                each["volume"] for each in standbys if each and (each["equal_at"] or "") >= now
             }
 
         self.until_none("standbys that are behind", behind)
