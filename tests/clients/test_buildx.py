@@ -146,6 +146,25 @@ def test_compose_builds_several_images(client: BuildxClient, host: SingleHost, o
     client.run("docker compose down -v")
 
 
+def test_compose_watch_copies_and_deletes_files(client: BuildxClient, host: SingleHost) -> None:
+    rule = "{action: sync, path: src, target: /src}"
+    project = f"services: {{web: {{build: ., develop: {{watch: [{rule}]}}}}}}"
+    client.write(
+        {"compose.yaml": project, "Dockerfile": f"FROM {host.image}\nCOPY src /src\n", "src/old": ""}
+    )
+
+    def files() -> list[str]:
+        return client.run("docker compose exec -T web ls /src").split()
+
+    with client.started("docker compose watch >said 2>&1"):
+        host.dev.until("the watch", lambda: "Watch enabled" in client.run("touch said; cat said"), 300)
+        client.write({"src/new": ""})
+        host.dev.until("the copy", lambda: files() == ["new", "old"])
+        client.run("rm src/old")
+        host.dev.until("the deletion", lambda: files() == ["new"])
+    assert "already run" not in client.run("cat said; docker compose down -v")
+
+
 def test_a_private_base_and_a_push(
     client: BuildxClient, host: SingleHost, tmp_path: Path, origin: str
 ) -> None:
