@@ -62,6 +62,12 @@ ROWS = (
     Row(_SINGLE, "`docker stop`", r"\g<0>"),
     Row(_SINGLE, "`docker start`", r"\g<0>"),
     Row(_SINGLE, "`docker compose up --detach`", "`docker compose up` of five services"),
+    Row("test_build_speed.py", "CPU time", "CPU time to build and deploy a changed line"),
+    Row(
+        "test_short_outages.py",
+        "6 s, without delay",
+        "network outages of 6 s after which a task was replaced",
+    ),
     Row("test_forming.py", "`init`", r"\g<0>"),
     Row("test_forming.py", "`join` of a worker", r"\g<0>"),
     Row(_ONE, "`exec` of `cat`, with the data", "`docker exec` with 100 MB of input", _BY_DOCKER),
