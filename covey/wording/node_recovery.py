@@ -63,7 +63,7 @@ def switch_warnings(plan: RecoveryPlan) -> list[str]:
         f"if {plan.node} is only cut off, its tasks may still serve, and what they write is given up too; power it off "
         "if you can"
     )
-    moments = "the volumes of one task are from one moment, but those of separate services may be from different ones"
+    moments = "the standbys of one task are from one moment, but those of separate services may be from different ones"
     return [
         *(text for each in switches for text in each.warnings),
         *[cut_off] * bool(plan.down_at_ns),

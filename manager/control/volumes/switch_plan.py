@@ -1,6 +1,6 @@
 """Plans the switches to standbys after a loss: which volumes go together, or why they cannot. Nothing is written."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -14,6 +14,7 @@ from covey.model.standbys import is_complete
 from covey.model.states import NodeState
 from covey.model.volume_doubts import NodeNames
 from covey.model.volume_moves import PlannedMove
+from covey.model.volumes import is_folder
 from manager.store.lookup import find_node
 from manager.store.view import BY_NODE, View
 from manager.volumes.standbys import standby_of
@@ -42,11 +43,7 @@ def plan_switches(view: View, node_id: str, equal_at: Mapping[str, int]) -> list
         at_ns = min(equal_at.get(row.name, 0) for row in rows)
         move = replace(bundle.planned(view, target), equal_at_ns=at_ns)
         slots = tuple(sorted(each.name for each in bundle.slots))
-        warnings = tuple(
-            f"{slot.name} also writes to {listed(folders)}, which no standby has"
-            for slot in bundle.slots
-            if (folders := left_folders(slot))
-        )
+        warnings = tuple(_left_out(bundle, move))
         switch = RecoverySwitch(move, slots, NodeNames(view.all(Node)).typed(target.id), "", warnings)
         try:
             if not at_ns:
@@ -61,6 +58,19 @@ def plan_switches(view: View, node_id: str, equal_at: Mapping[str, int]) -> list
             room.reserve(bundle.slots, target)
         found.append(switch)
     return found
+
+
+def _left_out(bundle: VolumeBundle, move: PlannedMove) -> Iterator[str]:
+    """Name the data of the slots that a switch does not bring back."""
+    for slot in bundle.slots:
+        if folders := left_folders(slot):
+            yield f"{slot.name} also writes to {listed(folders)}, which no standby has"
+        names = {each.name for some in slot.copies for each in some if not is_folder(each.name)}
+        if others := sorted(names.difference(move.volumes)):
+            yield (
+                f"{slot.name} also uses volume {listed(others)}, which this standby lacks, so its volumes will be "
+                "from different moments"
+            )
 
 
 def _without_standby(view: View, bundle: VolumeBundle) -> str:

@@ -63,6 +63,8 @@ async def recover(world: "StandbysWorld", leader: StandbyLeader) -> None:
         for switch in plan_switches(leader.view, node.id, times):
             if not switch.skipped:
                 await sleep(world.clock, world.choices.choice((0, 0, 1_500)))  # the question
+                if any("different moments" in each for each in switch.warnings):
+                    world.rows.partial_ns.add(switch.move.equal_at_ns)
                 await _switch(world, leader, switch.move)
 
 

@@ -2,7 +2,7 @@
 
 A container writes one row to all of its volumes at once. The row is *committed* if the volume is the current copy.
 
-* A slot starts only on a complete snapshot: its volumes are of one moment.
+* A slot starts only on a complete snapshot: its volumes are of one moment, unless a switch has warned that it lacks one.
 * It never starts on one that is older than reported. It finds all committed rows, except after a switch for a loss, and
   then all those from before the time that the operator was told.
 * A standby has all committed rows from before the time that the leader reports for it.
@@ -34,6 +34,8 @@ class RowChecker:
     def __init__(self, world: "StandbysWorld") -> None:
         self.world = world
         self.reported_ns: dict[str, int] = {}  # by the id of a switch for a loss
+        self.partial_ns = set[int]()  # the times of the switches that have warned so
+        self._torn = set[Row]()  # what those have given up
         self._committed: dict[str, set[Row]] = defaultdict(set)  # by volume
         self._written: dict[str, set[Row]] = defaultdict(set)
         self._current: dict[str, str] = {}  # the node of each volume
@@ -65,6 +67,8 @@ class RowChecker:
             kept = {row for row in self._committed[name] if row.at_ns < at_ns or row in has}
             self.world.seen["rows given up"] += kept != self._committed[name]
             self._committed[name] = kept
+            if at_ns in self.partial_ns:
+                self._torn |= self._written[name] - has
         elif not move_id and self.world.had_standby(name):
             raise InvariantViolation(f"the slots of volume {name} start empty, although it has a standby")
         elif not move_id:  # its data wait has ended
@@ -77,7 +81,10 @@ class RowChecker:
             if lost := self._committed[name] - volume.rows:
                 raise InvariantViolation(f"task {task_id} starts without {len(lost)} rows of volume {name}")
             for other in volumes.keys() - {name}:
-                if any(other in row.volumes and row not in volumes[other].rows for row in volume.rows):
+                if any(
+                    other in row.volumes and row not in volumes[other].rows
+                    for row in volume.rows - self._torn
+                ):
                     raise InvariantViolation(
                         f"task {task_id} starts on {name} and {other} of different moments"
                     )

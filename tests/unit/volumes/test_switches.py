@@ -331,3 +331,16 @@ def test_a_standby_does_not_keep_the_node_of_a_stopped_service_that_is_restored(
     cluster.stop(id, False)
     cluster.run(2)
     assert cluster.where(id) == [step.node_id]
+
+
+@pytest.mark.parametrize("is_complete", [True, False])
+def test_a_switch_names_a_volume_whose_first_copy_has_not_arrived(
+    cluster: SwitchingCluster, is_complete: bool
+) -> None:
+    cluster.covered("db", mount("rows"), mount("uploads"))
+    if not is_complete:
+        row = cluster.tables.get(VolumeLocation, standby_id("c", "rows"))
+        cluster.write(lambda draft: draft.put(copies.with_standby(row, replace(row.standby, equal_at_ns=0))))
+    cluster.set_node("c", NodeState.DOWN)
+    (switch,) = lost_switches(cluster.tables, find_lost_node(cluster.tables, "c"), cluster.equal_at)
+    assert ["db.1 also uses volume rows," in each for each in switch.warnings] == [True] * (not is_complete)
