@@ -88,9 +88,13 @@ def lost_host(team: Team, host: Host | None = None) -> None:
     """A host with a database is lost for good, and a new one is added."""
     cluster, package = team.cluster, prepare()
     host = host or cluster.named(*cluster.nodes_of(team.chance.choice(("shop_db", "blog_db"))))
-    with team.visitors(team.shop, team.blog, team.etcd):
+
+    def cut() -> None:
         cluster.hosts.save_logs()
-        _replace(team, host, _recover(team, host, lambda: cluster.hosts.cut(host.number)), package)
+        cluster.hosts.cut(host.number)
+
+    with team.visitors(team.shop, team.blog, team.etcd):
+        _replace(team, host, _to_do(_recover(team, host, cut)), package)
     assert " Down " not in team.covey("node", "ls")
 
 
@@ -137,11 +141,16 @@ def _recover(team: Team, host: Host, take_away: Callable[[], None]) -> str:
                 each, re.findall(r"backup of (.*? UTC)", team.covey("service", "ps", "--no-trunc", each))[0]
             )
     said = team.follow(status, command, exit_code=1)  # etcd's member is left
-    left = set(re.findall(r"(?m)^- (\w+)\.\d", said))
+    left = set(re.findall(r"(?m)^- (\w+)\.\d", _to_do(said)))
     assert left <= {"etcd_etcd", "shop_redis"} - team.standbys.keys()
     if "shop_redis" in left:  # the queue has no backup
-        team.follow(said, "service start --empty shop_redis.1")
+        team.follow(_to_do(said), "service start --empty shop_redis.1")
     return said
+
+
+def _to_do(said: str) -> str:
+    _, to_do = said.split("Still to do:")
+    return to_do
 
 
 def _replace(team: Team, host: Host, to_do: str, package: Path) -> None:
