@@ -321,7 +321,8 @@ def claim_before_start(draft: Draft, own: VolumeClaim, node_id: str, name: str) 
     node, copy = draft.get(Node, node_id), copies.get_or_new(draft, node_id, name)
     has_it = any((each.service, each.slot) == (own.service, own.slot) for each in copy.claims)
     if node is not None and not has_it and not copy.shared:
-        draft.put(copies.claimed(copy, own.service, (*copy.claims, accepted_on(draft, own, node))))
+        claims = (*of_present_services(draft, copy.claims), accepted_on(draft, own, node))
+        draft.put(copies.claimed(copy, own.service, claims))
 
 
 def _mounts(view: View, task: Task, location: VolumeLocation) -> bool:
