@@ -31,9 +31,11 @@ cd /usr/lib/python3/dist-packages
 rm -rf django/contrib/admin django/contrib/gis django/contrib/*/locale django/conf/locale/[!e_]* ephem*
 printf 'Metadata-Version: 1.1\\nName: psycopg2-binary\\nVersion: 2.9\\n' >psycopg2_binary-2.9.egg-info
 # Before 5.3.2, kombu drops a job that Redis hands to a stopping worker. Read that reply, as later versions do.
+# Before 5.4, it may stop polling for good once it has reconnected to Redis. Keep polling.
 if [ -e kombu-5.2.* ]; then
     sed -i '/^        self._closing = True/a\\
         with __import__("contextlib").suppress(Empty): self._in_poll and self._brpop_read()' kombu/transport/redis.py
+    sed -i 's/loop.on_tick.remove(on_poll_start)/pass/' kombu/transport/redis.py
 fi
 python -m compileall -q --invalidation-mode unchecked-hash -f /usr/lib/python3*
 """
