@@ -40,9 +40,9 @@ def careless_changes(team: Team) -> None:
     """Each would give a database other files or a second copy. All are refused, and no task changes."""
     cluster, blog = team.cluster, team.blog
     tasks, (node,) = cluster.running_tasks(), cluster.nodes_of("blog_db")
-    mounts = "db:/var/lib/mysql", "db:/var/lib/mariadb"
+    renamed = "volumes:\n  db:\n", "volumes:\n  db: {name: posts}\n"
     with team.visitors():
-        blog.edit("compose.yaml", *mounts)
+        blog.edit("compose.yaml", *renamed)
         for command in (
             "compose up -d",
             "service scale shop_db=2",
@@ -50,7 +50,7 @@ def careless_changes(team: Team) -> None:
             f"service update --constraint-add node.hostname!={node} blog_db",
         ):
             assert "--accept-risk" in blog.covey(*command.split(), exit_code=1)
-        blog.edit("compose.yaml", *reversed(mounts))
+        blog.edit("compose.yaml", *reversed(renamed))
     assert cluster.running_tasks() == tasks
 
 
