@@ -104,7 +104,7 @@ class ServiceCheck:
             ProblemKind.ROLLED_BACK,
             ProblemSeverity.WARNING,
             f"{self._name}: update rolled back",
-            f"tasks of an update failed, so {self._name} went back to revision {current.restores}"
+            f"an update failed, so {self._name} went back to revision {current.restores}"
             + (", which has no backups" if has_lost_backups else "")
             + (left and f"; {left}"),
             f"`covey service history {self._name}` shows what the update changed",

@@ -34,6 +34,7 @@ def erroring_release(team: Team) -> None:
     """Its tasks are healthy, but answer orders with errors. Covey takes it back by itself."""
     with team.visitors(team.shop):
         assert releases.BROKEN_PAGE.cause in team.shop.fail_and_recover(releases.BROKEN_PAGE)
+    assert "\n  an update failed, so shop_web went back" in team.status()
 
 
 def careless_changes(team: Team) -> None:
