@@ -181,8 +181,19 @@ def open_pidfd(pid: int) -> int:
 def parent_of(pid: int) -> int:
     """Return the pid of a process's parent (proc(5)); 0 if the process is gone."""
     with suppress(OSError):
-        return int(Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()[1])
+        return int(_stat_after_name(pid)[1])
     return 0
+
+
+def is_runnable(pid: int) -> bool:
+    """Tell whether a process is running, or waits only for a processor."""
+    with suppress(OSError):
+        return _stat_after_name(pid)[0] == "R"
+    return False
+
+
+def _stat_after_name(pid: int) -> list[str]:
+    return Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()
 
 
 def sockets_of(pid: int) -> Iterator[tuple[str, int]]:
