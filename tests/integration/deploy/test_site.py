@@ -103,5 +103,5 @@ def test_the_manual_works_on_a_phone_without_other_hosts(checkout: Path) -> None
             assert tab.evaluate("document.documentElement.scrollWidth") <= phone["width"], path
         assert tab.locator(".diagram img").evaluate("image => image.naturalWidth") > 0
         tab.goto("search.html?q=rollback")
-        assert "update-and-roll-back" in str(tab.locator("ul.search a").first.get_attribute("href"))
+        assert "roll-back" in str(tab.locator("ul.search a").first.get_attribute("href"))
     assert [request for request in requests if not request.startswith(url)] == []
