@@ -53,7 +53,11 @@ class Team:
         self.blog.upload()
 
     def status(self) -> str:
-        return self.covey("cluster", "status")
+        status = self.covey("cluster", "status")
+        if "audit found problems" in status:  # a new audit may not find them any more
+            for host in self.cluster.nodes:
+                print(host.name, host.attempt("journalctl -o cat -u coveyd | grep ' audit: '").stdout)
+        return status
 
     def follow(self, advice: str, command: str, *more: str, exit_code: int = 0) -> str:
         """Type a command that Covey has advised."""
