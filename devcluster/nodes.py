@@ -14,7 +14,7 @@ from covey.client.localhost import LOCALHOST_SOCKET
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io import netns
 from covey.io.cleanup import clean_up
-from covey.io.process import open_pidfd
+from covey.io.process import open_pidfd, stat_after_name
 from covey.model.node_config import CDI_SPEC_DIRS
 
 from . import cluster_config, members, slow_links, volume_disks
@@ -181,6 +181,6 @@ def state_of(paths: ClusterPaths, node: str) -> str:
 
 def _is_paused(pid: int) -> bool:
     try:
-        return Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(") ")[2].startswith("T")
+        return stat_after_name(pid)[0] == "T"
     except (FileNotFoundError, ProcessLookupError):
         return False

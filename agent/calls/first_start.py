@@ -22,6 +22,7 @@ from covey import limits
 from covey.derived.database_servers import database_server
 from covey.derived.server_programs import database_of_program
 from covey.errors import FailedPrecondition
+from covey.io.process import stat_after_name
 from covey.io.waiting import Poll
 
 from .node_parts import NodeParts
@@ -76,7 +77,7 @@ def _commands(pids: Collection[int]) -> list[list[str]]:
     found = list[tuple[int, int, list[str]]]()
     for pid in pids:
         with suppress(FileNotFoundError, ProcessLookupError):
-            began = int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[19])
+            began = int(stat_after_name(pid)[19])
             words = os.fsdecode(Path(f"/proc/{pid}/cmdline").read_bytes()).split("\0")
             found.append((began, pid, [each for each in words if each]))
     return [words for _, _, words in sorted(found)]

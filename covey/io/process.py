@@ -181,18 +181,19 @@ def open_pidfd(pid: int) -> int:
 def parent_of(pid: int) -> int:
     """Return the pid of a process's parent (proc(5)); 0 if the process is gone."""
     with suppress(OSError):
-        return int(_stat_after_name(pid)[1])
+        return int(stat_after_name(pid)[1])
     return 0
 
 
 def is_runnable(pid: int) -> bool:
     """Tell whether a process is running, or waits only for a processor."""
     with suppress(OSError):
-        return _stat_after_name(pid)[0] == "R"
+        return stat_after_name(pid)[0] == "R"
     return False
 
 
-def _stat_after_name(pid: int) -> list[str]:
+def stat_after_name(pid: int) -> list[str]:
+    """Return the fields of /proc/PID/stat from the third, the state (proc(5)). Raises OSError if the process is gone."""
     return Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()
 
 

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from covey.errors import Unavailable
 from covey.io.architecture import architecture
+from covey.io.process import stat_after_name
 from covey.model.capability import BY_NUMBER, CAPABILITIES
 
 from .cgroups import LIMITS, CgroupHierarchy, CgroupLayout, hierarchies, layout, settable_limits
@@ -121,8 +122,7 @@ def process_start(pid: int) -> int:
     Together with the boot id it tells whether a pid still means the same process (proc(5), field 22 of /proc/PID/stat).
     """
     try:
-        stat = Path(f"/proc/{pid}/stat").read_text(errors="replace")
+        fields = stat_after_name(pid)
     except (FileNotFoundError, ProcessLookupError):
         return 0
-    fields = stat.rpartition(")")[2].split()
     return 0 if fields[0] in ("Z", "X") else int(fields[19])

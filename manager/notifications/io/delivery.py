@@ -53,7 +53,7 @@ class _Progress:
     def advances(self, pid: int, _stderr: bytes) -> bool:
         before = self._ticks
         with suppress(OSError):  # it has just ended
-            self._ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+            self._ticks = process.stat_after_name(pid)[11:13]
         return self._ticks != before
 
 

@@ -3,8 +3,8 @@
 A process whose parent has ended becomes a child of the container's first process, which often never waits for its
 children. Then it stays as a zombie and counts against the container's limit on processes, so health checks that time
 out now and then would fill up the container. The parents in the tree do wait for their children, as a shell does for
-its commands. So children are killed first, and their parents get a moment to wait for them. On a busy host, or under a
-CPU limit, that takes longer.
+its commands. So children are killed first, and their parents get a moment to wait for them. On a busy host, that
+takes longer.
 """
 
 import asyncio
