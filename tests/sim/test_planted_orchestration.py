@@ -236,7 +236,7 @@ def never_wait_for_data(patch: pytest.MonkeyPatch) -> None:
 def start_beside_removed_tasks(patch: pytest.MonkeyPatch) -> None:
     """Neither managers nor agents wait for a removed task that still has the volume."""
     patch.setattr(ServiceContext, "note_predecessors", lambda self, tasks: None)
-    patch.setattr("agent.tasks.volume_exclusion.reason_to_wait", lambda *_: None)
+    patch.setattr("agent.tasks.volume_exclusion._Start.reason_to_wait", lambda *_: None)
 
 
 def overlook_databases(patch: pytest.MonkeyPatch) -> None:
