@@ -16,7 +16,7 @@ from typing import IO
 
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.cleanup import temporary_directory
-from covey.io.process import open_pidfd
+from covey.io.process import open_pidfd, parent_of
 from covey.io.syscalls import pidfd_send_signal
 from covey.parse.build_options import is_remote
 
@@ -197,10 +197,8 @@ def _end(process: subprocess.Popen[bytes]) -> None:
 
 
 def _descendants(pid: int) -> list[int]:
-    parents = dict[int, int]()
-    for path in Path("/proc").glob("[0-9]*"):
-        with suppress(FileNotFoundError, ProcessLookupError, PermissionError):
-            parents[int(path.name)] = int((path / "stat").read_bytes().rpartition(b")")[2].split()[1])
+    pids = (int(path.name) for path in Path("/proc").glob("[0-9]*"))
+    parents = {each: parent_of(each) for each in pids}
     found = [pid]
     for each in found:  # which grows
         found += [child for child, parent in parents.items() if parent == each]

@@ -3,6 +3,7 @@
 import os
 from pathlib import Path
 
+from covey.io.process import stat_after_name
 from devcluster import cgroups
 
 
@@ -17,7 +18,7 @@ def cgroup_cpu_s(group: str) -> float:
 
 def process_cpu_s(pid: int) -> float:
     """Return the CPU seconds of a process, without its children."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    fields = stat_after_name(pid)
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 

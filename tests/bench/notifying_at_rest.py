@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from covey import limits
+from covey.io.process import stat_after_name
 from devcluster import cluster, namespaces
 from devcluster.paths import OUTSIDE, address_of
 from tests.bench.large_cluster import large_cluster
@@ -21,7 +22,7 @@ from tests.support.waiting import wait_until
 
 
 def _cpu_s(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    fields = stat_after_name(pid)
     return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
 
 

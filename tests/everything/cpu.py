@@ -4,6 +4,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from covey.io.process import stat_after_name
 from devcluster import cgroups
 from devcluster.paths import checkout_digest
 
@@ -13,7 +14,7 @@ def own_seconds() -> float:
     ticks, own = 0, str(os.getpid())
     for pid in (each.name for each in Path("/proc").iterdir() if each.name.isdigit()):
         with suppress(FileNotFoundError, ProcessLookupError):
-            fields = Path("/proc", pid, "stat").read_text(errors="replace").rpartition(")")[2].split()
+            fields = stat_after_name(int(pid))
             if own in (pid, fields[1]):
                 ticks += sum(map(int, fields[11:15]))  # utime, stime, cutime, cstime: proc(5)
     return ticks / os.sysconf("SC_CLK_TCK")

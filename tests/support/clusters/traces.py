@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from covey.io.process import stat_after_name
 from devcluster import cgroups, members, mounts
 from devcluster.paths import ClusterPaths
 from tests.support.networks.kernel_view import links
@@ -53,7 +54,7 @@ def all_containers(place: ClusterPaths, nodes: list[str]) -> dict[str, Process]:
 
 def _process(pid: int) -> Process | None:
     try:
-        words = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        words = stat_after_name(pid)
     except (FileNotFoundError, ProcessLookupError):
         return None
     return None if words[0] in "ZX" else Process(pid, int(words[19]))
