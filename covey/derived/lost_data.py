@@ -23,6 +23,12 @@ def is_member(spec: ServiceSpec) -> bool:
     return has_members(spec) and spec.mode.replicas > 1
 
 
+def is_scaled_away(view: StoredObjects, service: Service, slot: int) -> bool:
+    """Tell whether a service has shrunk below a slot. The first slot always counts, and so do all of a job."""
+    mode = stable_revision(view, service).spec.mode
+    return not mode.kind.job and slot > max(mode.replicas, 1)
+
+
 def data_on(view: StoredObjects, node_id: str) -> Iterator[tuple[Service, int, list[VolumeLocation]]]:
     """Yield each slot that claims data on a node, with those copies. Slots that were scaled away are left out."""
     slots = defaultdict[tuple[str, int], list[VolumeLocation]](list)
@@ -32,10 +38,8 @@ def data_on(view: StoredObjects, node_id: str) -> Iterator[tuple[Service, int, l
                 slots[claim.service, claim.slot].append(copy)
     services = {each.name: each for each in view.all(Service) if not each.pending_delete} if slots else {}
     for (name, slot), copies in sorted(slots.items(), key=lambda each: each[0]):
-        if (service := services.get(name)) is not None:
-            mode = stable_revision(view, service).spec.mode
-            if mode.kind.job or slot <= max(mode.replicas, 1):
-                yield service, slot, sorted(copies, key=lambda each: each.name)
+        if (service := services.get(name)) is not None and not is_scaled_away(view, service, slot):
+            yield service, slot, sorted(copies, key=lambda each: each.name)
 
 
 def is_restored(view: StoredObjects, service: Service, slot: int, copy: VolumeLocation) -> bool:

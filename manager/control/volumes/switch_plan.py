@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from covey.derived.lost_data import loss_of, services_needing
+from covey.derived.lost_data import is_scaled_away, loss_of, services_needing
 from covey.derived.recovery_plan import RecoverySwitch
 from covey.errors import FailedPrecondition
 from covey.model.backups import moment_text
@@ -42,7 +42,8 @@ def plan_switches(view: View, node_id: str, equal_at: Mapping[str, int]) -> list
         target = find_node(view, rows[0].node_id)
         at_ns = min(equal_at.get(row.name, 0) for row in rows)
         move = replace(bundle.planned(view, target), equal_at_ns=at_ns)
-        slots = tuple(sorted(each.name for each in bundle.slots))
+        present = [e for e in bundle.slots if not is_scaled_away(view, e.group.service, e.number)]
+        slots = tuple(sorted(each.name for each in present or bundle.slots))
         warnings = tuple(_left_out(bundle, move))
         switch = RecoverySwitch(move, slots, NodeNames(view.all(Node)).typed(target.id), "", warnings)
         try:

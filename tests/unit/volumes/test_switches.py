@@ -333,6 +333,27 @@ def test_a_standby_does_not_keep_the_node_of_a_stopped_service_that_is_restored(
     assert cluster.where(id) == [step.node_id]
 
 
+def test_a_switch_does_not_name_slots_that_were_scaled_away(cluster: SwitchingCluster) -> None:
+    id = cluster.covered("app", mount("files"), words="replicas=3")
+    cluster.change(id, "replicas=1")
+    cluster.run(3)
+    cluster.lose()
+    (switch,) = cluster.recover().switches
+    assert switch.slots == ("app.1",)
+    cluster.switch(switch.move)
+    cluster.change(id, "replicas=3")
+    cluster.run(3)
+    assert cluster.where(id) == ["b"] * 3
+
+
+def test_the_own_volume_of_a_slot_that_was_scaled_away_is_switched_too(cluster: SwitchingCluster) -> None:
+    id = cluster.covered("app", mount("files-{{.Task.Slot}}"), words="replicas=2")
+    cluster.change(id, "replicas=1")
+    cluster.run(3)
+    cluster.lose()
+    assert [each.slots for each in cluster.recover().switches] == [("app.1",), ("app.2",)]
+
+
 @pytest.mark.parametrize("is_complete", [True, False])
 def test_a_switch_names_a_volume_whose_first_copy_has_not_arrived(
     cluster: SwitchingCluster, is_complete: bool
