@@ -138,7 +138,7 @@ class DataPlacer:
         wait_ns = self._volumes.wait_ns(copy.node_id, data)
         if wait_ns and not (task.missing_data and task.missing_data.state is DataState.RELEASED):
             missing, (obstacle, remedy) = self._volumes.missing(copy), self._obstacle(data, copy)
-            if copy.name in self._volumes.sharing.gathered and self._is_new_writer(task, copy.node_id):
+            if copy.name in self._volumes.sharing.gathered and self._is_new_writer(task):
                 remedy = ", or ".join(
                     filter(None, (remedy, "allow separate copies (--volume-sharing separate)"))
                 )
@@ -286,11 +286,11 @@ class DataPlacer:
                 self._assign(task, data, info, why)
         return bool(chosen)
 
-    def _is_new_writer(self, task: Task, node_id: str) -> bool:
-        """Tell whether a gathered task writes to a common volume whose copy on this node its slot has not used yet."""
+    def _is_new_writer(self, task: Task, node_id: str = "") -> bool:
+        """Tell whether a gathered task writes to a common volume that its slot has not used yet, on this node or any."""
         if not self._volumes.sharing.gathered or self._volumes.spec.mode.kind.job:
             return False
-        claimed = {each.name for each in self._volumes.claimed(task) if each.node_id == node_id}
+        claimed = {each.name for each in self._volumes.claimed(task) if node_id in ("", each.node_id)}
         return any(
             self._volumes.names(task).get(name) and name not in claimed
             for name in self._volumes.sharing.common

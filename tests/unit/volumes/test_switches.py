@@ -365,3 +365,24 @@ def test_a_switch_names_a_volume_whose_first_copy_has_not_arrived(
     cluster.set_node("c", NodeState.DOWN)
     (switch,) = lost_switches(cluster.tables, find_lost_node(cluster.tables, "c"), cluster.equal_at)
     assert ["db.1 also uses volume rows," in each for each in switch.warnings] == [True] * (not is_complete)
+
+
+@pytest.mark.parametrize(("volume", "to"), [("uploads", "c"), ("rows", "b")])
+def test_a_move_reunites_the_volumes_that_such_a_switch_has_parted(
+    cluster: SwitchingCluster, volume: str, to: str
+) -> None:
+    id = cluster.covered("db", mount("rows"), mount("uploads"))
+    cluster.covered("web", mount("uploads"))
+    row = cluster.tables.get(VolumeLocation, standby_id("c", "rows"))
+    cluster.write(lambda draft: draft.put(copies.with_standby(row, replace(row.standby, equal_at_ns=0))))
+    cluster.lose()
+    cluster.switch(cluster.recover().switches[0].move)
+    cluster.set_node("c", NodeState.READY)
+    cluster.write(lambda draft: copies.delete(draft, copies.get_or_new(draft, "c", "uploads")))
+    cluster.run(3)
+    # Separate copies would not help: the slot has data in both volumes.
+    assert "(but rows is on c); hint: move the volume" in cluster.waiting(id)[0].status.err
+    (planned,) = plan_moves(cluster.tables, [volume], to)
+    cluster.complete(cluster.begin_planned(replace(planned, standby_volumes=())))
+    cluster.run(3)
+    assert cluster.where(id) == [to]
