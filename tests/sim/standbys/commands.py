@@ -21,6 +21,7 @@ from manager.control.volumes.moves import begin_move, end_move, renew_move, what
 from manager.control.volumes.switch_plan import plan_switches
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NODE
+from tests.fakes.fake_standbys import FakeVolume
 from tests.sim.operations.stack import with_constraints
 from tests.sim.standbys.coroutines import sleep
 from tests.sim.standbys.leader import StandbyLeader
@@ -105,6 +106,20 @@ async def _switch(world: "StandbysWorld", leader: StandbyLeader, planned: Planne
     world.seen[
         ("switch after a loss" if move.equal_at_ns else "planned switch") if is_verified else "cancel"
     ] += 1
+
+
+async def reunite(world: "StandbysWorld", leader: StandbyLeader, node_id: str) -> None:
+    """Copy `rows` to the node of `uploads`, as is advised once a switch has taken only one of the two."""
+    (planned,) = plan_moves(leader.view, ["rows"], node_id)
+    move = replace(planned, id=world.new_name("move"), standby_volumes=())
+    world.trace(f"$ volume move {move}")
+    await leader.update(lambda draft: begin_move(draft, move))
+    source, target = world.nodes[move.from_node_id].volumes["rows"], world.nodes[node_id]
+    target.volumes["rows"] = copy = FakeVolume(target.new_id())
+    target.on_volume("rows")
+    await _wait(world, leader, move, to_end=False)
+    copy.rows = source.rows
+    await leader.update(lambda draft: end_move(draft, move, verified=True))
 
 
 async def _wait(world: "StandbysWorld", leader: StandbyLeader, move: PlannedMove, *, to_end: bool) -> None:

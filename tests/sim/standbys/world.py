@@ -151,15 +151,18 @@ class StandbysWorld(OperatorWorld):
         self.clock.after(_WRITE_MS, self._tick)
 
     def _type(self) -> None:
-        async def run(command: commands.Command, leader: StandbyLeader) -> None:
+        if not self.faults_stopped:
+            (command,) = self.choices.choices(list(commands.COMMANDS), list(commands.COMMANDS.values()))
+            self._begin(command)
+            self.clock.after(self.choices.uniform(100, 1_500), self._type)
+
+    def _begin(self, command: commands.Command) -> None:
+        async def run(leader: StandbyLeader) -> None:
             with suppress(errors.Refused, errors.Unavailable):
                 await command(self, leader)
 
-        if not self.faults_stopped:
-            (command,) = self.choices.choices(list(commands.COMMANDS), list(commands.COMMANDS.values()))
-            for leader in self.leaders[-1:]:
-                spawn(self.clock, run(command, leader), leader.has_ended)
-            self.clock.after(self.choices.uniform(100, 1_500), self._type)
+        for leader in self.leaders[-1:]:
+            spawn(self.clock, run(leader), leader.has_ended)
 
     def _lose_power(self) -> None:
         agent = self.choices.choice(self.agents)
@@ -185,7 +188,7 @@ class StandbysWorld(OperatorWorld):
         raise InvariantViolation(f"{_MEND_MS // 1000} s after the last fault, {problem}")
 
     def _mend(self) -> str:
-        """Undo drains and constraints, ask for all standbys, and remove the old copies that data waits have left."""
+        """Undo drains and constraints, ask for all standbys, reunite the volumes of `db`, and remove old copies."""
 
         def change(draft: Draft) -> None:
             for agent in self.agents:
@@ -198,9 +201,13 @@ class StandbysWorld(OperatorWorld):
         if len(self.leaders) != 1:
             return "there is no leader"
         self.leaders[0].manager.update(change, lambda _: None)
+        nodes = {each.name: each.node_id for each in self.tables.all(VolumeLocation) if each.claims}
+        if self.rows.partial_ns and nodes["rows"] != nodes["uploads"]:
+            self._begin(partial(commands.reunite, node_id=nodes["uploads"]))
+            return "the volumes of db are on two nodes"
         for copy in self.tables.all(VolumeLocation):
             if (
-                copy.name == "notes"
+                copy.name in (("notes", "rows") if self.rows.partial_ns else ("notes",))
                 and (copy.superseded or not copy.used)
                 and not (copy.standby or copy.claims or copy.retirement or copy.leftover)
             ):
