@@ -42,6 +42,8 @@ class RowChecker:
         self._restarts = Counter[str]()
 
     def on_write(self, node_id: str, row: Row) -> None:
+        if self.partial_ns and len({self._current[name] for name in row.volumes}) > 1:
+            self._torn.add(row)  # its node was only cut off, and the switch has taken one of its volumes
         for name in row.volumes:
             self._written[name].add(row)
             if self._current[name] == node_id:
