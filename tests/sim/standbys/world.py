@@ -208,6 +208,7 @@ class StandbysWorld(OperatorWorld):
         for copy in self.tables.all(VolumeLocation):
             if (
                 copy.name in (("notes", "rows") if self.rows.partial_ns else ("notes",))
+                and copy.reported  # `volume rm` goes through the agent, which has listed the volume by then
                 and (copy.superseded or not copy.used)
                 and not (copy.standby or copy.claims or copy.retirement or copy.leftover)
             ):
