@@ -188,6 +188,8 @@ def side_by_side(run: Run) -> list[Benchmark]:
     tables = {each.test: each for each in benchmarks if each.figures and not each.beside}
     for each in benchmarks:
         if each.beside in tables:
+            files = [other.file for other in benchmarks if other.test == each.beside]
+            assert len(files) == 1, f"rename {each.beside} in all but one of {', '.join(files)}"
             tables[each.beside].figures += each.figures
             each.figures = []
     return benchmarks

@@ -105,7 +105,7 @@ def test_user_namespaces(release: Release, table: Benchmark) -> None:
             swarm.remove(service)
 
 
-def test_worker_loses_power(release: Release, table: Benchmark) -> None:
+def test_a_lost_worker(release: Release, table: Benchmark) -> None:
     table.workload = f"One manager, two workers and {FEW} tasks. A worker loses power."
     with both(release, DevClusterConfig(managers=1, workers=2)) as swarms:
         for swarm in in_turn(swarms, RUNS):
