@@ -156,6 +156,7 @@ CHECKED_LOADS = Feature(7, "loads that wait for a first start, and check passwor
 NODE_RECOVERY = Feature(7, "covey node recover", instead="restore each service: covey backup restore SERVICE")
 STANDBYS = _feature(ServiceSpec, "standby_ns", "standby", FeatureScope.ALL_NODES)
 REBOOTS = _feature(Node, "reboot", "covey cluster patch")
+VOLUME_CREATION_TIMES = _feature(VolumeLocation, "created_ns", "the creation times of volumes")
 FOLDER_COPIES = _feature(VolumeLocation, "copied_from", "copies of folders", FeatureScope.NODE)
 RISKY_CHANGES = _feature(ClusterSpec, "refuse_risky_changes", "--risky-changes")
 CLUSTER_IMAGES = Feature(

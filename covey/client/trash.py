@@ -20,7 +20,7 @@ from covey.version_gate import node_refusal, require_nodes
 
 from .chosen_nodes import ChosenNodes
 from .cluster import ClusterClient
-from .volume_changes import change_on_node, wait_for_report
+from .volume_changes import change_on_node
 from .volume_restores import FoundCopy, PendingRestore, VolumeRestore, Warn
 from .volumes import ask_nodes
 
@@ -145,11 +145,6 @@ async def restore_trash(
     request = NodeCallRequest(node_id=item.node_id, restore_trash=RestoreTrash(id=item.id, name=name))
     remedy = "repeat it only if `covey trash ls` still lists the entry"
     response = await change_on_node(chosen.channel, request, f"the restore of {item.id}", remedy)
-    earlier = {0, *(each.restored_ns for each in copies.locations or () if each.node_id == item.node_id)}
-    if why := await wait_for_report(
-        cluster, name, item.node_id, lambda each: each.restored_ns not in earlier
-    ):
-        pending.warnings.append(f"volume {name} is restored, but tasks may not find it yet: {why}")
     pending.warnings += _copy_warnings(item, name, copies.locations or ())
     return await pending.outcome(response.volumes, force=False)
 

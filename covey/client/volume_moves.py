@@ -16,7 +16,7 @@ from covey.errors import CoveyError, FailedPrecondition, ResourceExhausted, Unav
 from covey.io.waiting import Poll, cancel_and_wait
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
-from covey.model.volume_moves import PlannedMove
+from covey.model.volume_moves import PlannedMove, is_reported
 from covey.v1 import control_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import BackUpVolume, CreateVolume, DigestVolume, RestoreVolume
@@ -130,14 +130,15 @@ class VolumeMover:
         )
 
     async def _transfer(self, stop_timeout_s: float) -> None:
+        created_ns = dict[str, int]()
         for name in self._copied:
             wanted = CreateVolume(name=name, labels=self._volumes[name].labels, move_id=self._move.id)
             request = NodeCallRequest(node_id=self._target.id, create_volume=wanted)
             with _on(self._target):
                 async with call_node(self._channel, request) as call:
-                    async for _ in call.responses:
-                        pass
-        await self._wait_until_ready(stop_timeout_s)
+                    async for response in call.responses:
+                        created_ns |= {each.name: each.created_ns for each in response.volumes.volumes}
+        await self._wait_until_ready(created_ns, stop_timeout_s)
         if self._move.standby_volumes:
             await self._transfer_standby(f"switching to the standby on {node_name(self._target)}", last=True)
         for name in self._leftovers:
@@ -158,13 +159,21 @@ class VolumeMover:
 
         await retry_unavailable(call)
 
-    async def _wait_until_ready(self, timeout_s: float) -> None:
+    async def _wait_until_ready(self, created_ns: Mapping[str, int], timeout_s: float) -> None:
         poll = Poll(STOP_POLL_S, timeout_s)
-        while waits_for := await self._renew():
+        while waits_for := await self._renew() or await self._awaited_report(created_ns):
             if poll.expired:
                 raise FailedPrecondition(f"waited {timeout_s:.0f} s for {waits_for}; see `covey service ps`")
             self._show(MoveStep(f"waiting for {waits_for}"))
             await poll.pause()
+
+    async def _awaited_report(self, created_ns: Mapping[str, int]) -> str:
+        """Say which of the volumes that were created on the target is not reported yet; empty if all are."""
+        for name, at_ns in created_ns.items():
+            copies = await self._cluster.list_volume_locations(name, self._target.id)
+            if not any(is_reported(each, at_ns) for each in copies):
+                return f"node {node_name(self._target)} to report volume {name}"
+        return ""
 
     async def _copy(self, name: str) -> int:
         """Copy a volume, and return the size of its archive."""

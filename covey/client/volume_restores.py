@@ -7,7 +7,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import SET_ASIDE
+from covey.feature_level import SET_ASIDE, VOLUME_LOCATIONS
 from covey.io.waiting import Poll
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
@@ -19,7 +19,7 @@ from covey.v1.volumes_pb2 import RestoreVolume, RevertVolume, VolumeList
 from .chosen_nodes import ChosenNodes, checked
 from .cluster import ClusterClient
 from .node_calls import call_node
-from .volume_changes import REPORT_POLL_S, REPORT_WAIT_S, change_on_node
+from .volume_changes import REPORT_POLL_S, REPORT_WAIT_S, change_on_node, wait_for_report
 from .volume_copies import VolumeCopies, claimants, where
 from .volumes import NodeVolume, SetAsideCopy, volume_from
 
@@ -77,11 +77,13 @@ class PendingRestore:
             self.warnings = []
 
     async def outcome(self, answer: VolumeList, *, force: bool) -> VolumeRestore:
-        """Return the outcome, given the node's answer."""
+        """Return the outcome, given the node's answer, once the managers know of the new files."""
         now = volume_from(answer.volumes[0], self.node)
         earlier = next((each for each in self._before.named(now.name) if each.node_id == now.node_id), None)
         notes, warnings = [*self._notes, *set_aside_notes(earlier, now)], [*answer.warnings, *self.warnings]
         try:
+            if why := await self._wait_for_report(now.name):
+                warnings.append(f"volume {now.name} is restored, but tasks may not find it yet: {why}")
             notes += await restore_notes(self._cluster, self._before, now.name, self.node)
         except CoveyError as error:
             warnings.append(f"the volume is restored, but it is not known whether tasks use it: {error}")
@@ -90,6 +92,16 @@ class PendingRestore:
                 f"{listed(now.used_by)} may still be using the old files; `covey service restart` replaces tasks"
             )
         return VolumeRestore(now, tuple(notes), tuple(warnings))
+
+    async def _wait_for_report(self, name: str) -> str:
+        """See `wait_for_report`. The earliest releases neither send nor store such reports."""
+        known = self._before.locations
+        if known is None or self.node.description.feature_level < VOLUME_LOCATIONS.level:
+            return ""
+        earlier = {0, *(each.restored_ns for each in known if each.node_id == self.node.id)}
+        return await wait_for_report(
+            self._cluster, name, self.node.id, lambda each: each.restored_ns not in earlier
+        )
 
 
 async def restore_volume(

@@ -69,6 +69,7 @@ class ReportedVolume(Part, frozen=True):
     emptied_ns: int = 0
     lost: bool = False
     copied_from: str = ""
+    created_ns: int = 0
 
 
 class VolumeReport(Part, frozen=True):

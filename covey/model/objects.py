@@ -988,6 +988,8 @@ class VolumeLocation(Part, frozen=True):
     standby: Annotated[Standby | None, Option(since=7)] = None
     """It is a standby, and its id is `covey.model.standbys.standby_id`. `node_id` is empty while no node can keep it."""
     retirement: Annotated[Retirement | None, Option(since=7)] = None
+    created_ns: Annotated[int, Option(since=7)] = 0
+    """Tells the reported volume from earlier ones of its name on the node. 0 if an earlier release has reported it."""
 
 
 def location_id(node_id: str, name: str) -> str:

@@ -1,6 +1,6 @@
 """Moves of volumes between nodes, as the managers plan them and the command carries them out."""
 
-from .objects import Part
+from .objects import Part, VolumeLocation
 
 
 class PlannedMove(Part, frozen=True):
@@ -19,3 +19,12 @@ class PlannedMove(Part, frozen=True):
     standby_volumes: tuple[str, ...] = ()
     leaves_node: bool = False
     equal_at_ns: int = 0
+
+
+def is_reported(copy: VolumeLocation, created_ns: int) -> bool:
+    """Tell whether a node has reported the volume that it created at this time, and not just an earlier one of its name.
+
+    A move must not end before that. The report of the earlier volume's removal may still be on its way, and would delete
+    the record of the moved data. Reports arrive in order, so it has come once the new volume is listed.
+    """
+    return copy.reported and copy.created_ns in (0, created_ns)

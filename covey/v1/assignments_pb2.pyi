@@ -54,7 +54,7 @@ class TaskReport(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., status: _Optional[_Union[_objects_pb2.TaskStatus, _Mapping]] = ..., timeline: _Optional[_Union[_objects_pb2.Timeline, _Mapping]] = ...) -> None: ...
 
 class ReportedVolume(_message.Message):
-    __slots__ = ("name", "used", "shared", "restored_ns", "emptied_ns", "lost", "copied_from")
+    __slots__ = ("name", "used", "shared", "restored_ns", "emptied_ns", "lost", "copied_from", "created_ns")
     NAME_FIELD_NUMBER: _ClassVar[int]
     USED_FIELD_NUMBER: _ClassVar[int]
     SHARED_FIELD_NUMBER: _ClassVar[int]
@@ -62,6 +62,7 @@ class ReportedVolume(_message.Message):
     EMPTIED_NS_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
     COPIED_FROM_FIELD_NUMBER: _ClassVar[int]
+    CREATED_NS_FIELD_NUMBER: _ClassVar[int]
     name: str
     used: bool
     shared: bool
@@ -69,7 +70,8 @@ class ReportedVolume(_message.Message):
     emptied_ns: int
     lost: bool
     copied_from: str
-    def __init__(self, name: _Optional[str] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., copied_from: _Optional[str] = ...) -> None: ...
+    created_ns: int
+    def __init__(self, name: _Optional[str] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., copied_from: _Optional[str] = ..., created_ns: _Optional[int] = ...) -> None: ...
 
 class VolumeReport(_message.Message):
     __slots__ = ("volumes", "unreadable", "truncated")

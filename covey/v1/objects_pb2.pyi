@@ -1070,7 +1070,7 @@ class Retirement(_message.Message):
     def __init__(self, unsent_since_ns: _Optional[int] = ...) -> None: ...
 
 class VolumeLocation(_message.Message):
-    __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump", "unfinished_restore", "former_lineage", "copied_from", "standby", "retirement")
+    __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump", "unfinished_restore", "former_lineage", "copied_from", "standby", "retirement", "created_ns")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1100,6 +1100,7 @@ class VolumeLocation(_message.Message):
     COPIED_FROM_FIELD_NUMBER: _ClassVar[int]
     STANDBY_FIELD_NUMBER: _ClassVar[int]
     RETIREMENT_FIELD_NUMBER: _ClassVar[int]
+    CREATED_NS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -1129,7 +1130,8 @@ class VolumeLocation(_message.Message):
     copied_from: str
     standby: Standby
     retirement: Retirement
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ..., former_lineage: _Optional[str] = ..., copied_from: _Optional[str] = ..., standby: _Optional[_Union[Standby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ...) -> None: ...
+    created_ns: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ..., former_lineage: _Optional[str] = ..., copied_from: _Optional[str] = ..., standby: _Optional[_Union[Standby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., created_ns: _Optional[int] = ...) -> None: ...
 
 class UnfinishedRestore(_message.Message):
     __slots__ = ("finish", "undo", "pending_undo")

@@ -23,7 +23,7 @@ class StandbyList(_message.Message):
     def __init__(self, standbys: _Optional[_Iterable[_Union[HeldStandby, _Mapping]]] = ..., missing_images: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class HeldStandby(_message.Message):
-    __slots__ = ("name", "snapshot_id", "equal_at_ns", "source_node_id", "held_ids", "has_volume", "promoted")
+    __slots__ = ("name", "snapshot_id", "equal_at_ns", "source_node_id", "held_ids", "has_volume", "promoted", "volume_created_ns")
     NAME_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
@@ -31,6 +31,7 @@ class HeldStandby(_message.Message):
     HELD_IDS_FIELD_NUMBER: _ClassVar[int]
     HAS_VOLUME_FIELD_NUMBER: _ClassVar[int]
     PROMOTED_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_CREATED_NS_FIELD_NUMBER: _ClassVar[int]
     name: str
     snapshot_id: str
     equal_at_ns: int
@@ -38,7 +39,8 @@ class HeldStandby(_message.Message):
     held_ids: _containers.RepeatedScalarFieldContainer[str]
     has_volume: bool
     promoted: bool
-    def __init__(self, name: _Optional[str] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., held_ids: _Optional[_Iterable[str]] = ..., has_volume: _Optional[bool] = ..., promoted: _Optional[bool] = ...) -> None: ...
+    volume_created_ns: int
+    def __init__(self, name: _Optional[str] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., held_ids: _Optional[_Iterable[str]] = ..., has_volume: _Optional[bool] = ..., promoted: _Optional[bool] = ..., volume_created_ns: _Optional[int] = ...) -> None: ...
 
 class TakeSnapshot(_message.Message):
     __slots__ = ("names", "standbys")

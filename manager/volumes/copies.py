@@ -73,6 +73,7 @@ def reported(copy: VolumeLocation, volume: ReportedVolume) -> VolumeLocation:
         shared=volume.shared,
         lost=volume.lost,
         copied_from=volume.copied_from,
+        created_ns=volume.created_ns,
         restored_ns=volume.restored_ns,
         unconfirmed=copy.unconfirmed and not volume.shared,
         emptied_ns=volume.emptied_ns or copy.emptied_ns,

@@ -3,6 +3,8 @@
 A report of volumes may have been made before a task started, and still arrive after that task's status. So a report
 does not clear `used` unless the node has seen the files vanish (`emptied_ns`). And a used volume that is missing from a
 report only counts as removed if an earlier report listed it.
+
+A report may also be older than a move or a restore. So these wait until their own result is reported.
 """
 
 import sys
@@ -10,7 +12,14 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from covey.feature_level import EMPTIED_VOLUMES, FOLDER_COPIES, LOST_VOLUMES, VOLUME_LOCATIONS, cluster_level
+from covey.feature_level import (
+    EMPTIED_VOLUMES,
+    FOLDER_COPIES,
+    LOST_VOLUMES,
+    VOLUME_CREATION_TIMES,
+    VOLUME_LOCATIONS,
+    cluster_level,
+)
 from covey.model.assignments import ReportedVolume
 from covey.model.objects import Cluster, Node, Revision, Task, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
@@ -53,6 +62,8 @@ def write_inventory(
         volumes = (replace(each, lost=False) for each in volumes)
     if cluster_level(draft.all(Cluster)) < FOLDER_COPIES.level:
         volumes = (replace(each, copied_from="") for each in volumes)
+    if cluster_level(draft.all(Cluster)) < VOLUME_CREATION_TIMES.level:
+        volumes = (replace(each, created_ns=0) for each in volumes)
     written = 0
     for count in _write_changes(
         draft, node, {v.name: v for v in volumes}, set(unreadable), truncated, now_ns
@@ -109,7 +120,7 @@ def _write_changes(
 def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
     """Tell whether the report of a volume changes nothing in its stored location."""
     same = (known.shared, known.restored_ns, known.lost) == (volume.shared, volume.restored_ns, volume.lost)
-    same = same and known.copied_from == volume.copied_from
+    same = same and (known.copied_from, known.created_ns) == (volume.copied_from, volume.created_ns)
     return known.reported and same and known.used >= volume.used and not copies.was_emptied(known, volume)
 
 

@@ -1,5 +1,6 @@
 """A node's side of `proto/covey/v1/standbys.proto`, in memory. The files of a volume are a set of rows."""
 
+from collections import defaultdict
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -49,6 +50,7 @@ class FakeStandbys:
     standbys: dict[str, Committed] = field(default_factory=dict)
     trash: list[TrashEntry] = field(default_factory=list)
     images: set[str] = field(default_factory=set)
+    created_ns: dict[str, int] = field(default_factory=lambda: defaultdict(lambda: 1))  # by volume
 
     def mount(self, name: str, *, has_standby: bool) -> FakeVolume:
         """A container is about to get a volume."""
@@ -86,6 +88,7 @@ class FakeStandbys:
         for name in sorted(request.names or (name for name, held in self.snapshots.items() if held)):
             held = found.standbys.add(name=name, held_ids=self.snapshots.get(name, {}))
             held.promoted = name in self.volumes and self.volumes[name].is_promoted
+            held.volume_created_ns = self.created_ns[name] if name in self.volumes else 0
             if standby := self.standbys.get(name):
                 held.snapshot_id, held.equal_at_ns, held.source_node_id = standby
         return NodeCallResponse(standbys=found)
@@ -147,7 +150,7 @@ class FakeStandbys:
                 self.standbys.pop(name, None)
             self._keep_only(name, request.keep_id)
 
-    def _promote_standbys(self, request: pb.PromoteStandbys) -> None:
+    def _promote_standbys(self, request: pb.PromoteStandbys) -> NodeCallResponse:
         if not set(request.names) <= self.standbys.keys():
             raise NotFound("there is no standby")
         found = [self.standbys[name] for name in request.names]
@@ -158,7 +161,9 @@ class FakeStandbys:
             raise AlreadyExists("the node has a volume of that name")
         for name in request.names:
             self.volumes[name] = FakeVolume(*self.snapshots[name][id], is_subvolume=True, is_promoted=True)
+            self.created_ns[name] += 1
             self.on_volume(name)
+        return self._read_standbys(pb.ReadStandbys(names=request.names))
 
     def _demote_volume(self, request: pb.DemoteVolume) -> None:
         if (volume := self.volumes.get(request.name)) is None:

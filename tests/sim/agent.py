@@ -178,8 +178,9 @@ class Agent:
         """List the host's volumes now, and report them later: on a node that has thousands, much later."""
         used = {name: self.world.holds_data(self.name, name) for name in sorted(self.host.volumes)}
         restored_ns, shared = self.host.restored_ns, self.world.is_on_server
+        volumes = (ReportedVolume(name, used[name], shared(name), restored_ns.get(name, 0)) for name in used)
         report = VolumeReport(
-            tuple(ReportedVolume(name, used[name], shared(name), restored_ns.get(name, 0)) for name in used)
+            tuple(replace(each, created_ns=self.host.created_ns.get(each.name, 1)) for each in volumes)
         )
         deliver, now_ms = self._callback(), self.world.clock.now_ms
         self.listed_ms = max(self.listed_ms + 1, now_ms + self.rng.choice((5.0, 5.0, 3_000.0)))

@@ -114,6 +114,7 @@ class Host:
         self.containers: dict[str, Container] = {}
         self.volumes: set[str] = set()
         self.restored_ns: dict[str, int] = {}  # by volume: when a restore or a move last wrote it
+        self.created_ns: dict[str, int] = {}  # by volume, in the profile "standbys"
         self.sandboxes: dict[str, Sandbox | None] = {}  # by task, as they were last built
         self.pulled: set[str] = set()
         self.cancelled: set[str] = set()  # tasks whose pull was cancelled

@@ -66,9 +66,14 @@ def accept_a_cut_stream(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(RowChecker, "check_reported", lambda *_: None)
 
 
+def end_a_switch_on_any_report(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("manager.api.standbys.switches.is_reported", lambda *_: True)
+
+
 PLANTED: dict[Plant, str] = {
     understate_the_lag: "older than reported",
     switch_before_the_tasks_stop: "starts without|older than reported",
+    end_a_switch_on_any_report: "the managers forget",
     let_data_waits_end: "start empty, although",
     let_unsent_writes_expire: "have vanished",
     accept_a_cut_stream: "starts without|of different moments",

@@ -87,7 +87,8 @@ class Standbys:
             standbys = self._standbys()
             for name in sorted({*names} or {*self._folders.names(), *standbys}):
                 found = pb.HeldStandby(name=name, held_ids=self._folders.held(name))
-                found.has_volume = self._volumes.record(name) is not None
+                if (volume := self._volumes.record(name)) is not None:
+                    found.has_volume, found.volume_created_ns = True, volume.created_ns
                 if (standby := standbys.get(name)) is not None:
                     found.snapshot_id, found.equal_at_ns = standby.snapshot_id, standby.equal_at_ns
                     found.source_node_id = standby.source_node_id

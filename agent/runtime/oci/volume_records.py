@@ -123,7 +123,7 @@ class VolumeRecords:
                     if (volume := self.read(name, host)) is not None:
                         if (reported := self._examine(name, volume, host, types)).lost:
                             losses.append(str(self._loss(name)))
-                        found.append((volume.anonymous, reported))
+                        found.append((volume.anonymous, replace(reported, created_ns=volume.created_ns)))
             except (Unavailable, OSError) as error:
                 unreadable[name] = f"cannot update the managers' record of volume {name}: {error}"
         self._lost = {each.name for _, each in found if each.lost}

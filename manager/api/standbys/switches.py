@@ -11,12 +11,13 @@ from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.io.waiting import Poll
 from covey.model.names import listed
 from covey.model.objects import VolumeLocation, location_id
-from covey.model.volume_moves import PlannedMove
+from covey.model.volume_moves import PlannedMove, is_reported
 from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.v1.standbys_pb2 import PromoteStandbys
+from covey.v1.standbys_pb2 import PromoteStandbys, StandbyList
 from manager.control.volumes.moves import what_waits
 from manager.store.lookup import name_of_node
 from manager.store.view import View
+from manager.volumes import copies
 
 from .sets import node_fault
 from .standby_loop import StandbyLoop
@@ -63,8 +64,18 @@ async def promote(view: View, loop: StandbyLoop, move: PlannedMove) -> None:
         wanted.snapshot_id = await _pass(loop, move)
     async with loop.holding(move.standby_volumes):
         _require_ready(view, move)
-        await loop.nodes.call(NodeCallRequest(node_id=move.to_node_id, promote_standbys=wanted))
-    await _wait(lambda: what_waits(view, move, to_end=True))
+        answer = await loop.nodes.call(NodeCallRequest(node_id=move.to_node_id, promote_standbys=wanted))
+    await _wait(lambda: what_waits_after_promotion(view, move, answer.standbys))
+
+
+def what_waits_after_promotion(view: View, move: PlannedMove, promoted: StandbyList) -> str:
+    """Say what a switch waits for once its target has answered with `promoted`. Empty if it can end."""
+    if waits_for := what_waits(view, move, to_end=True):
+        return waits_for
+    for each in promoted.standbys:
+        if not is_reported(copies.get_or_new(view, move.to_node_id, each.name), each.volume_created_ns):
+            return f"node {name_of_node(view, move.to_node_id)} to report volume {each.name}"
+    return ""
 
 
 async def read_times(view: View, loop: StandbyLoop, moves: Sequence[PlannedMove]) -> dict[str, int]:

@@ -5,16 +5,18 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
+from covey.client import volume_changes
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
-from covey.client.volume_moves import MoveStep, VolumeMover
+from covey.client.volume_moves import MoveStep, VolumeMover, _no_files
+from covey.client.volume_restores import restore_volume
 from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition
 from tests.support.clusters.dev_cluster import DevCluster
@@ -48,6 +50,36 @@ def counting(dev: DevCluster) -> list[str]:
     return [names[each.node_id] for each in locations if at_rest and not each.superseded]
 
 
+async def move_to_w2(dev: DevCluster, show: Callable[[MoveStep], None], timeout_s: float = 60) -> None:
+    async with open_manager(Host(dev.paths.socket("m1"))) as channel:
+        cluster = ClusterClient(channel)
+        nodes = await cluster.get_node("w1"), await cluster.get_node("w2")
+        (planned,) = await cluster.plan_volume_moves(["moving"], nodes[1].id, nodes[0].id)
+        await VolumeMover(channel, planned, nodes, {"moving": NodeVolume("moving")}, (), show).run(timeout_s)
+
+
+def test_a_move_and_a_restore_do_not_rely_on_the_report_of_a_removed_volume(
+    dev: DevCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    w2 = dev.call(lambda client: client.get_node("w2"))
+    dev.covey("volume", "create", "--node", "w2", "moving")
+    old = dev.until(
+        "its report", lambda: dev.call(lambda client: client.list_volume_locations("moving", w2.id))
+    )
+    dev.covey("volume", "rm", "--node", "w2", "moving")
+
+    async def outdated(*_: object) -> object:
+        return old
+
+    with monkeypatch.context() as patch:
+        patch.setattr(ClusterClient, "list_volume_locations", outdated)  # as if w2's reports were delayed
+        patch.setattr(volume_changes, "REPORT_WAIT_S", 0.3)
+        with pytest.raises(FailedPrecondition, match="for node w2 to report volume moving"):
+            asyncio.run(move_to_w2(dev, lambda _: None, timeout_s=1))
+        restored = dev.call(lambda client: restore_volume(client, "moving", _no_files(), [w2]))
+    assert "tasks may not find it yet" in restored.warnings[-1]
+
+
 def test_a_copy_that_differs_does_not_count_and_the_next_move_replaces_it(dev: DevCluster) -> None:
     (files(dev, "w1") / "rows").write_text("1")
     dev.covey("volume", "create", "--node", "w2", "moving")
@@ -60,17 +92,8 @@ def test_a_copy_that_differs_does_not_count_and_the_next_move_replaces_it(dev: D
         if step.text == "verifying moving" and not step.done_bytes:
             (files(dev, "w1") / "rows").write_text("2")
 
-    async def move() -> None:
-        async with open_manager(Host(dev.paths.socket("m1"))) as channel:
-            cluster = ClusterClient(channel)
-            nodes = await cluster.get_node("w1"), await cluster.get_node("w2")
-            (planned,) = await cluster.plan_volume_moves(["moving"], nodes[1].id)
-            await VolumeMover(
-                channel, planned, nodes, {"moving": NodeVolume("moving")}, (), write_meanwhile
-            ).run(60)
-
     with pytest.raises(FailedPrecondition, match="the copy of volume moving on node w2 differs"):
-        asyncio.run(move())
+        asyncio.run(move_to_w2(dev, write_meanwhile))
     assert (counting(dev), (files(dev, "w2") / "rows").read_text()) == (["w1"], "1")
     assert "covey volume rm --force --node w1 moving" in dev.covey(*MOVE)
     assert (counting(dev), (files(dev, "w2") / "rows").read_text()) == (["w2"], "2")

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from agent.runtime.node_volumes import NodeVolumes, VolumeRecord
 from agent.runtime.oci import stored_volumes, volume_records
@@ -29,8 +30,14 @@ pytestmark = pytest.mark.root
 ARCHIVE = member("restored", b"x") + END
 
 
+async def undated_report(volumes: NodeVolumes) -> VolumeReport:
+    """Return the report without the times of creation."""
+    report = await volumes.report()
+    return replace(report, volumes=tuple(replace(each, created_ns=0) for each in report.volumes))
+
+
 async def reported(volumes: NodeVolumes, name: str = "data") -> ReportedVolume:
-    return next(each for each in (await volumes.report()).volumes if each.name == name)
+    return next(each for each in (await undated_report(volumes)).volumes if each.name == name)
 
 
 def bound(directory: Path) -> dict[str, str]:
@@ -42,7 +49,7 @@ def test_each_change_is_told(bed: ContainerBed, real: bool) -> None:
     async def after_change() -> tuple[ReportedVolume, ...]:
         assert volumes.changed.is_set()
         volumes.changed.clear()
-        return (await volumes.report()).volumes
+        return (await undated_report(volumes)).volumes
 
     async def give(name: str, *, read_only: bool) -> None:
         mount = Mount(MountKind.VOLUME, name, "/srv", read_only=read_only)  # which the image fills
@@ -73,7 +80,7 @@ def test_each_change_is_told(bed: ContainerBed, real: bool) -> None:
         assert 0 != first.restored_ns != before[0].restored_ns
         with pytest.raises(Unavailable, match="has disconnected"):
             await volumes.restore("new", cut(), None)
-        assert (await volumes.report()).volumes == before
+        assert (await undated_report(volumes)).volumes == before
         await bed.runtime.close()
 
     bed.add_layer(LayerEntry("srv/page", data=b"x"))
@@ -97,10 +104,12 @@ def test_files_that_no_image_brought_are_data(bed: ContainerBed) -> None:
             (top / name).mkdir(parents=True)
         (top / "old/volume.json").write_text(json.dumps({"name": "old"}))
         names = ["filled", "made", "old", "older"]
-        assert await volumes.report() == VolumeReport(tuple(map(ReportedVolume, names)))
+        assert await undated_report(volumes) == VolumeReport(tuple(map(ReportedVolume, names)))
         for name in names:
             (top / name / "data" / os.fsdecode(b"by hand \xff")).touch()
-        assert await volumes.report() == VolumeReport(tuple(ReportedVolume(each, True) for each in names))
+        assert await undated_report(volumes) == VolumeReport(
+            tuple(ReportedVolume(each, True) for each in names)
+        )
         await bed.runtime.close()
 
     asyncio.run(main())
@@ -128,7 +137,7 @@ def test_a_bound_directory_is_shared_if_its_file_system_is(
             ReportedVolume("b", shared=True),
             ReportedVolume("c", shared=True),
         )
-        assert await bed.runtime.volumes.report() == VolumeReport(known, ("d",))
+        assert await undated_report(bed.runtime.volumes) == VolumeReport(known, ("d",))
         await bed.runtime.close()
 
     asyncio.run(main())
@@ -145,7 +154,9 @@ def test_what_cannot_be_told_is_not_reported_as_gone(
         place.with_name("volume.json").write_text("{")
         await bed.restart()
         monkeypatch.setattr(limits, "volumes_reported_max", 2)
-        assert await bed.runtime.volumes.report() == VolumeReport((ReportedVolume("named"),), ("data",), True)
+        assert await undated_report(bed.runtime.volumes) == VolumeReport(
+            (ReportedVolume("named"),), ("data",), True
+        )
         place.parents[1].rename(bed.directory / "away")
         place.parents[1].touch()
         with pytest.raises(Unavailable, match="cannot be listed"):

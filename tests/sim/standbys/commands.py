@@ -1,6 +1,7 @@
 """What the operator does. Each command runs beside the others, and ends at its first error."""
 
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -14,6 +15,7 @@ from covey.model.volume_moves import PlannedMove
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.standbys_pb2 import PromoteStandbys
 from manager.api.standbys.passes import read_standbys
+from manager.api.standbys.switches import what_waits_after_promotion
 from manager.control.nodes import remove_node, update_node
 from manager.control.services.changes import update_service
 from manager.control.volumes.move_plan import plan_drain, plan_moves
@@ -91,14 +93,14 @@ async def _switch(world: "StandbysWorld", leader: StandbyLeader, planned: Planne
     is_verified = False
     await leader.update(lambda draft: begin_move(draft, move))
     try:
-        await _wait(world, leader, move, to_end=False)
+        await _wait(world, leader, move)
         wanted = PromoteStandbys(names=move.volumes, not_before_ns=move.equal_at_ns)
         wanted.snapshot_id = "" if move.equal_at_ns else await _pass(leader, move)
         async with leader.holding(move.volumes):
             what_waits(leader.view, move)
-            await leader.call(NodeCallRequest(node_id=move.to_node_id, promote_standbys=wanted))
+            answer = await leader.call(NodeCallRequest(node_id=move.to_node_id, promote_standbys=wanted))
         if world.choices.random() < 0.9:
-            await _wait(world, leader, move, to_end=True)
+            await _wait(world, leader, move, partial(what_waits_after_promotion, promoted=answer.standbys))
             is_verified = world.choices.random() < 0.9
     except errors.CoveyError as error:
         world.trace(f"  {move.id} fails: {error}")
@@ -117,14 +119,19 @@ async def reunite(world: "StandbysWorld", leader: StandbyLeader, node_id: str) -
     source, target = world.nodes[move.from_node_id].volumes["rows"], world.nodes[node_id]
     target.volumes["rows"] = copy = FakeVolume(target.new_id())
     target.on_volume("rows")
-    await _wait(world, leader, move, to_end=False)
+    await _wait(world, leader, move)
     copy.rows = source.rows
     await leader.update(lambda draft: end_move(draft, move, verified=True))
 
 
-async def _wait(world: "StandbysWorld", leader: StandbyLeader, move: PlannedMove, *, to_end: bool) -> None:
+async def _wait(
+    world: "StandbysWorld",
+    leader: StandbyLeader,
+    move: PlannedMove,
+    waits_for: Callable[..., str] = what_waits,
+) -> None:
     for _ in range(_WAIT_MS // 100):
-        if not what_waits(leader.view, move, to_end=to_end):
+        if not waits_for(leader.view, move):
             await leader.update(lambda draft: renew_move(draft, move))
             return
         await sleep(world.clock, 100)

@@ -7,6 +7,7 @@ A container writes one row to all of its volumes at once. The row is *committed*
   then all those from before the time that the operator was told.
 * A standby has all committed rows from before the time that the leader reports for it.
 * No row vanishes: one that a switch has given up stays in the old copy, or in the trash for good.
+* The managers never take a claimed copy for removed while its node has it.
 * The leader restarts the tasks of a volume once at most.
 """
 
@@ -14,7 +15,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
-from covey.model.objects import VolumeLocation
+from covey.model.objects import Node, VolumeLocation
 from covey.model.standbys import StandbyStatus, is_restarting
 from manager.store.transaction import Commit
 from tests.fakes.fake_standbys import FakeVolume
@@ -52,6 +53,8 @@ class RowChecker:
     def on_commit(self, commit: Commit) -> None:
         for change in commit.changes:
             before, copy = change.before, change.after
+            if isinstance(before, VolumeLocation) and not (copy and copy.reported):
+                self._check_removed(before)
             if not isinstance(copy, VolumeLocation) or not copy.claims:
                 continue
             if self._current.setdefault(copy.name, copy.node_id) != copy.node_id:
@@ -61,6 +64,13 @@ class RowChecker:
                 self._restarts[copy.name] += 1
                 if self._restarts[copy.name] > 1:
                     raise InvariantViolation(f"the tasks of volume {copy.name} are restarted again")
+
+    def _check_removed(self, copy: VolumeLocation) -> None:
+        is_active = copy.claims and copy.reported and self.world.tables.get(Node, copy.node_id)
+        if is_active and copy.name in self.world.nodes[copy.node_id].volumes:
+            raise InvariantViolation(
+                f"the managers forget volume {copy.name}, which {copy.node_id} still has"
+            )
 
     def _on_new_node(self, copy: VolumeLocation, move_id: str) -> None:
         name, self._current[copy.name] = copy.name, copy.node_id

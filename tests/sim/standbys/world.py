@@ -97,6 +97,7 @@ class StandbysWorld(OperatorWorld):
             (agent.host.volumes.add if name in self.nodes[node_id].volumes else agent.host.volumes.discard)(
                 name
             )
+            agent.host.created_ns[name] = self.nodes[node_id].created_ns[name]
             agent.list_volumes()
 
         return FakeStandbys(partial(self.new_name, "id"), in_use, on_volume)

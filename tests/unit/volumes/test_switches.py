@@ -11,8 +11,10 @@ from covey.model.specs import Mount
 from covey.model.standbys import standby_id
 from covey.model.states import Availability, MountKind, NodeState
 from covey.model.volume_moves import PlannedMove
+from covey.v1.standbys_pb2 import HeldStandby, StandbyList
 from covey.wording.node_recovery import plan_text, switch_warnings, to_do_text
 from manager.api.standbys.planner import StandbyPlanner
+from manager.api.standbys.switches import what_waits_after_promotion
 from manager.control.node_recovery import (
     find_lost_node,
     find_lost_service,
@@ -55,6 +57,10 @@ class SwitchingCluster(LosingCluster):
             self.equal_at[row.name] = self.now_ns()
             standby = replace(row.standby, equal_at_ns=self.now_ns(), **state)
             self.write(lambda draft, row=row, standby=standby: draft.put(copies.with_standby(row, standby)))
+
+    def make_incomplete(self, name: str) -> None:
+        row = self.tables.get(VolumeLocation, standby_id("c", name))
+        self.write(lambda draft: draft.put(copies.with_standby(row, replace(row.standby, equal_at_ns=0))))
 
     def standbys(self) -> dict[str, tuple[str, str]]:
         return {e.name: (e.standby.source_node_id, e.node_id) for e in all_standbys(self.tables) if e.standby}
@@ -129,6 +135,25 @@ def test_a_cancelled_switch_leaves_source_and_standby_as_they_were(cluster: Swit
     assert not cluster.end(move, verified=False)
     cluster.run(2)
     assert (cluster.where(id), all_standbys(cluster.tables)) == (["c"], [before])
+
+
+def test_a_switch_does_not_end_on_the_report_of_a_cancelled_ones_volume(cluster: SwitchingCluster) -> None:
+    id = cluster.covered("data")
+    cluster.lose()
+    cancelled = cluster.begin_planned(cluster.recover().switches[0].move)
+    cluster.volume("b", "data", used=True, created_ns=1)
+    assert not cluster.end(cancelled, verified=False)
+    move = cluster.begin_planned(cluster.recover().switches[0].move)
+    cluster.run(1)
+    promoted = StandbyList(standbys=[HeldStandby(name="data", volume_created_ns=2)])
+    assert what_waits_after_promotion(cluster.tables, move, promoted) == "node b to report volume data"
+    cluster.remove_volume("b", "data")
+    assert what_waits_after_promotion(cluster.tables, move, promoted) == "node b to report volume data"
+    cluster.volume("b", "data", used=True, created_ns=2)
+    assert what_waits_after_promotion(cluster.tables, move, promoted) == ""
+    assert cluster.end(move)
+    cluster.run(2)
+    assert cluster.where(id) == ["b"]
 
 
 @pytest.mark.parametrize(("to", "standby"), [("a", "b"), ("b", "")])
@@ -360,8 +385,7 @@ def test_a_switch_names_a_volume_whose_first_copy_has_not_arrived(
 ) -> None:
     cluster.covered("db", mount("rows"), mount("uploads"))
     if not is_complete:
-        row = cluster.tables.get(VolumeLocation, standby_id("c", "rows"))
-        cluster.write(lambda draft: draft.put(copies.with_standby(row, replace(row.standby, equal_at_ns=0))))
+        cluster.make_incomplete("rows")
     cluster.set_node("c", NodeState.DOWN)
     (switch,) = lost_switches(cluster.tables, find_lost_node(cluster.tables, "c"), cluster.equal_at)
     assert ["db.1 also uses volume rows," in each for each in switch.warnings] == [True] * (not is_complete)
@@ -373,8 +397,7 @@ def test_a_move_reunites_the_volumes_that_such_a_switch_has_parted(
 ) -> None:
     id = cluster.covered("db", mount("rows"), mount("uploads"))
     cluster.covered("web", mount("uploads"))
-    row = cluster.tables.get(VolumeLocation, standby_id("c", "rows"))
-    cluster.write(lambda draft: draft.put(copies.with_standby(row, replace(row.standby, equal_at_ns=0))))
+    cluster.make_incomplete("rows")
     cluster.lose()
     cluster.switch(cluster.recover().switches[0].move)
     cluster.set_node("c", NodeState.READY)
