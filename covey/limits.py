@@ -492,6 +492,7 @@ database_start_ms = (
 )
 database_scan_depth = 3  # how many directories below a mount point they look
 volume_scan_period_s = 30.0  # how soon the managers learn of files that were copied into a volume by hand
+volume_report_wait_s = 120.0  # how long a command waits for a node to report a restored or removed volume
 volume_move_lease_ms = 20_000  # a move is called off if its command is silent for so long
 standby_interval_ns = 10_000_000_000  # between two snapshots for a standby, by default
 standby_interval_ns_min = 1_000_000_000  # the shortest interval that --standby takes

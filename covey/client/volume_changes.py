@@ -1,17 +1,21 @@
 """The two steps of a change to a volume's files: its node makes it, and then reports it to the managers."""
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Mapping
 
+from covey import limits
 from covey.errors import Interrupted, Unavailable, Unsupported
-from covey.io.waiting import Poll
-from covey.model.objects import VolumeLocation
+from covey.feature_level import VOLUME_CREATION_TIMES
+from covey.io.waiting import poll_until
+from covey.model.objects import Node, VolumeLocation
+from covey.model.volume_moves import is_reported
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.channel import Channel
 
 from .cluster import ClusterClient
 from .node_calls import call_node
 
-REPORT_POLL_S, REPORT_WAIT_S = 0.2, 15.0  # for the node's report, and for what the leader does about it
+REPORT_POLL_S = 0.2
+REPORT_WAIT_S = 15.0  # for what the leader does about a report
 
 
 async def change_on_node(
@@ -36,11 +40,34 @@ async def wait_for_report(
     cluster: ClusterClient, name: str, node_id: str, has_change: Callable[[VolumeLocation], bool]
 ) -> str:
     """Wait until the managers know of a change to a node's copy of a volume. Returns why not; empty if they do."""
-    poll = Poll(REPORT_POLL_S, REPORT_WAIT_S)
+
+    async def is_known() -> bool:
+        return any(map(has_change, await cluster.list_volume_locations(name, node_id)))
+
+    return await _wait(is_known)
+
+
+async def wait_for_removal(cluster: ClusterClient, node: Node, created_ns: Mapping[str, int]) -> str:
+    """Like `wait_for_report`, for removed volumes. `created_ns` has their times of creation, by name.
+
+    A task may create a volume again at once. Earlier releases cannot tell the two apart, so they are not waited for.
+    """
+
+    async def is_known() -> bool:
+        level = min(node.description.feature_level, (await cluster.cluster()).feature_level)
+        return level < VOLUME_CREATION_TIMES.level or not any(
+            each.name in created_ns and is_reported(each, created_ns[each.name])
+            for each in await cluster.list_volume_locations(only, node.id)
+        )
+
+    only = next(iter(created_ns)) if len(created_ns) == 1 else ""
+    return await _wait(is_known)
+
+
+async def _wait(is_known: Callable[[], Awaitable[bool]]) -> str:
     try:
-        while not any(map(has_change, await cluster.list_volume_locations(name, node_id))):
-            if not await poll.again():
-                return f"its node has not reported it within {REPORT_WAIT_S:g} s"
+        if await poll_until(is_known, REPORT_POLL_S, limits.volume_report_wait_s):
+            return ""
     except Unavailable as error:
         return str(error)
-    return ""
+    return f"its node has not reported it within {limits.volume_report_wait_s:g} s"

@@ -20,6 +20,7 @@ from covey.v1.volumes_pb2 import Removed, RemoveVolumes
 
 from .chosen_nodes import ChosenNodes, checked
 from .cluster import ClusterClient
+from .volume_changes import wait_for_removal
 from .volume_copies import status, where
 from .volumes import NodeAnswers, NodeVolume, ask_nodes, find_volumes
 
@@ -120,7 +121,8 @@ async def remove_volumes(
             parts.append(VolumeRemoval(errors=(("", error),)))
         if done is not None:
             done(parts[-1])
-    parts.append(_outcome(NodeAnswers((), copies.answers.problems)))  # they may have these volumes, too
+    silent = _outcome(NodeAnswers((), copies.answers.problems))  # they may have these volumes, too
+    parts.append(_joined([silent, await _wait_for_reports(chosen, copies.answers.volumes, parts)]))
     if done is not None:
         done(parts[-1])
     return _joined(parts)
@@ -135,7 +137,25 @@ async def remove_copies(
     for name in await removal_order(chosen, dict.fromkeys(each.name for each in copies), listing):
         parts.append(await _remove(chosen, [each for each in copies if each.name == name], force=True))
         done(parts[-1])
+    parts.append(await _wait_for_reports(chosen, listing.volumes, parts))
+    done(parts[-1])
     return _joined(parts)
+
+
+async def _wait_for_reports(
+    chosen: ChosenNodes, before: Sequence[NodeVolume], parts: Sequence[VolumeRemoval]
+) -> VolumeRemoval:
+    """Wait until the managers know what was removed, so that the next command does not count on it. Returns notes."""
+    removed, notes = set(_joined(parts).removed), list[str]()
+    gone = [each for each in before if RemovedVolume(each.node, each.name) in removed]
+    for node in chosen.nodes:
+        created_ns = {each.name: each.created_at_ns for each in gone if each.node_id == node.id}
+        if created_ns and (why := await wait_for_removal(ClusterClient(chosen.channel), node, created_ns)):
+            notes.append(
+                f"the managers may still count on volume {first_few(list(created_ns))} on {node_name(node)}: {why}; "
+                "see `covey cluster status`"
+            )
+    return VolumeRemoval(notes=tuple(notes))
 
 
 async def prune_volumes(

@@ -83,7 +83,10 @@ class PendingRestore:
         notes, warnings = [*self._notes, *set_aside_notes(earlier, now)], [*answer.warnings, *self.warnings]
         try:
             if why := await self._wait_for_report(now.name):
-                warnings.append(f"volume {now.name} is restored, but tasks may not find it yet: {why}")
+                warnings.append(
+                    f"volume {now.name} is restored, but tasks may not find it yet: {why}; "
+                    "see `covey cluster status` before you start one"
+                )
             notes += await restore_notes(self._cluster, self._before, now.name, self.node)
         except CoveyError as error:
             warnings.append(f"the volume is restored, but it is not known whether tasks use it: {error}")

@@ -25,7 +25,6 @@ from ..record import CopyReceipt
 from .import_run import ImportRun
 from .source_host import FolderSurvey, SourceHost
 
-_REPORT_TIMEOUT_S = 60.0  # for a node to tell the managers of a volume
 _REPORT_POLL_S = 0.1
 
 
@@ -212,7 +211,7 @@ class VolumeCopier:
         async def is_reported() -> bool:
             return any(each.used for each in await self._cluster.list_volume_locations(volume.name, node.id))
 
-        if not await poll_until(is_reported, _REPORT_POLL_S, _REPORT_TIMEOUT_S):
+        if not await poll_until(is_reported, _REPORT_POLL_S, limits.volume_report_wait_s):
             raise Unavailable(
                 f"node {node_name(node)} has not reported the volume to the managers; repeat the command"
             )

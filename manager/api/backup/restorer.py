@@ -371,17 +371,20 @@ class Restorer:
     async def _write(self, volume: RestoredVolume) -> list[pb.BackupProgress]:
         """Have the node restore or empty a volume, note that in the store, and return the progress to show."""
         name = volume.name
-        restored_ns, undo = self._copy(name).restored_ns, self._earlier_undo(name)
+        earlier, undo = (0, self._copy(name).restored_ns), self._earlier_undo(name)
         await self._mark(name, undo, undo or (self._revert_command(name) if self._will_keep(name) else ""))
         steps = _warnings_of(await self._replace_files(volume))
         # Wait for the node to report the restored volume, since that report decides whether a task goes there.
-        poll = Poll(TASK_POLL_S, TAKEOVER_WAIT_S)
+        poll = Poll(TASK_POLL_S, limits.volume_report_wait_s)
         note = partial(note_written, plan=self._plan, volume=volume, is_whole=volume.is_whole)
         await self._store.update(note)
-        if self._copy(name).restored_ns == restored_ns:
-            while self._copy(name).restored_ns == restored_ns and await poll.again():
+        if self._copy(name).restored_ns in earlier:
+            while self._copy(name).restored_ns in earlier and await poll.again():
                 pass
             await self._store.update(note)  # again, because the report has cleared `awaits_dump`
+        if self._copy(name).restored_ns in earlier:
+            late = f"{self._there} has not reported volume {name}, so tasks may not find it yet"
+            steps.append(pb.BackupProgress(warning=f"{late}; see `covey cluster status`"))
         if undo:
             steps.append(
                 pb.BackupProgress(note=f"to get back the files from before the first attempt: {undo}")

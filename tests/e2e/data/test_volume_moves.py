@@ -11,14 +11,16 @@ from pathlib import Path
 
 import pytest
 
-from covey.client import volume_changes
+from covey import limits
+from covey.cli.commands.volume.moves import _accept_files
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.volume_moves import MoveStep, VolumeMover, _no_files
+from covey.client.volume_removal import remove_volumes
 from covey.client.volume_restores import restore_volume
 from covey.client.volumes import NodeVolume
-from covey.errors import FailedPrecondition
+from covey.errors import FailedPrecondition, NotFound
 from tests.support.clusters.dev_cluster import DevCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
@@ -58,7 +60,7 @@ async def move_to_w2(dev: DevCluster, show: Callable[[MoveStep], None], timeout_
         await VolumeMover(channel, planned, nodes, {"moving": NodeVolume("moving")}, (), show).run(timeout_s)
 
 
-def test_a_move_and_a_restore_do_not_rely_on_the_report_of_a_removed_volume(
+def test_no_command_relies_on_the_report_of_a_removed_volume(
     dev: DevCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     w2 = dev.call(lambda client: client.get_node("w2"))
@@ -66,14 +68,17 @@ def test_a_move_and_a_restore_do_not_rely_on_the_report_of_a_removed_volume(
     old = dev.until(
         "its report", lambda: dev.call(lambda client: client.list_volume_locations("moving", w2.id))
     )
-    dev.covey("volume", "rm", "--node", "w2", "moving")
 
     async def outdated(*_: object) -> object:
         return old
 
     with monkeypatch.context() as patch:
         patch.setattr(ClusterClient, "list_volume_locations", outdated)  # as if w2's reports were delayed
-        patch.setattr(volume_changes, "REPORT_WAIT_S", 0.3)
+        patch.setattr(limits, "volume_report_wait_s", 0.3)
+        (note,) = dev.call(lambda client: remove_volumes(client, ["moving"], [w2])).notes
+        assert "may still count on volume moving on w2" in note
+        with pytest.raises(NotFound, match="no volume moving on node w2"):
+            asyncio.run(_accept_files(Host(dev.paths.socket("m1")), "moving", w2))
         with pytest.raises(FailedPrecondition, match="for node w2 to report volume moving"):
             asyncio.run(move_to_w2(dev, lambda _: None, timeout_s=1))
         restored = dev.call(lambda client: restore_volume(client, "moving", _no_files(), [w2]))
@@ -86,7 +91,7 @@ def test_a_copy_that_differs_does_not_count_and_the_next_move_replaces_it(dev: D
     (files(dev, "w2") / "by hand").touch()
     assert "node w2 has a volume moving already" in dev.refused(*MOVE, "--from", "w1")
     dev.covey("volume", "rm", "--node", "w2", "moving")
-    dev.until("its removal to be reported", lambda: counting(dev) == ["w1"])
+    assert counting(dev) == ["w1"]
 
     def write_meanwhile(step: MoveStep) -> None:
         if step.text == "verifying moving" and not step.done_bytes:

@@ -314,10 +314,16 @@ async def moved_services(cluster: ClusterClient, ids: Sequence[str]) -> tuple[li
 
 
 async def _accept_files(host: Host, name: str, node: Node) -> NodeVolume | None:
-    """If a volume has vanished from a node, accept the files that are there now, and return it."""
+    """If a volume has vanished from a node, accept the files that are there now, and return it.
+
+    Refuses a volume that the node has just removed, which the managers would still accept.
+    """
     async with choose_nodes(host, [node.id]) as chosen:
         found = await chosen.copies(name)
-        is_lost = any(each.lost for each in found.locations or () if each.id == location_id(node.id, name))
+        known = [each for each in found.locations or () if each.id == location_id(node.id, name)]
+        if any(each.reported for each in known) and not (found.named(name) or found.answers.problems):
+            raise NotFound(f"there is no volume {name} on node {node_name(node)}; see `covey volume ls`")
+        is_lost = any(each.lost for each in known)
         copy = next(
             (each for each in found.named(name) if is_lost or each.fault in (VANISHED, REPLACED)), None
         )
