@@ -147,10 +147,15 @@ async def _wait_for_reports(
 ) -> VolumeRemoval:
     """Wait until the managers know what was removed, so that the next command does not count on it. Returns notes."""
     removed, notes = set(_joined(parts).removed), list[str]()
-    gone = [each for each in before if RemovedVolume(each.node, each.name) in removed]
     for node in chosen.nodes:
-        created_ns = {each.name: each.created_at_ns for each in gone if each.node_id == node.id}
-        if created_ns and (why := await wait_for_removal(ClusterClient(chosen.channel), node, created_ns)):
+        had = [each for each in before if each.node_id == node.id]
+        created_ns = {e.name: e.created_at_ns for e in had if RemovedVolume(e.node, e.name) in removed}
+        if created_ns and len(had) - len(created_ns) > limits.volumes_reported_max:
+            notes.append(
+                f"the managers track only {limits.volumes_reported_max} volumes of node {node_name(node)}, and may "
+                "miss this removal; remove more: covey volume prune"
+            )
+        elif created_ns and (why := await wait_for_removal(ClusterClient(chosen.channel), node, created_ns)):
             notes.append(
                 f"the managers may still count on volume {first_few(list(created_ns))} on {node_name(node)}: {why}; "
                 "see `covey cluster status`"

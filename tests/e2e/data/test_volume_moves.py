@@ -85,6 +85,15 @@ def test_no_command_relies_on_the_report_of_a_removed_volume(
     assert "tasks may not find it yet" in restored.warnings[-1]
 
 
+def test_a_removal_says_if_its_node_has_too_many_volumes_to_report_it(
+    dev: DevCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    dev.covey("volume", "create", "--node", "w1", "surplus")
+    monkeypatch.setattr(limits, "volumes_reported_max", 0)
+    (note,) = dev.call(lambda client: remove_volumes(client, ["surplus"])).notes
+    assert "track only 0 volumes of node w1" in note
+
+
 def test_a_copy_that_differs_does_not_count_and_the_next_move_replaces_it(dev: DevCluster) -> None:
     (files(dev, "w1") / "rows").write_text("1")
     dev.covey("volume", "create", "--node", "w2", "moving")
