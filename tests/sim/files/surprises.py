@@ -322,18 +322,17 @@ class Surprises:
         others = (each for each in stack.NAMES if each != spec.name)
         if was_removed and any(self._wrote_ms.get((each, old.place), -1) >= had.at_ms for each in others):
             return "created again"  # and meanwhile another service has taken its copy over
-        if (
-            not self.world.has_host(old.place.host)
-            and old.place.host != FILE_SERVER
-            and self._was_unknown(had)
-        ):
+        is_destroyed = not self.world.has_host(old.place.host) and old.place.host != FILE_SERVER
+        if is_destroyed and self._was_unknown(had):
             return "removed node"
         if now is None or not is_same_source:
             if self._heard.get(had.container.task.id, float("inf")) > self._mounts_changed_ms(
                 container.revision
             ):
                 return "start not yet reported"
-            return self._declared(container) if now and (now.place.source, spec.name) in self._chosen else ""
+            # A declaration covers the removal of the node, after which other mounts take nothing away.
+            is_covered = is_destroyed or (now and (now.place.source, spec.name) in self._chosen)
+            return self._declared(container) if is_covered else ""
         if now.place == old.place and self._restored_ms.get(old.place, -1) >= had.at_ms:
             return "restored"
         if not old.writes and old.place in self._given_up:
