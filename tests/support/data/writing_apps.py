@@ -12,8 +12,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from devcluster.images import oci_layout
-from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.clusters.dev_cluster import TIMEOUT_S, DevCluster
 from tests.support.data import database_image, mariadb_image, postgres_image, sqlite_image
+from tests.support.waiting import wait_until
 
 _TABLE = "CREATE TABLE notes (id varchar(80) PRIMARY KEY, body text);"
 _START = """#!/bin/sh
@@ -140,9 +141,13 @@ class Ledger:
     def check(self, node: str) -> int:
         """Wait for a new write on a node, then check the data and that no write is missing. Returns their number."""
         before = set(self.read())
-        self._dev.until(
+        wait_until(
             f"{self._service} to write on {node}",
             lambda: any(at == node and id not in before for id, (at, _) in self.read().items()),
+            TIMEOUT_S,
+            lambda: (
+                f"{self._dev.covey('service', 'logs', '--tail', '40', self._service)}\n{self._dev.log_tails()}"
+            ),
         )
         self._dev.until("its task", lambda: self._dev.spread(self._service) == {node: 1})
         promised = self.read().keys() - self._given_up
