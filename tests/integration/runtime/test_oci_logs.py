@@ -53,7 +53,8 @@ def test_a_service_decides_how_much_is_kept(bed: ContainerBed, monkeypatch: pyte
         kept = [int(line.data.split()[0]) for line in logs["a"].history()]
         assert kept == list(range(kept[0], 5000)), "the newest lines"
         assert 0 < len(kept) * 100 < 2 * limits.container_log_overrun * (64 << 10)
-        assert len({os.stat(path).st_ino for path in bed.file("a", "").glob("log*[!p]")}) == 2
+        # If the container ends amid a rotation, `log` or `log.0` is a further file that has no such number yet.
+        assert sorted(path.name for path in bed.file("a", "").glob("log.[1-9]*")) == ["log.1", "log.2"]
         assert list(logs["b"].history()) == []
         assert not list(bed.file("b", "").glob("log*"))
         for name, files in logs.items():
