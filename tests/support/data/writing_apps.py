@@ -145,9 +145,7 @@ class Ledger:
             f"{self._service} to write on {node}",
             lambda: any(at == node and id not in before for id, (at, _) in self.read().items()),
             TIMEOUT_S,
-            lambda: (
-                f"{self._dev.covey('service', 'logs', '--tail', '40', self._service)}\n{self._dev.log_tails()}"
-            ),
+            self._log_tails,
         )
         self._dev.until("its task", lambda: self._dev.spread(self._service) == {node: 1})
         promised = self.read().keys() - self._given_up
@@ -155,3 +153,13 @@ class Ledger:
         missing = {id: self._acknowledged[id] for id in promised - set(found.split())}
         assert not missing, f"{self._service} has lost {missing}"
         return len(promised)
+
+    def _log_tails(self) -> str:
+        """Return the last errors of all containers, and the ends of the nodes' logs."""
+        lines = list[str]()
+        for node in self._dev.config.nodes:
+            for log in self._dev.paths.state(node).glob("containers/*/log"):
+                with suppress(FileNotFoundError):  # its task has just left the history
+                    errors = [e for e in log.read_text(errors="replace").splitlines() if " stderr " in e]
+                    lines += [f"--- container {log.parent.name} on {node}", *errors[-25:]]
+        return "\n".join([*lines, self._dev.log_tails()])
