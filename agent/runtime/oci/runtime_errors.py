@@ -3,6 +3,7 @@
 import re
 
 _LOGGED = re.compile(r'\bmsg="((?:[^"\\]|\\.)*)"')
+_OF_FIRST_PROCESS = re.compile(r'\blevel=fatal msg="nsexec[^:"]*: ([^"]*)"')
 _ON_TERMINAL = re.compile(r"\x1b\[[\d;]*m(?:\d{4}-\S+Z: )?")  # crun's colour, and the time
 _FAILED = (
     "runc create failed: ",
@@ -25,6 +26,11 @@ def error_message(line: str) -> str:
     for prefix in _FAILED:
         text = text.removeprefix(prefix)
     return text
+
+
+def early_cause(output: str) -> str:
+    """Why runc's child has died while it entered the namespaces, if it has. runc's last line does not say."""
+    return found[1] if (found := _OF_FIRST_PROCESS.search(output)) else ""
 
 
 def is_missing_program(text: str) -> bool:

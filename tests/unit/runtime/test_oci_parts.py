@@ -137,6 +137,13 @@ def test_unknown_users_are_named(user: str, named: str) -> None:
         ("the path `/x` exists but it is not executable: Operation not permitted", CommandNotStarted, "`/x`"),
         ("setrlimit `RLIMIT_NOFILE`: Operation not permitted", Unavailable, "the node cannot"),
         ("error setting rlimit type 7: invalid argument", InvalidArgument, "rlimit"),
+        (
+            'time="x" level=fatal msg="nsexec-1[9510]: failed to setns into net namespace: Invalid argument"\n'
+            'time="x" level=fatal msg="nsexec-0[9509]: failed to sync with stage-1: next state: Invalid argument"\n'
+            'time="x" level=error msg="runc create failed: can\'t get final child\'s PID from pipe: EOF"\n',
+            Unavailable,
+            "from pipe: EOF (failed to setns into net namespace: Invalid argument)",
+        ),
         ("", Unavailable, "no error message"),
     ],
 )

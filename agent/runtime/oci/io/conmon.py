@@ -21,6 +21,7 @@ from agent.runtime.oci.host_info import process_start
 from agent.runtime.oci.interpreter import require_interpreter
 from agent.runtime.oci.runtime_errors import (
     ENDED_BEFORE_START,
+    early_cause,
     error_message,
     is_about_program,
     is_missing_program,
@@ -152,6 +153,8 @@ def explain(container_id: str, output: str) -> CoveyError:
         if is_about_program(text):
             return CommandNotStarted(NO_COMMAND if is_missing_program(text) else NOT_EXECUTABLE, message)
         return InvalidArgument(message)
+    if cause := early_cause(output):
+        text += f" ({cause})"
     return Unavailable(f"container {container_id}: the OCI runtime failed: {text or 'no error message'}")
 
 
