@@ -466,9 +466,9 @@ class Runtime(Protocol):
     def open_files(self, container_id: str) -> AbstractContextManager[int]:
         """Open the container's root directory, with all that is mounted in it, for the time of the block.
 
-        Opening blocks. Do it in a thread that ends after the block, because the thread's mount namespace may change. The
-        files of a container that has ended can only be read, and its secrets and configs are gone. While one runs in a
-        user namespace, their owners are shifted (`covey.io.user_namespaces.id_shift`).
+        Entering the block may wait for a file server, so do it in a thread. The files of a container that has ended can
+        only be read, and its secrets and configs are gone. While one runs in a user namespace, their owners are shifted
+        (`covey.io.user_namespaces.id_shift`).
         """
         ...
 

@@ -29,8 +29,8 @@ async def run_to_end(function: Callable[[], R], on_cancel: Callable[[], None] = 
 class OwnThread:
     """Runs functions one after the other in a thread that ends with the block.
 
-    So they may change what belongs to a thread, such as its mount namespace. `close` is run last of all, also if the
-    block is cancelled while a function runs: then nobody waits for the two.
+    So they may change what belongs to a thread, such as the owner of its new files. `close` is run last of all, also if
+    the block is cancelled while a function runs: then nobody waits for the two.
     """
 
     def __init__(self, name: str, close: Callable[[], None]) -> None:

@@ -344,8 +344,7 @@ class ActionRunner:
             pids = await self.runtime.processes(task_id)
             if (facts := (await self.runtime.describe([task_id])).get(task_id)) is None:
                 raise NotFound(f"container {task_id} is gone")
-            with self.runtime.open_files(task_id) as root:
-                result = await inspect_container(root, inspect, facts, pids)
+            result = await inspect_container(self.runtime.open_files(task_id), inspect, facts, pids)
         except (CoveyError, OSError) as error:
             result = VolumesInspected(task_id, error=str(error) or repr(error))
             if self._failures.is_new(

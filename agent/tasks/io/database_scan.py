@@ -12,7 +12,7 @@ import stat
 from collections import deque
 from collections.abc import Collection, Iterator, Sequence
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from itertools import islice
 from pathlib import Path
 from threading import Thread
@@ -40,22 +40,22 @@ _CHANGED = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)  # the container has just 
 
 
 async def inspect_container(
-    root: int, inspect: InspectVolumes, facts: ContainerFacts, pids: Collection[int]
+    files: AbstractContextManager[int], inspect: InspectVolumes, facts: ContainerFacts, pids: Collection[int]
 ) -> VolumesInspected:
-    """Inspect the container whose root directory is open as `root`, and whose processes are `pids`.
+    """Inspect the container whose root directory `files` opens, and whose processes are `pids`.
 
     A file server may hang, so this uses a thread that neither blocks the shared pool nor delays the agent's exit.
     """
-    result, own = Future[VolumesInspected](), os.dup(root)
+    result = Future[VolumesInspected]()
     result.set_running_or_notify_cancel()
 
     def scan() -> None:
         try:
-            result.set_result(_Inspection(own, inspect, facts).run(pids))
+            with files as root:
+                found = _Inspection(root, inspect, facts).run(pids)
+            result.set_result(found)
         except Exception as error:  # noqa: BLE001  raised again in the caller
             result.set_exception(error)
-        finally:
-            os.close(own)
 
     Thread(target=scan, name="database-scan", daemon=True).start()
     return await asyncio.wrap_future(result)

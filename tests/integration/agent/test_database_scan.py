@@ -5,6 +5,7 @@ import ctypes
 import os
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -52,7 +53,9 @@ def inspected(folder: Path, args: tuple[str, ...], database: str = "") -> Volume
     use = VolumeUse(targets={str(folder): "data", os.devnull: os.devnull}, database=database)
     facts, root = ContainerFacts(args=args, cwd="/"), os.open("/", os.O_PATH)
     try:
-        return asyncio.run(inspect_container(root, InspectVolumes("t", os.getpid(), use), facts, ()))
+        return asyncio.run(
+            inspect_container(nullcontext(root), InspectVolumes("t", os.getpid(), use), facts, ())
+        )
     finally:
         os.close(root)
 

@@ -2,15 +2,17 @@
 
 Threads can be in mount namespaces of their own, and what they open stays good elsewhere. While a container exists, its
 namespace has all there is. After its end, only its layers, its volumes and bound directories are left. They are put
-together again in a namespace that ends with the calling thread.
+together again in a new namespace. Either way a helper thread does it, and the caller stays in the host's namespace.
 """
 
 import ctypes
 import os
-import threading
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from functools import wraps
 from pathlib import Path
+from typing import ParamSpec
 
 import msgspec
 
@@ -26,45 +28,52 @@ _CLONE_FS, _CLONE_NEWNS = 0x200, 0x20000
 _REMOUNT_READ_ONLY = 0x1021  # MS_BIND, MS_REMOUNT and MS_RDONLY
 _SLAVE_RECURSIVE = 0x84000  # mount(2): unmounting on the host still counts here
 _libc = ctypes.CDLL(None, use_errno=True)
+_P = ParamSpec("_P")
 
 
-@contextmanager
+def _by_helper_thread(opening: Callable[_P, Iterator[int]]) -> Callable[_P, AbstractContextManager[int]]:
+    """Like `contextmanager`, but the function runs in a thread that ends with the block, and so may change its namespace.
+
+    A thread that has left the host's mounts misses all later ones, and so does every program that it starts.
+    """
+
+    @contextmanager
+    @wraps(opening)
+    def opened(*args: _P.args, **kwargs: _P.kwargs) -> Iterator[int]:
+        inner = ExitStack()
+        with ThreadPoolExecutor(1, "container root") as thread:
+            try:
+                yield thread.submit(inner.enter_context, contextmanager(opening)(*args, **kwargs)).result()
+            finally:
+                thread.submit(inner.close).result()
+
+    return opened
+
+
+@_by_helper_thread
 def files_of_running(pid: int) -> Iterator[int]:
     """Open the root directory of a container whose first process is `pid`.
 
     /proc/PID/root would do, but for programs that have changed their root.
     """
-    found = list[int | OSError]()
-    thread = threading.Thread(target=_open_root, args=(pid, found), name="container root")
-    thread.start()
-    thread.join()
-    if isinstance(found[0], OSError):
-        raise Unavailable(
-            f"the container's files cannot be reached ({found[0]}); it may just have exited"
-        ) from found[0]
     try:
-        yield found[0]
-    finally:
-        os.close(found[0])
-
-
-def _open_root(pid: int, found: list[int | OSError]) -> None:
-    """Enter a process's mount namespace, which only this thread does, and open its root. The thread must end then."""
-    try:
-        namespace = os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)
-        try:
+        with open(f"/proc/{pid}/ns/mnt", "rb", buffering=0) as namespace:
             _check(_libc.unshare(_CLONE_FS))
-            _check(_libc.setns(namespace, _CLONE_NEWNS))
-        finally:
-            os.close(namespace)
-        found.append(os.open("/", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC))
+            _check(_libc.setns(namespace.fileno(), _CLONE_NEWNS))
+        root = os.open("/", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     except OSError as error:
-        found.append(error)
+        raise Unavailable(
+            f"the container's files cannot be reached ({error}); it may just have exited"
+        ) from error
+    try:
+        yield root
+    finally:
+        os.close(root)
 
 
-@contextmanager
+@_by_helper_thread
 def files_of_ended(bundle: Bundle) -> Iterator[int]:
-    """Open the root directory of an ended container. Its files can be read while this thread lives."""
+    """Open the root directory of an ended container."""
     try:
         layers = msgspec.json.decode(bundle.lower.read_bytes(), type=list[str])
     except FileNotFoundError:
@@ -88,11 +97,11 @@ def files_of_ended(bundle: Bundle) -> Iterator[int]:
         os.close(root)
 
 
-@contextmanager
+@_by_helper_thread
 def files_of_kept(
     files: Bundle, layers: Sequence[str], spec: StoredSpecification, *, writable: bool
 ) -> Iterator[int]:
-    """Open the root directory of a one-off task that has no container now. The thread must end after the block."""
+    """Open the root directory of a one-off task that has no container now."""
     _require_disks(spec)
     # What only this thread needs is in a tmpfs, so several can read at once.
     own = Bundle(files.rootfs)
