@@ -7,7 +7,6 @@ the time that the command has named.
 import errno
 import os
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,6 +16,7 @@ from uuid import uuid4
 
 import pytest
 
+from agent.runtime.oci.io.subvolumes import total_and_free
 from devcluster import nodes, queries
 from devcluster.fabric import Fabric
 from devcluster.slow_links import SlowLink
@@ -105,10 +105,10 @@ class Pair:
         until_sent(self.dev)
         with (disk / ".much").open("wb") as much:
             try:
-                while not free or shutil.disk_usage(disk).free > free:
+                while not free or total_and_free(disk)[1] > free:
                     os.posix_fallocate(much.fileno(), much.seek(0, os.SEEK_END), MB)
             except OSError as error:
-                if error.errno != errno.ENOSPC:
+                if free or error.errno != errno.ENOSPC:
                     raise
         self.dev.until(
             "all standbys to lack space",

@@ -570,6 +570,16 @@ async def test_a_node_that_leaves_keeps_its_standbys_in_the_trash(a: ContainerBe
 
 
 @with_agents
+async def test_space_is_taken_before_btrfs_has_committed_it(a: ContainerBed) -> None:
+    subvolumes.flush(volumes_of(a))
+    before = subvolumes.total_and_free(volumes_of(a))[1]
+    with (volumes_of(a) / ".much").open("wb") as much:
+        for number in range(40):
+            os.posix_fallocate(much.fileno(), number * MB, MB)
+        assert subvolumes.total_and_free(volumes_of(a))[1] <= before - 39 * MB
+
+
+@with_agents
 async def test_the_trash_deletes_no_more_than_a_btrfs_lacks(a: ContainerBed) -> None:
     names = ["v1", "v2", "v3"]
     await task(a, "true", names)

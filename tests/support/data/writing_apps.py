@@ -28,9 +28,10 @@ inserts() {{
 while sleep 1; do ids | {writer}; done 2>/dev/null &
 exec {server}
 """
+# BusyBox's md5sum exits with 0 even if it cannot write.
 _UPLOADER = """while read -r id; do
-    head -c 5000 /dev/urandom >/files/$id && sync /files/$id && md5sum /files/$id >>/index/all && sync /index/all &&
-    echo "ack $id"; done"""
+    head -c 5000 /dev/urandom >/files/$id && sync /files/$id && sum=$(md5sum /files/$id) &&
+    echo "$sum" >>/index/all && sync /index/all && echo "ack $id"; done"""
 # By TCP, on which the temporary server of the first start does not listen.
 PSQL = "psql -h 127.0.0.1 -U postgres -qAt -v ON_ERROR_STOP=1"
 _MARIADB = "mariadb -h 127.0.0.1 -u root -psecret -BNn shop"

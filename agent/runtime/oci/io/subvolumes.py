@@ -85,12 +85,12 @@ def flush(path: Path) -> None:
 
 
 def total_and_free(path: Path) -> tuple[int, int]:
-    """Measure a Btrfs in bytes. `statvfs` alone takes for free what is written, but only in memory so far."""
-    disk, unwritten = os.statvfs(path), 0
+    """Measure a Btrfs in bytes. `statvfs` alone takes for free what is only in memory so far, or not committed yet."""
+    disk, taken = os.statvfs(path), 0
     with suppress(FileNotFoundError):  # a host in a container may have no sysfs
-        uuid = UUID(bytes=_call(path, _FS_INFO)[16:32])
-        unwritten = int(Path(f"/sys/fs/btrfs/{uuid}/allocation/data/bytes_may_use").read_text())
-    return disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize - unwritten
+        counters = Path(f"/sys/fs/btrfs/{UUID(bytes=_call(path, _FS_INFO)[16:32])}/allocation/data")
+        taken = sum(int((counters / each).read_text()) for each in ("bytes_may_use", "bytes_reserved"))
+    return disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize - taken
 
 
 def _call(directory: Path, request: int, arguments: bytes = b"") -> bytes:
