@@ -175,17 +175,27 @@ class Agent:
             self.list_volumes()
 
     def list_volumes(self) -> None:
-        """List the host's volumes now, and report them later: on a node that has thousands, much later."""
-        used = {name: self.world.holds_data(self.name, name) for name in sorted(self.host.volumes)}
-        restored_ns, shared = self.host.restored_ns, self.world.is_on_server
-        volumes = (ReportedVolume(name, used[name], shared(name), restored_ns.get(name, 0)) for name in used)
-        report = VolumeReport(
-            tuple(replace(each, created_ns=self.host.created_ns.get(each.name, 1)) for each in volumes)
-        )
-        deliver, now_ms = self._callback(), self.world.clock.now_ms
+        """List the host's volumes now, and report them later: on a node that has thousands, much later.
+
+        A listing ends with the volumes that were created meanwhile. Here those are only the ones of tasks, whose statuses
+        follow the report. The answer to a call takes another way, and may overtake it.
+        """
+        host, now_ms, epoch = self.host, self.world.clock.now_ms, self.session.epoch
+        listed, deliver = {name: self._reported(name) for name in host.volumes}, self._callback()
+
+        def finish() -> None:
+            new = (name for name in host.volumes - listed.keys() if host.mounted_ms.get(name, -1) >= now_ms)
+            volumes = listed | {name: self._reported(name) for name in new}
+            report = VolumeReport(tuple(volumes[name] for name in sorted(volumes)))
+            deliver(session_events.VolumesListed(report, epoch))
+
         self.listed_ms = max(self.listed_ms + 1, now_ms + self.rng.choice((5.0, 5.0, 3_000.0)))
-        listed = session_events.VolumesListed(report, self.session.epoch)
-        self.world.clock.after(self.listed_ms - now_ms, lambda: deliver(listed))
+        self.world.clock.after(self.listed_ms - now_ms, finish)
+
+    def _reported(self, name: str) -> ReportedVolume:
+        used, shared = self.world.holds_data(self.name, name), self.world.is_on_server(name)
+        restored_ns, created_ns = self.host.restored_ns.get(name, 0), self.host.created_ns.get(name, 1)
+        return ReportedVolume(name, used, shared, restored_ns, created_ns=created_ns)
 
     def _restore(self, tables: dict[str, NetworkTable]) -> None:
         kinds = {name: [v for (k, _), v in sorted(self.disk.items()) if k == name] for name in KINDS}

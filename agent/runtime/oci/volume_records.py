@@ -113,11 +113,16 @@ class VolumeRecords:
 
     def report(self) -> VolumeReport:
         """All volumes, as the managers are told of them. Raises `OSError` if they cannot be listed."""
-        names = self.names()
+
+        def names() -> Iterator[str]:
+            """Thousands take long. The managers would take a volume that a task has created meanwhile for removed."""
+            yield from self.names()
+            yield from {*self.names()} - {each.name for _, each in found} - {*unreadable}
+
         host, types, most = HostMounts(), mounted_types(), limits.volumes_reported_max
         found, unreadable = list[tuple[bool, ReportedVolume]](), dict[str, str]()
         losses = list[str]()
-        for name in names:
+        for name in names():
             try:
                 with self._lock:  # so that no restore begins between reading the record and the files
                     if (volume := self.read(name, host)) is not None:

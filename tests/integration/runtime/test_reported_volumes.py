@@ -166,6 +166,24 @@ def test_what_cannot_be_told_is_not_reported_as_gone(
     asyncio.run(main())
 
 
+def test_a_slow_report_has_the_volumes_that_were_created_meanwhile(bed: ContainerBed) -> None:
+    async def main() -> None:
+        await bed.runtime.open()
+        volumes = bed.runtime.volumes
+        record = volumes.mountpoint(await volumes.create(VolumeRecord("slow"))).with_name("volume.json")
+        text = record.read_text()
+        record.unlink()
+        os.mkfifo(record)
+        report = asyncio.create_task(volumes.report())
+        with await asyncio.to_thread(record.open, "w") as pipe:  # once the report reads it
+            (record.parents[1] / "new/data").mkdir(parents=True)
+            pipe.write(text)
+        assert [each.name for each in (await report).volumes] == ["new", "slow"]
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
 @pytest.mark.parametrize(("mounted", "exchanged"), [(False, False), (False, True), (True, True)])
 def test_a_restore_counts_after_a_crash_if_its_files_were_exchanged(
     bed: ContainerBed, monkeypatch: pytest.MonkeyPatch, mounted: bool, exchanged: bool
