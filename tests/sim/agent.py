@@ -184,7 +184,7 @@ class Agent:
         listed, deliver = {name: self._reported(name) for name in host.volumes}, self._callback()
 
         def finish() -> None:
-            new = (name for name in host.volumes - listed.keys() if host.mounted_ms.get(name, -1) >= now_ms)
+            new = (name for name in host.volumes - listed.keys() if host.made_ms.get(name, -1) >= now_ms)
             volumes = listed | {name: self._reported(name) for name in new}
             report = VolumeReport(tuple(volumes[name] for name in sorted(volumes)))
             deliver(session_events.VolumesListed(report, epoch))

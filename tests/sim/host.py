@@ -115,7 +115,7 @@ class Host:
         self.volumes: set[str] = set()
         self.restored_ns: dict[str, int] = {}  # by volume: when a restore or a move last wrote it
         self.created_ns: dict[str, int] = {}  # by volume, in the profile "standbys"
-        self.mounted_ms: dict[str, float] = {}  # by volume: when a container last got it
+        self.made_ms: dict[str, float] = {}  # by volume: when a task has created it
         self.sandboxes: dict[str, Sandbox | None] = {}  # by task, as they were last built
         self.pulled: set[str] = set()
         self.cancelled: set[str] = set()  # tasks whose pull was cancelled
@@ -275,9 +275,9 @@ class Host:
                 self.containers[id] = Container(
                     id, spec.layers[0], [f.data for f in spec.files] + values, spec.args[0]
                 )
-                self.mounted_ms |= dict.fromkeys(volume_names(spec.mounts), self.world.clock.now_ms)
                 if new := set(volume_names(spec.mounts)) - self.volumes:
                     self.volumes |= new
+                    self.made_ms |= dict.fromkeys(new, self.world.clock.now_ms)
                     self.world.agent(self.name).list_volumes()
                 return 100
             case task_events.StartContainer():
