@@ -48,7 +48,7 @@ from .io.attach_socket import attached
 from .io.bind_sources import BindSources, require_mounted
 from .io.conmon import conmon_argv, explain, launch, not_created, record_created, reopen_log, start_by_fifo
 from .io.container_exit import container_exit, open_process, outlives_conmon
-from .io.container_facts import read_facts, read_notes
+from .io.container_facts import read_facts, read_notes, volumes_of
 from .io.container_files import files_of_ended, files_of_running
 from .io.executor import Executor
 from .io.kept_store import KeptStore
@@ -68,7 +68,7 @@ from .runtime_errors import has_ended_before_start
 from .secret_variables import withdraw_values
 from .snapshot_volumes import SnapshotVolumes
 from .standbys import Standbys
-from .volume_records import VolumeRecords, volumes_of
+from .volume_records import VolumeRecords
 from .volumes import Volumes
 
 CONTAINER_STARTS_AT_ONCE = 4  # more would wait for each other, because of the kernel's mount and cgroup locks

@@ -51,7 +51,6 @@ from covey.model.volumes import (
     mounted_type,
 )
 
-from .bundle import Bundle
 from .io.bind_sources import require_mounted
 from .io.volume_files import STAGE
 from .mounts import mount_table
@@ -569,29 +568,6 @@ class VolumeRecords:
 def _make_empty(data: Path) -> None:
     data.mkdir()
     data.chmod(0o755)
-
-
-class _MountSource(msgspec.Struct):
-    source: str = ""
-
-
-class _ContainerMounts(msgspec.Struct):
-    """The part of the OCI runtime specification that is needed."""
-
-    mounts: tuple[_MountSource, ...] = ()
-
-
-def volumes_of(bundle: Bundle, directory: Path) -> tuple[str, ...]:
-    """The names of the volumes below `directory` that a container uses, read from its OCI configuration.
-
-    This is for containers of earlier releases, whose records do not have the names.
-    """
-    try:
-        found = msgspec.json.decode(bundle.config.read_bytes(), type=_ContainerMounts)
-    except (FileNotFoundError, msgspec.DecodeError):
-        return ()
-    sources = (Path(each.source) for each in found.mounts)
-    return tuple(sorted({each.parent.name for each in sources if each.parent.parent == directory}))
 
 
 def _described(options: dict[str, str]) -> str:

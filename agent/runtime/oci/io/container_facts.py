@@ -86,6 +86,15 @@ def read_specification(bundle: Bundle) -> StoredSpecification:
     return msgspec.json.decode(bundle.config.read_bytes(), type=StoredSpecification)
 
 
+def volumes_of(bundle: Bundle, directory: Path) -> tuple[str, ...]:
+    """Name the volumes below `directory` that a container uses. The records of earlier releases do not have them."""
+    try:
+        sources = [Path(each.source) for each in read_specification(bundle).mounts]
+    except (FileNotFoundError, msgspec.DecodeError):
+        return ()
+    return tuple(sorted({each.parent.name for each in sources if each.parent.parent == directory}))
+
+
 def facts_of(spec: StoredSpecification, notes: ContainerNotes, upper: Path | None = None) -> ContainerFacts:
     """Describe a container, without times. With its `upper` layer, sizes are measured, which blocks."""
     process = spec.process
