@@ -17,7 +17,7 @@ field, member of an enumeration, kind of object, or format of the log:
 * 5: release 0.5.0. Besides the fields with `since=5`: agents set aside what a restore replaces, know databases, and
   keep the files of one-off tasks.
 * 6: release 0.6.0.
-* 7: the release after it.
+* 7: release 0.7.0.
 """
 
 from collections.abc import Iterable, Sequence
