@@ -1,4 +1,4 @@
-"""The version of this code: `0.6.0` for a release, and `0.7.0.dev0+g1234abc`, with the commit, between two releases.
+"""The version of this code: `0.7.0` for a release, and `0.8.0.dev0+g1234abc`, with the commit, between two releases.
 
 It is found once, at the import, so a process reports the code that it was started with, also after a `git pull`. The
 build takes it from here, too (`pyproject.toml`), so this module imports nothing of Covey.
@@ -8,7 +8,7 @@ import re
 from contextlib import suppress
 from pathlib import Path
 
-RELEASE = "0.7.0"
+RELEASE = "0.8.0.dev0"
 _ARCHIVED = "$Format:%H$"  # `git archive` puts the commit here (.gitattributes)
 
 

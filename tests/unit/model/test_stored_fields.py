@@ -61,7 +61,7 @@ def test_a_copy_of_a_new_fields_default_is_not_stored() -> None:
 
 
 def test_every_released_level_has_its_list_of_fields() -> None:
-    assert set(RELEASED) >= {1, 2, 3, 4, 5, 6, *range(1, FEATURE_LEVEL)}
+    assert set(RELEASED) >= {1, 2, 3, 4, 5, 6, 7, *range(1, FEATURE_LEVEL)}
 
 
 @pytest.mark.parametrize("option", [None, Option(label="init"), Option(since=2)])
