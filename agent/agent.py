@@ -41,7 +41,6 @@ from agent.metrics.agent_metrics import agent_families, read_agent, usage_reader
 from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
 from agent.proxy.route_watcher import RouteWatcher
-from agent.runtime.oci.standbys import Standbys
 from agent.runtime.runtime import Runtime
 from agent.session.events import RouteFaultsChanged, RoutesAnswered
 from agent.session.manager_session import ManagerSession, SessionPhase
@@ -74,6 +73,7 @@ from covey.wire.channel import Channel
 from covey.wire.metadata import relayed_to_leader
 
 from .tasks.io.file_fetcher import FileFetcher
+from .volumes.standbys import Standbys
 
 RESOLV_CONF_CHECK_S = 5.0  # how often a node looks whether its own name servers have changed
 NETWORK_REMARKS_S = 5.0  # how soon managers learn of network problems on a host

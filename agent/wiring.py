@@ -36,11 +36,9 @@ from agent.network.settings import NetworkSettings
 from agent.paths.path_prober import PathProber
 from agent.proxy.io.haproxy_process import HaproxyProcess
 from agent.proxy.node_proxy import NodeProxy
-from agent.runtime.node_trash import TrashPolicy
 from agent.runtime.oci.docker_socket import GatewaySockets
 from agent.runtime.oci.garbage import mounted_images
 from agent.runtime.oci.oci_runtime import OciRuntime
-from agent.runtime.oci.standbys import snapshot_fault
 from agent.session.description import NOT_TRIED, describe
 from agent.session.manager_session import ManagerSession
 from agent.session.manager_streams import send_membership
@@ -54,6 +52,8 @@ from agent.tunnels.io.tunnelled_networks import TunnelledNetworks
 from agent.tunnels.io.underlay import mtu_of
 from agent.tunnels.node_tunnels import NodeTunnels, TunnelSettings
 from agent.tunnels.tunnels import Tunnels
+from agent.volumes.node_trash import TrashPolicy
+from agent.volumes.standbys import snapshot_fault
 from covey import identity, limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.ids import new_id

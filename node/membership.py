@@ -126,7 +126,7 @@ def forget(state: Path, run: Path) -> None:
             _remove_state(state / folder)
     TrashFolders(state).pin_containers(state / "kept", "leave")
     with logged_cleanup("the standby copies"):
-        from agent.runtime.oci.io.snapshot_folders import pin_standbys  # late, to keep coveyd small
+        from agent.volumes.io.snapshot_folders import pin_standbys  # late, to keep coveyd small
 
         pin_standbys(state, "leave")
     files.remove(bootstrap.path_in(state))

@@ -10,8 +10,8 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import VolumeRecord, is_named, overlaps, written_folders
-from agent.runtime.oci.io.bind_sources import BindSources, require_mounted
+from agent.volumes.io.bind_sources import BindSources, require_mounted
+from agent.volumes.node_volumes import VolumeRecord, is_named, overlaps, written_folders
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
 from covey.io.host_mounts import file_system_of, mounted_types
 from covey.model.names import listed

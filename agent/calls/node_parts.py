@@ -11,12 +11,12 @@ from agent.images.image_collector import ImageCollector
 from agent.images.images import Images
 from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
-from agent.runtime.oci.standbys import Standbys
 from agent.runtime.runtime import Runtime
 from agent.tasks.events import PauseChanged, StopPlanned
 from agent.tasks.io.start_holds import StartHolds
 from agent.tasks.kept_volumes import VolumesToKeep
 from agent.tasks.node_tasks import NodeTasks
+from agent.volumes.standbys import Standbys
 from covey.model.registries import DEFAULTS, RegistrySettings
 
 from .node_events import NodeEvents

@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 
 from agent.proxy.proxy import Proxy
-from agent.runtime.oci.io.bind_sources import BindSources
+from agent.volumes.io.bind_sources import BindSources
 from covey import limits
 from covey.archives.listing import listing_of
 from covey.model.specs import Mount

@@ -6,8 +6,8 @@ from collections.abc import AsyncGenerator, Collection, Iterable, Mapping
 from contextlib import aclosing
 
 from agent.images.collection import used_images
-from agent.runtime.node_trash import Disposal
-from agent.runtime.oci.standbys import Standbys
+from agent.volumes.node_trash import Disposal
+from agent.volumes.standbys import Standbys
 from covey.errors import FailedPrecondition
 from covey.model.names import listed
 from covey.v1.node_calls_pb2 import NodeCallResponse

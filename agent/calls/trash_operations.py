@@ -6,8 +6,8 @@ import asyncio
 import time
 from collections.abc import AsyncGenerator, Collection, Sequence
 
-from agent.runtime.node_trash import Disposal
 from agent.runtime.runtime import ContainerState
+from agent.volumes.node_trash import Disposal
 from covey.errors import CoveyError
 from covey.trash.entries import TrashedFiles
 from covey.v1.node_calls_pb2 import NodeCallResponse

@@ -9,8 +9,8 @@ from functools import partial
 from uuid import uuid4
 
 from agent.images.selection import has_labels
-from agent.runtime.node_trash import Disposal, Eviction
-from agent.runtime.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeLost, VolumeRecord, check_receives
+from agent.volumes.node_trash import Disposal, Eviction
+from agent.volumes.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeLost, VolumeRecord, check_receives
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound
 from covey.io.waiting import Poll
 from covey.model.names import listed, node_name

@@ -4,12 +4,12 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from agent.runtime.node_volumes import volume_names
 from agent.runtime.runtime import ContainerState
 from agent.tasks.lifecycle import ContainerPhase, Goal
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.one_offs import runs_by_owner
 from agent.tasks.task_record import TaskRecord
+from agent.volumes.node_volumes import volume_names
 from covey.errors import CoveyError
 from covey.model.names import task_name
 from covey.model.objects import Node

@@ -10,14 +10,14 @@ from typing import NamedTuple, Protocol
 from msgspec import Struct
 
 from agent.audit_result import AuditResult
+from agent.volumes.node_trash import Disposal, NodeTrash
+from agent.volumes.node_volumes import NodeVolumes
 from covey.errors import InvalidArgument
 from covey.model.log_limits import LogLimits
 from covey.model.log_origin import LogOrigin
 from covey.model.specs import ContainerSpec, Device, Mount, Resources
 
 from .capabilities import DEFAULT_CAPABILITIES
-from .node_trash import Disposal, NodeTrash
-from .node_volumes import NodeVolumes
 
 HOST_NETNS = "host"
 """Used instead of a path: the container shares the node's network namespace."""

@@ -7,7 +7,7 @@ import logging
 import time
 from collections.abc import Callable
 
-from agent.runtime.node_volumes import NodeVolumes
+from agent.volumes.node_volumes import NodeVolumes
 from covey import limits
 from covey.errors import Unavailable
 from covey.io.logs import RepeatFilter

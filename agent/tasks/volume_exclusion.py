@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import volume_names
+from agent.volumes.node_volumes import volume_names
 from covey import limits
 from covey.derived.database_servers import OWN_VOLUMES, database_server, writable_mounts
 from covey.model.names import container_name

@@ -26,7 +26,7 @@ import time
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from agent.runtime.oci.io import volume_files
+from agent.volumes.io import volume_files
 from devcluster.images import oci_layout
 from tests.support.data import odd_tree
 from tests.support.waiting import wait_until

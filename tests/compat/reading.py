@@ -14,10 +14,10 @@ from agent.dns.io.persistence import Persistence
 from agent.images.blobs import BlobStore
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.io.kept_store import KeptStore
-from agent.runtime.oci.io.trash import Trash
-from agent.runtime.oci.volumes import Volumes
 from agent.tasks.io.database import Database
 from agent.tunnels.io import keys as tunnel_keys
+from agent.volumes.io.trash import Trash
+from agent.volumes.volumes import Volumes
 from covey.model import node_config
 from covey.model.objects import KINDS
 from covey.trash.folders import TrashFolders

@@ -16,7 +16,6 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from agent.audit_result import AuditResult
-from agent.runtime.node_volumes import volume_names
 from agent.runtime.runtime import (
     Command,
     CommandNotStarted,
@@ -30,6 +29,7 @@ from agent.runtime.runtime import (
     MountedPath,
     ObservedContainer,
 )
+from agent.volumes.node_volumes import volume_names
 from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.model.audit import Finding

@@ -10,9 +10,9 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from agent.runtime.node_trash import TrashPolicy
-from agent.runtime.node_volumes import SetAside, VolumeRecord, check_receives, is_named
 from agent.runtime.runtime import Container
+from agent.volumes.node_trash import TrashPolicy
+from agent.volumes.node_volumes import SetAside, VolumeRecord, check_receives, is_named
 from covey.errors import AlreadyExists, Conflict, NotFound
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.volumes import is_shared

@@ -7,7 +7,6 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager, asyn
 from pathlib import Path
 
 from agent.audit_result import AuditResult
-from agent.runtime.node_volumes import NodeVolumes
 from agent.runtime.runtime import (
     Command,
     CommandSession,
@@ -19,6 +18,7 @@ from agent.runtime.runtime import (
     ObservedContainer,
     Runtime,
 )
+from agent.volumes.node_volumes import NodeVolumes
 
 
 class FaultyRuntime:

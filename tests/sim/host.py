@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import ImageConfig, ImageHealthcheck, LocalImage
 from agent.network.networks import Sandbox
-from agent.runtime.node_volumes import volume_names
 from agent.runtime.runtime import ContainerState, ExecResult, Exit, ObservedContainer
 from agent.tasks import events as task_events
 from agent.tasks.events import ActionFailure, FailureKind
 from agent.tasks.io.action_runner import _to_failure
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.task_files import FetchedFile
+from agent.volumes.node_volumes import volume_names
 from covey.errors import CoveyError, Unavailable
 from covey.model.objects import MountInspection
 from manager.control.files.references import fetch_content

@@ -21,6 +21,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from agent.audit_result import AuditResult
+from agent.mounts import mount_table, unescape
 from covey.ids import LENGTH
 from covey.model.audit import Finding
 from covey.trash.folders import TRASH
@@ -28,7 +29,6 @@ from covey.trash.folders import TRASH
 from . import cgroups
 from .bundle import Bundle
 from .cgroups import CgroupHierarchy
-from .mounts import mount_table, unescape
 
 # An id within a cgroup's name. A part of a longer word is no id of ours: other engines have longer ids.
 _ID = re.compile(rf"(?<![0-9a-z])[0-9a-z]{{{LENGTH}}}(?![0-9a-z])")

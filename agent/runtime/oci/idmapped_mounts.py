@@ -16,6 +16,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from agent.mounts import mount, mount_overlay, unmount
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.io.user_namespaces import (
@@ -29,7 +30,6 @@ from covey.io.user_namespaces import (
 )
 
 from .bundle import Bundle
-from .mounts import mount, mount_overlay, unmount
 from .spec import INIT_TARGET, BoundMount
 
 _OPEN_TREE, _MOVE_MOUNT, _MOUNT_SETATTR = 428, 429, 442  # the same on all architectures

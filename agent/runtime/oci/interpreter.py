@@ -10,10 +10,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from agent.open_in_root import open_in_root, read_bytes_in_root
 from agent.runtime.runtime import CommandNotStarted, Container
 from covey.model.one_offs import NO_COMMAND
-
-from .open_in_root import open_in_root, read_bytes_in_root
 
 _HEAD_BYTES = 4096  # of a program; linkers put the loader's name there
 _ELF_64 = b"\x7fELF\x02\x01"  # little-endian, as all hosts are

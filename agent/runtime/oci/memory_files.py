@@ -11,10 +11,10 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from agent.mounts import mount, unmount
 from agent.runtime.runtime import ContainerFile
 from covey import limits
 
-from .mounts import mount, unmount
 from .spec import BoundMount
 
 _PAGE_BYTES_MAX = 64 * 1024  # on some ARM kernels

@@ -15,8 +15,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from agent.audit_result import AuditResult
-from agent.runtime.node_trash import Disposal, TrashPolicy
-from agent.runtime.node_volumes import volume_names
+from agent.mounts import unmount
 from agent.runtime.runtime import (
     Command,
     CommandNotStarted,
@@ -29,6 +28,15 @@ from agent.runtime.runtime import (
     FileChange,
     ObservedContainer,
 )
+from agent.volumes.io.bind_sources import BindSources, require_mounted
+from agent.volumes.io.trash import Trash
+from agent.volumes.io.volume_mounts import VolumeMounts
+from agent.volumes.node_trash import Disposal, TrashPolicy
+from agent.volumes.node_volumes import volume_names
+from agent.volumes.snapshot_volumes import SnapshotVolumes
+from agent.volumes.standbys import Standbys
+from agent.volumes.volume_records import VolumeRecords
+from agent.volumes.volumes import Volumes
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.cleanup import clean_up, logged_cleanup
@@ -45,7 +53,6 @@ from .garbage import ContainerPaths, LiveContainer, Rootfs, audit_garbage, find_
 from .host_info import HostInfo, probe_host
 from .idmapped_mounts import remove_staged, unmount_staged
 from .io.attach_socket import attached
-from .io.bind_sources import BindSources, require_mounted
 from .io.conmon import conmon_argv, explain, launch, not_created, record_created, reopen_log, start_by_fifo
 from .io.container_exit import container_exit, open_process, outlives_conmon
 from .io.container_facts import read_facts, read_notes, volumes_of
@@ -58,18 +65,11 @@ from .io.log_rotation import rotate_logs
 from .io.programs import OciPrograms
 from .io.shutdown_order import ShutdownOrder
 from .io.trace_remover import TraceRemover
-from .io.trash import Trash
 from .io.volume_holders import VolumeHolders
-from .io.volume_mounts import VolumeMounts
 from .memory_files import MemoryFiles
-from .mounts import unmount
 from .preparation import Preparation, check_id
 from .runtime_errors import has_ended_before_start
 from .secret_variables import withdraw_values
-from .snapshot_volumes import SnapshotVolumes
-from .standbys import Standbys
-from .volume_records import VolumeRecords
-from .volumes import Volumes
 
 CONTAINER_STARTS_AT_ONCE = 4  # more would wait for each other, because of the kernel's mount and cgroup locks
 

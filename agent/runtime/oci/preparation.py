@@ -15,8 +15,12 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import volume_names
+from agent.mounts import LAYERS_MAX, mount_of, mount_overlay
+from agent.open_in_root import directory_in_root, link_in_root, read_in_root
 from agent.runtime.runtime import HOST_NETNS, Container
+from agent.volumes.io.volume_mounts import VolumeMounts
+from agent.volumes.node_volumes import volume_names
+from agent.volumes.volumes import Volumes
 from covey import limits
 from covey.errors import AlreadyExists, InvalidArgument, Unavailable
 from covey.io.unix_socket import is_served
@@ -32,16 +36,12 @@ from .host_info import HostInfo
 from .idmapped_mounts import StagedMounts
 from .io.apparmor import UNCONFINED, AppArmor
 from .io.programs import find_init
-from .io.volume_mounts import VolumeMounts
 from .memory_files import MemoryFiles
-from .mounts import LAYERS_MAX, mount_of, mount_overlay
 from .node_hosts import with_node_hosts
-from .open_in_root import directory_in_root, link_in_root, read_in_root
 from .seccomp import compile_default, compile_profile
 from .secret_variables import write_specification
 from .spec import BoundMount, clamped, specification
 from .users import ContainerUser, resolve_user
-from .volumes import Volumes
 
 _log = logging.getLogger(__name__)
 _ID = re.compile(r"[a-z0-9][a-z0-9_.-]{0,63}")

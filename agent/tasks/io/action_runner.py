@@ -15,7 +15,6 @@ from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import Images, LocalImage
 from agent.logs.forwarding.forwarder import LogForwarder
 from agent.network.networks import Networks, Sandbox
-from agent.runtime.node_volumes import VolumeLost
 from agent.runtime.runtime import CommandNotStarted, ExecResult, Exit, Runtime
 from agent.tasks.container_files import hosts_file, own_addresses
 from agent.tasks.events import (
@@ -47,6 +46,7 @@ from agent.tasks.events import (
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.table_queue import ApplyUpdate, UpdateApplied
 from agent.tasks.task_files import FetchedFile, WantedFile
+from agent.volumes.node_volumes import VolumeLost
 from covey import limits
 from covey.errors import (
     AlreadyExists,

@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
-from agent.runtime.oci.mounts import unescape
+from agent.mounts import unescape
 from covey.io.rooted_paths import mount_id, open_below
 
 _NAMED_BY_SERVER = ("nfs", "nfs4", "cifs", "smb3")  # each mount of one export may have another device number

@@ -16,7 +16,7 @@ from uuid import uuid4
 
 import pytest
 
-from agent.runtime.oci.io.subvolumes import total_and_free
+from agent.volumes.io.subvolumes import total_and_free
 from devcluster import nodes, queries
 from devcluster.fabric import Fabric
 from devcluster.slow_links import SlowLink

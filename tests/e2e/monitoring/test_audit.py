@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.oci.mounts import mount
+from agent.mounts import mount
 from devcluster import namespaces, nodes
 from tests.support.clusters import traces
 from tests.support.clusters.dev_cluster import DevCluster

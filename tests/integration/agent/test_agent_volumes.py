@@ -10,8 +10,8 @@ from msgspec.structs import replace
 import covey.wire  # noqa: F401  before grpc
 from agent.calls.node_events import NodeEvents
 from agent.images.image_collector import ImageCollector
-from agent.runtime.node_volumes import VolumeRecord
 from agent.tasks.io.database import KEPT_VOLUMES
+from agent.volumes.node_volumes import VolumeRecord
 from covey import docker_json, limits
 from covey.client.volumes import NodeVolume, volume_from
 from covey.errors import Unavailable

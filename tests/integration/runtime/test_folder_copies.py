@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.node_trash import TrashPolicy
-from agent.runtime.oci.copying_volumes import CopyingVolumes
-from agent.runtime.oci.io.trash import Trash
-from agent.runtime.oci.io.volume_mounts import VolumeMounts
-from agent.runtime.oci.volume_records import VolumeRecords
-from agent.runtime.oci.volumes import Volumes
 from agent.runtime.runtime import Container
+from agent.volumes.copying_volumes import CopyingVolumes
+from agent.volumes.io.trash import Trash
+from agent.volumes.io.volume_mounts import VolumeMounts
+from agent.volumes.node_trash import TrashPolicy
+from agent.volumes.volume_records import VolumeRecords
+from agent.volumes.volumes import Volumes
 from covey.errors import AlreadyExists, Conflict
 from covey.model.specs import Mount
 from covey.model.states import MountKind

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from agent.runtime.node_trash import TrashPolicy
-from agent.runtime.node_volumes import VolumeRecord
-from agent.runtime.oci import stored_volumes
-from agent.runtime.oci.io.volume_program import VolumeFault, work_on_files
+from agent.volumes import stored_volumes
+from agent.volumes.io.volume_program import VolumeFault, work_on_files
+from agent.volumes.node_trash import TrashPolicy
+from agent.volumes.node_volumes import VolumeRecord
 from covey.errors import CoveyError
 from covey.trash.entries import TrashKind, TrashNote
 from covey.trash.folders import FILES, TrashFolders

@@ -13,10 +13,10 @@ from msgspec.structs import replace
 
 from agent.disk_watcher import DiskWatcher
 from agent.mount_watcher import MountWatcher
-from agent.runtime.node_volumes import VolumeLost, VolumeRecord
-from agent.runtime.oci.mounts import BIND_RECURSIVE, mount, unmount
-from agent.runtime.oci.used_volumes import UsedVolumes
-from agent.runtime.oci.volume_records import VolumeRecords
+from agent.mounts import BIND_RECURSIVE, mount, unmount
+from agent.volumes.node_volumes import VolumeLost, VolumeRecord
+from agent.volumes.used_volumes import UsedVolumes
+from agent.volumes.volume_records import VolumeRecords
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io import host_mounts
 from covey.io.host_mounts import HostMounts, NotMounted

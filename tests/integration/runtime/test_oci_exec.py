@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from agent.runtime.oci import mounts
+from agent import mounts
 from agent.runtime.runtime import Command, ExecResult
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable

@@ -9,9 +9,9 @@ import pytest
 
 from agent.audit.auditor import Auditor
 from agent.audit.known_tasks import known_tasks
+from agent.mounts import mount, unmount
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.garbage import mounted_images
-from agent.runtime.oci.mounts import mount, unmount
 from agent.tasks.lifecycle import ContainerPhase, Goal
 from agent.tasks.task_record import TaskRecord
 from covey.errors import Unavailable

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from agent.mounts import is_mounted, mount, unmount
 from agent.runtime.oci.io.programs import find_init
-from agent.runtime.oci.mounts import is_mounted, mount, unmount
 from covey.io import process
 from covey.model.specs import Mount
 from covey.model.states import MountKind

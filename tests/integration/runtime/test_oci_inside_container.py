@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from agent.runtime.oci.mounts import LAYERS_MAX
-from agent.runtime.oci.open_in_root import read_in_root
+from agent.mounts import LAYERS_MAX
+from agent.open_in_root import read_in_root
 from agent.runtime.runtime import Exit
 from covey.errors import InvalidArgument, Unavailable
 from covey.model.log_limits import LogLimits

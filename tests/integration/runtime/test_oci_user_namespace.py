@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from agent.mounts import mount, unmount
 from agent.runtime.oci.host_info import probe_host
-from agent.runtime.oci.mounts import mount, unmount
 from agent.runtime.runtime import Command, ContainerFile, ExecResult, Owner, SecretVariable
 from covey.errors import FailedPrecondition
 from covey.io import netns

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.oci import mounts
-from agent.runtime.oci.io import mount_volume
+from agent import mounts
 from agent.runtime.oci.oci_runtime import CONTAINER_STARTS_AT_ONCE
+from agent.volumes.io import mount_volume
 from covey import limits
 from covey.errors import InvalidArgument, Unavailable
 from covey.model.specs import Mount

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.oci.io import volume_files
 from agent.runtime.oci.io.layer_changes import layer_changes
-from agent.runtime.oci.volumes import Volumes
 from agent.runtime.runtime import Container, ContainerState
+from agent.volumes.io import volume_files
+from agent.volumes.volumes import Volumes
 from covey.errors import FailedPrecondition
 from gateway.builds.folders import BuildFolders
 from tests.support.agents.container_bed import ContainerBed

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import NodeVolumes, VolumeRecord
-from agent.runtime.oci import stored_volumes, volume_records
-from agent.runtime.oci.io.volume_program import work_on_files
 from agent.runtime.runtime import Runtime
+from agent.volumes import stored_volumes, volume_records
+from agent.volumes.io.volume_program import work_on_files
+from agent.volumes.node_volumes import NodeVolumes, VolumeRecord
 from covey import limits
 from covey.errors import CoveyError, Unavailable
 from covey.io.host_mounts import mounted_types

@@ -13,14 +13,14 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.node_trash import TrashPolicy
-from agent.runtime.node_volumes import IMPORT, VolumeRecord
-from agent.runtime.oci.io.trash import Trash
-from agent.runtime.oci.io.volume_files import STAGE
-from agent.runtime.oci.io.volume_mounts import VolumeMounts
-from agent.runtime.oci.stored_volumes import StoredVolumes
-from agent.runtime.oci.volume_records import VolumeRecords
-from agent.runtime.oci.volumes import Volumes
+from agent.volumes.io.trash import Trash
+from agent.volumes.io.volume_files import STAGE
+from agent.volumes.io.volume_mounts import VolumeMounts
+from agent.volumes.node_trash import TrashPolicy
+from agent.volumes.node_volumes import IMPORT, VolumeRecord
+from agent.volumes.stored_volumes import StoredVolumes
+from agent.volumes.volume_records import VolumeRecords
+from agent.volumes.volumes import Volumes
 from covey.errors import Conflict, InvalidArgument, NotFound, Unavailable
 from covey.trash.folders import TrashFolders
 from tests.support.faults import interrupted_restore, small_disk

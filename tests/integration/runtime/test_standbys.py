@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.node_trash import TrashPolicy
-from agent.runtime.node_volumes import VolumeLost, VolumeRecord
 from agent.runtime.oci import cgroups
-from agent.runtime.oci.io import subvolumes
-from agent.runtime.oci.io.snapshot_folders import pin_standbys
+from agent.volumes.io import subvolumes
+from agent.volumes.io.snapshot_folders import pin_standbys
+from agent.volumes.node_trash import TrashPolicy
+from agent.volumes.node_volumes import VolumeLost, VolumeRecord
 from covey import limits
 from covey.errors import (
     AlreadyExists,

@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.node_volumes import VolumeRecord
-from agent.runtime.oci import mounts
+from agent import mounts
 from agent.runtime.oci.bundle import Bundle
-from agent.runtime.oci.io import volume_files, volume_program
-from agent.runtime.oci.stored_volumes import StoredVolumes
+from agent.volumes.io import volume_files, volume_program
+from agent.volumes.node_volumes import VolumeRecord
+from agent.volumes.stored_volumes import StoredVolumes
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, CoveyError, FailedPrecondition, InvalidArgument, Unavailable
 from covey.model.specs import Mount

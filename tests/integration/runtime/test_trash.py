@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.node_trash import TrashPolicy
-from agent.runtime.node_volumes import VolumeRecord
-from agent.runtime.oci.stored_volumes import StoredVolumes
 from agent.runtime.runtime import Container, Owner
+from agent.volumes.node_trash import TrashPolicy
+from agent.volumes.node_volumes import VolumeRecord
+from agent.volumes.stored_volumes import StoredVolumes
 from covey.io.waiting import cancel_and_wait
 from covey.model.specs import Mount
 from covey.model.states import MountKind

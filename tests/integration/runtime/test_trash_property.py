@@ -14,7 +14,7 @@ from random import Random
 
 import pytest
 
-from agent.runtime.oci.stored_volumes import StoredVolumes
+from agent.volumes.stored_volumes import StoredVolumes
 from covey.errors import CoveyError
 from covey.trash.entries import TrashedFiles
 from covey.trash.folders import TrashFolders, names_in

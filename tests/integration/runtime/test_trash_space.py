@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.node_trash import TrashPolicy
-from agent.runtime.oci.stored_volumes import StoredVolumes
+from agent.volumes.node_trash import TrashPolicy
+from agent.volumes.stored_volumes import StoredVolumes
 from covey.errors import InvalidArgument
 from covey.io.waiting import cancel_and_wait
 from tests.support.faults import small_disk

@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from agent.runtime.node_trash import TrashPolicy
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.host_info import HostInfo, probe_host
 from agent.runtime.oci.idmapped_mounts import remove_staged
 from agent.runtime.oci.oci_runtime import OciRuntime
 from agent.runtime.runtime import Container
+from agent.volumes.node_trash import TrashPolicy
 from covey.io import process
 from covey.io.process import require_program
 from covey.model.specs import ContainerSpec, Mount

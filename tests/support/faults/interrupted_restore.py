@@ -39,13 +39,13 @@ def be_agent(directory: Path, work: str, fault: str, step: int) -> None:
     import asyncio
     from contextlib import suppress
 
-    from agent.runtime.node_trash import TrashPolicy
-    from agent.runtime.oci.io import volume_files
-    from agent.runtime.oci.io.trash import Trash
-    from agent.runtime.oci.io.volume_mounts import VolumeMounts
-    from agent.runtime.oci.stored_volumes import StoredVolumes
-    from agent.runtime.oci.volume_records import VolumeRecords
-    from agent.runtime.oci.volumes import Volumes
+    from agent.volumes.io import volume_files
+    from agent.volumes.io.trash import Trash
+    from agent.volumes.io.volume_mounts import VolumeMounts
+    from agent.volumes.node_trash import TrashPolicy
+    from agent.volumes.stored_volumes import StoredVolumes
+    from agent.volumes.volume_records import VolumeRecords
+    from agent.volumes.volumes import Volumes
     from covey.errors import CoveyError
 
     async def archive() -> AsyncIterator[bytes]:

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from agent.calls.kept_collector import KeptCollector
 from agent.calls.node_events import NodeEvents
-from agent.runtime.node_trash import TrashPolicy
 from agent.runtime.oci.io.kept_store import KeptStore
-from agent.runtime.oci.io.trash import Trash
+from agent.volumes.io.trash import Trash
+from agent.volumes.node_trash import TrashPolicy
 from covey.io.waiting import cancel_and_wait
 from covey.model.assignments import Assignments
 from covey.model.objects import ClusterVersion, Task

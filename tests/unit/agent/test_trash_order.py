@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from agent.runtime.node_trash import Space, choose_for_space, next_eviction
+from agent.volumes.node_trash import Space, choose_for_space, next_eviction
 from covey import limits
 from covey.trash.entries import TrashedFiles, TrashKind, TrashNote
 

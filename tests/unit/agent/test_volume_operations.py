@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from agent.calls.node_parts import NodeParts
 from agent.calls.received_call import ReceivedCall
 from agent.calls.volume_operations import VolumeOperations
-from agent.runtime.node_trash import TrashPolicy
 from agent.runtime.runtime import Container
 from agent.tasks.events import AssignmentsReceived
+from agent.volumes.node_trash import TrashPolicy
 from covey.client.volume_restores import not_kept_warnings
 from covey.client.volumes import volume_from
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable

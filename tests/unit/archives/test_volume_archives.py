@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from agent.runtime.oci.io import volume_files
+from agent.volumes.io import volume_files
 from covey import limits
 from covey.archives import tar_headers
 from covey.archives.digest import ArchiveDigest

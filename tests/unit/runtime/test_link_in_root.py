@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.oci.open_in_root import link_in_root
+from agent.open_in_root import link_in_root
 from covey.errors import InvalidArgument
 
 

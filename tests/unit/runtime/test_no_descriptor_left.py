@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.oci.io import conmon, volume_program
+from agent.runtime.oci.io import conmon
 from agent.runtime.oci.io.command_streams import CommandStreams
+from agent.volumes.io import volume_program
 from covey.io import process
 from tests.support.processes.descriptors import open_files
 

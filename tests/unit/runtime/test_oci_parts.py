@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from agent.logs.log_files import LogFiles
+from agent.open_in_root import directory_in_root, read_in_root
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.bundle import Bundle, ContainerRecord, RecordedPhase
 from agent.runtime.oci.cgroups import CgroupHierarchy, CgroupLayout
 from agent.runtime.oci.host_info import process_start
 from agent.runtime.oci.io import log_rotation
 from agent.runtime.oci.io.conmon import explain
-from agent.runtime.oci.open_in_root import directory_in_root, read_in_root
 from agent.runtime.oci.users import ContainerUser, resolve_user
 from agent.runtime.runtime import CommandNotStarted
 from agent.session.messages import LogSelection

@@ -4,8 +4,8 @@ import errno
 
 import pytest
 
-from agent.runtime.oci.io.mount_volume import MountCall, mount_calls, resolve
-from agent.runtime.oci.io.volume_mounts import usual_cause
+from agent.volumes.io.mount_volume import MountCall, mount_calls, resolve
+from agent.volumes.io.volume_mounts import usual_cause
 from covey.model.volumes import mounted_type, options_fault
 
 NAMES = {"files": "10.1.0.9", "10.1.0.5": "10.1.0.5"}

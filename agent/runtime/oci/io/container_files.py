@@ -16,8 +16,8 @@ from typing import ParamSpec
 
 import msgspec
 
+from agent.mounts import BIND_RECURSIVE, link_layers, mount, mount_layers, mount_overlay, unmount
 from agent.runtime.oci.bundle import Bundle
-from agent.runtime.oci.mounts import BIND_RECURSIVE, link_layers, mount, mount_layers, mount_overlay, unmount
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io.host_mounts import HostMounts
 from covey.io.rooted_paths import open_below

@@ -24,11 +24,11 @@ from typing import Any
 
 import msgspec
 
+from agent.open_in_root import read_in_root
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.command_spec import check_process, command_process, container_process
 from agent.runtime.oci.host_info import HostInfo
-from agent.runtime.oci.open_in_root import read_in_root
 from agent.runtime.oci.runtime_errors import (
     error_message,
     is_bad_directory,

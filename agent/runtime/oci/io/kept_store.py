@@ -18,11 +18,12 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from agent.runtime.node_trash import Disposal
-from agent.runtime.node_volumes import NodeVolumes, VolumeRecord
 from agent.runtime.oci.bundle import Bundle, ContainerNotes
 from agent.runtime.oci.container_handle import ContainerHandle
 from agent.runtime.runtime import Container, ContainerFacts, ContainerRun, FileChange, KeptContainer, Owner
+from agent.volumes.io.trash import Trash
+from agent.volumes.node_trash import Disposal
+from agent.volumes.node_volumes import NodeVolumes, VolumeRecord
 from covey import limits
 from covey.errors import NotFound, Unavailable
 from covey.io.files import sync_directory, write_atomic
@@ -37,7 +38,6 @@ from .container_facts import StoredSpecification, facts_of, read_facts, read_not
 from .container_files import files_of_kept, files_of_running
 from .kept_logs import keep_log, kept_logs
 from .layer_changes import has_written_files, layer_changes
-from .trash import Trash
 
 _log = logging.getLogger(__name__)
 _FILE = "kept.json"

@@ -5,21 +5,21 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from agent.runtime.node_trash import Disposal
+from agent.mounts import unmount
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.host_info import HostInfo
 from agent.runtime.oci.idmapped_mounts import remove_staged
 from agent.runtime.oci.memory_files import MemoryFiles
-from agent.runtime.oci.mounts import unmount
+from agent.volumes.io.trash import Trash
+from agent.volumes.io.volume_mounts import VolumeMounts
+from agent.volumes.node_trash import Disposal
 from covey.errors import Unavailable
 from covey.io.cleanup import clean_up, remove_or_move
 from covey.trash.folders import VOLUME
 
 from .programs import OciPrograms
 from .task_volumes import anonymous_volumes
-from .trash import Trash
-from .volume_mounts import VolumeMounts
 
 _CLEAN_UP_TRIES = 50
 _CLEAN_UP_PAUSE_S = 0.02

@@ -10,13 +10,13 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import VolumeRecord
 from agent.runtime.runtime import Container
 from covey.errors import AlreadyExists, Unavailable
 from covey.model.assignments import VolumeReport
 
 from .folder_copies import FolderCopies
 from .io.volume_program import VolumeFault, measure, pack
+from .node_volumes import VolumeRecord
 from .stored_volumes import StoredVolumes
 
 _COPYING = "filled from a folder"

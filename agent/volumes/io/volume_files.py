@@ -31,7 +31,7 @@ from functools import partial
 from typing import BinaryIO, TextIO
 
 if __name__ == "__main__":  # with -I and -S, Python finds only the standard library
-    sys.path.append(os.path.normpath(f"{__file__}/../../../../.."))
+    sys.path.append(os.path.normpath(f"{__file__}/../../../.."))
 
 from covey.archives import attributes
 from covey.archives.digest import ArchiveDigest

@@ -12,10 +12,11 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import VolumeRecord
 from covey.io import files
 from covey.io.logs import RepeatFilter
 from covey.model.volumes import is_volume_name
+
+from .node_volumes import VolumeRecord
 
 _log = logging.getLogger(__name__)
 

@@ -10,8 +10,9 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from agent.runtime.node_trash import Disposal, Eviction, Space, TrashPolicy, choose_for_space, next_eviction
 from agent.runtime.oci.bundle import Bundle
+from agent.runtime.oci.io.task_volumes import anonymous_volumes
+from agent.volumes.node_trash import Disposal, Eviction, Space, TrashPolicy, choose_for_space, next_eviction
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.cleanup import clean_up
 from covey.io.logs import RepeatFilter
@@ -21,7 +22,6 @@ from covey.trash.entries import TrashedFiles, TrashKind, TrashNote
 from covey.trash.folders import FILES, TrashFolders, hide, is_disk_full
 
 from .disk_room import disk_of, shortage, shortage_text, space_of
-from .task_volumes import anonymous_volumes
 from .volume_program import VolumeFault, measure, work_on_files
 
 TURNED_OFF = "the trash is turned off"

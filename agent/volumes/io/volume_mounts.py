@@ -20,8 +20,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from weakref import WeakValueDictionary
 
-from agent.runtime.oci.mounts import BIND_RECURSIVE, is_mounted, mount
-from agent.runtime.oci.open_in_root import directory_in_root
+from agent.mounts import BIND_RECURSIVE, is_mounted, mount
+from agent.open_in_root import directory_in_root
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import InvalidArgument

@@ -29,15 +29,8 @@ from uuid import uuid4
 
 from msgspec.structs import replace
 
-from agent.runtime.node_trash import Disposal
-from agent.runtime.node_volumes import (
-    IMPORT,
-    SetAside,
-    VolumeLost,
-    VolumeRecord,
-    check_receives,
-    volume_names,
-)
+from agent.mounts import is_mounted
+from agent.runtime.oci.io.layer_changes import remove_whiteouts
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
@@ -50,13 +43,20 @@ from covey.model.volumes import bound_directory, mounted_type
 from covey.trash.entries import TrashedFiles, TrashKind
 from covey.trash.folders import VOLUME, is_same_mount, names_in
 
-from .io.layer_changes import remove_whiteouts
 from .io.trash import Trash
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
 from .io.volume_program import VolumeFault, digest, measure, pack, unpack, work_on_files
 from .io.volume_trash import plan_exchange, removal_note, replaced_note
-from .mounts import is_mounted
+from .node_trash import Disposal
+from .node_volumes import (
+    IMPORT,
+    SetAside,
+    VolumeLost,
+    VolumeRecord,
+    check_receives,
+    volume_names,
+)
 from .volume_records import VolumeRecords
 from .volumes import UNWRITTEN, Volumes
 

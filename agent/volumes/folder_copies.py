@@ -14,10 +14,11 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import is_named, overlaps, written_folders
 from agent.runtime.runtime import Container
 from covey.errors import Conflict
 from covey.io import files
+
+from .node_volumes import is_named, overlaps, written_folders
 
 _log = logging.getLogger(__name__)
 

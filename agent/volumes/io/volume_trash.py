@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import VolumeRecord
-from agent.runtime.oci.volumes import DATA_ID, UNWRITTEN, Volumes
+from agent.volumes.node_volumes import VolumeRecord
+from agent.volumes.volumes import DATA_ID, UNWRITTEN, Volumes
 from covey.io import files
 from covey.trash.entries import UNSENT_CAUSE, TrashKind, TrashNote
 from covey.trash.folders import names_in

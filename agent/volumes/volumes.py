@@ -17,13 +17,13 @@ from pathlib import Path
 
 import msgspec
 
+from agent.open_in_root import directory_in_root
 from covey.errors import InvalidArgument, Unavailable
 from covey.io.files import write_atomic
 from covey.io.trees import remove_tree, walk_tree
 from covey.model.volumes import is_volume_name
 
 from .io import subvolumes
-from .open_in_root import directory_in_root
 
 UNFILLED = "unfilled"
 UNWRITTEN = "unwritten"  # exists from a restore until a container gets write access

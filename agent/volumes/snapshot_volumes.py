@@ -16,7 +16,8 @@ from uuid import uuid4
 
 import msgspec
 
-from agent.runtime.node_volumes import VolumeLost, VolumeRecord, is_named, volume_names
+from agent.mounts import mount_table
+from agent.runtime.oci.io.volume_holders import VolumeHolders
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
@@ -29,10 +30,9 @@ from .io import subvolumes
 from .io.snapshot_folders import SnapshotNote
 from .io.trash import Trash
 from .io.volume_files import needs_copy
-from .io.volume_holders import VolumeHolders
 from .io.volume_mounts import VolumeMounts
 from .io.volume_program import work_on_files
-from .mounts import mount_table
+from .node_volumes import VolumeLost, VolumeRecord, is_named, volume_names
 from .volume_records import VolumeRecords
 from .volumes import DATA_ID, Volumes
 

@@ -28,8 +28,7 @@ from uuid import uuid4
 import msgspec
 from msgspec.structs import replace
 
-from agent.runtime.node_trash import Disposal
-from agent.runtime.node_volumes import VolumeLost, VolumeRecord, is_named
+from agent.mounts import mount_table
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
@@ -53,7 +52,8 @@ from covey.model.volumes import (
 
 from .io.bind_sources import require_mounted
 from .io.volume_files import STAGE
-from .mounts import mount_table
+from .node_trash import Disposal
+from .node_volumes import VolumeLost, VolumeRecord, is_named
 from .used_volumes import UsedVolumes
 from .volumes import UNFILLED, UNWRITTEN, Volumes
 

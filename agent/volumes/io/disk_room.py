@@ -5,7 +5,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from agent.runtime.node_trash import Space
+from agent.volumes.node_trash import Space
 from covey.io.trees import walk_tree
 
 from .subvolumes import is_subvolume

@@ -19,8 +19,6 @@ from uuid import uuid4
 
 from msgspec.structs import replace
 
-from agent.runtime.node_trash import Disposal
-from agent.runtime.node_volumes import check_receives
 from covey import limits
 from covey.errors import (
     AlreadyExists,
@@ -48,6 +46,8 @@ from .io import subvolumes
 from .io.snapshot_folders import DATA, CommittedSnapshot, SnapshotFolders, SnapshotNote, delete_folder
 from .io.snapshot_streams import SnapshotStreams
 from .io.trash import Trash
+from .node_trash import Disposal
+from .node_volumes import check_receives
 from .snapshot_volumes import SnapshotVolumes
 
 _SPACE_CHECK_S = 1.0

@@ -1,0 +1,20 @@
+"""The data of a node: its volumes, their snapshots and standbys, and the trash.
+
+`node_volumes.py` and `node_trash.py` have the interfaces. The runtime puts the parts together, and tells them which
+containers use a volume. This package starts no container.
+
+* `volumes.py` has the directories under `STATE/volumes`, and `volume_records.py` what is known of each volume.
+  `used_volumes.py` remembers which have had data, so that their loss is noticed.
+* `stored_volumes.py` creates, removes, backs up and restores volumes for people. `io/volume_files.py` reads and writes
+  their files in a process of its own.
+* `copying_volumes.py` adds copies of folders, and `folder_copies.py` remembers which of those are current.
+* `snapshot_volumes.py` makes subvolumes of volumes. `standbys.py` takes, sends and receives their snapshots, with
+  `io/snapshot_folders.py`, `io/snapshot_streams.py` and `io/subvolumes.py`.
+* `io/trash.py` takes removed and replaced data, and deletes it later. `covey/trash` has its layout on disk.
+* `io/volume_mounts.py` mounts volumes that have options; `io/bind_sources.py` checks that the disks of binds are there.
+
+Rules:
+
+* Only the trash deletes a user's data.
+* The agent may be killed after any step, and the next one finishes or undoes it.
+"""
