@@ -1,4 +1,4 @@
-"""Mounts and unmounts the overlay of a container.
+"""Mounts and unmounts the overlay of a container and other file systems, and reads the mount table.
 
 One mount(2) takes 0.7 ms; running a program for it would take 25. The option `volatile` (kernel 5.10) skips the sync of
 the upper layer at umount, which takes seconds on a busy disk. It also makes fsync(2) do nothing, so it is not

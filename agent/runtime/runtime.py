@@ -7,15 +7,15 @@ from enum import IntEnum, StrEnum
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from agent.audit_result import AuditResult
 from agent.volumes.node_trash import Disposal, NodeTrash
-from agent.volumes.node_volumes import NodeVolumes
+from agent.volumes.node_volumes import NodeVolumes, VolumeUser
 from covey.errors import InvalidArgument
 from covey.model.log_limits import LogLimits
 from covey.model.log_origin import LogOrigin
-from covey.model.specs import ContainerSpec, Device, Mount, Resources
+from covey.model.specs import ContainerSpec, Device, Resources
 
 from .capabilities import DEFAULT_CAPABILITIES
 
@@ -55,7 +55,7 @@ class Owner(Struct, frozen=True, gc=False):
     is_temporary: bool = False
 
 
-class Container(Struct, frozen=True, kw_only=True):
+class Container(VolumeUser, frozen=True, kw_only=True):
     """Everything that a runtime needs to run one container.
 
     - `spec`: that of the service, with its templates filled in. Options that reach the runtime as they are (`tty`,
@@ -84,7 +84,6 @@ class Container(Struct, frozen=True, kw_only=True):
     - `strict_confinement`: the default profiles of seccomp and AppArmor refuse what Docker's refuse.
     """
 
-    id: str
     spec: ContainerSpec = ContainerSpec()
     layers: tuple[str, ...]
     args: tuple[str, ...]
@@ -92,7 +91,6 @@ class Container(Struct, frozen=True, kw_only=True):
     cwd: str = "/"
     user: str = ""
     hostname: str = ""
-    mounts: tuple[Mount, ...] = ()
     resources: Resources = Resources()
     capabilities: tuple[str, ...] = DEFAULT_CAPABILITIES
     devices: tuple[Device, ...] = ()
@@ -102,7 +100,7 @@ class Container(Struct, frozen=True, kw_only=True):
     fallback_hosts: str = ""
     network_files_of: str = ""
     pidns: str = ""
-    labels: dict[str, str] = {}
+    labels: dict[str, str] = field(default_factory=dict[str, str])
     stop_signal: str = ""
     log: LogLimits = LogLimits()
     log_origin: LogOrigin | None = None
@@ -111,11 +109,8 @@ class Container(Struct, frozen=True, kw_only=True):
     image_id: str = ""
     exposed_ports: tuple[str, ...] = ()
     entrypoint: tuple[str, ...] = ()
-    service: str = ""
     owner: Owner | None = None
     made_sources: tuple[str, ...] = ()
-    starts_empty: bool = False
-    has_standby: bool = False
     strict_confinement: bool = False
 
 

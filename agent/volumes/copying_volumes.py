@@ -10,13 +10,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from agent.runtime.runtime import Container
 from covey.errors import AlreadyExists, Unavailable
 from covey.model.assignments import VolumeReport
 
 from .folder_copies import FolderCopies
 from .io.volume_program import VolumeFault, measure, pack
-from .node_volumes import VolumeRecord
+from .node_volumes import VolumeRecord, VolumeUser
 from .stored_volumes import StoredVolumes
 
 _COPYING = "filled from a folder"
@@ -37,7 +36,7 @@ class CopyingVolumes(StoredVolumes):
         volumes = (replace(each, copied_from=folders.get(each.name, "")) for each in report.volumes)
         return replace(report, volumes=tuple(volumes))
 
-    async def note_use(self, container: Container) -> None:
+    async def note_use(self, container: VolumeUser) -> None:
         """Call this before a container with any mounts is created."""
         if await self._change(partial(self._copies.note_use, container)):
             self.changed.set()

@@ -14,11 +14,10 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from agent.runtime.runtime import Container
 from covey.errors import Conflict
 from covey.io import files
 
-from .node_volumes import is_named, overlaps, written_folders
+from .node_volumes import VolumeUser, is_named, overlaps, written_folders
 
 _log = logging.getLogger(__name__)
 
@@ -77,7 +76,7 @@ class FolderCopies:
         with self._lock:
             self._store({other: each for other, each in self._entries.items() if other != name})
 
-    def note_use(self, container: Container) -> bool:
+    def note_use(self, container: VolumeUser) -> bool:
         """Note that a container is about to get its mounts. Returns whether an entry has changed."""
         with self._lock:
             if not self._entries:

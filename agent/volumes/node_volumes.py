@@ -12,7 +12,7 @@ from collections.abc import (
     Sequence,
 )
 from pathlib import Path, PurePosixPath
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 from msgspec import Struct
 
@@ -23,6 +23,19 @@ from covey.model.states import MountKind
 from covey.model.volumes import ANONYMOUS_LABEL, REPLACED, VANISHED, bound_directory
 
 from .node_trash import Disposal
+
+
+class VolumeUser(Struct, frozen=True, kw_only=True):
+    """What volumes need to know of a container. `agent.runtime.runtime.Container` describes the fields."""
+
+    id: str
+    mounts: tuple[Mount, ...] = ()
+    service: str = ""
+    starts_empty: bool = False
+    has_standby: bool = False
+
+
+User = TypeVar("User", bound=VolumeUser)
 
 IMPORT = "import"
 """The cause of a restore whose files come from a swarm."""

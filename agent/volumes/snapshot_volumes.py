@@ -17,8 +17,6 @@ from uuid import uuid4
 import msgspec
 
 from agent.mounts import mount_table
-from agent.runtime.oci.io.volume_holders import VolumeHolders
-from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.call_errors import uncancelled
@@ -26,13 +24,14 @@ from covey.io.files import write_atomic
 from covey.trash.folders import is_same_mount
 
 from .copying_volumes import CopyingVolumes
+from .holders import Holders
 from .io import subvolumes
 from .io.snapshot_folders import SnapshotNote
 from .io.trash import Trash
 from .io.volume_files import needs_copy
 from .io.volume_mounts import VolumeMounts
 from .io.volume_program import work_on_files
-from .node_volumes import VolumeLost, VolumeRecord, is_named, volume_names
+from .node_volumes import VolumeLost, VolumeRecord, VolumeUser, is_named, volume_names
 from .volume_records import VolumeRecords
 from .volumes import DATA_ID, Volumes
 
@@ -56,7 +55,7 @@ class SnapshotVolumes(CopyingVolumes):
         records: VolumeRecords,
         mounts: VolumeMounts,
         trash: Trash,
-        holders: VolumeHolders,
+        holders: Holders,
     ) -> None:
         super().__init__(volumes, records, mounts, trash)
         self.holders = holders
@@ -66,7 +65,7 @@ class SnapshotVolumes(CopyingVolumes):
     # --- becoming a subvolume ---
 
     @asynccontextmanager
-    async def starting(self, container: Container) -> AsyncIterator[None]:
+    async def starting(self, container: VolumeUser) -> AsyncIterator[None]:
         """Create a container in this block. Before it, its volumes become subvolumes if they should and can."""
         names, counted = volume_names(container.mounts), Counter[str]()
         written = {

@@ -30,8 +30,6 @@ from uuid import uuid4
 from msgspec.structs import replace
 
 from agent.mounts import is_mounted
-from agent.runtime.oci.io.layer_changes import remove_whiteouts
-from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.call_errors import uncancelled
@@ -48,12 +46,15 @@ from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
 from .io.volume_program import VolumeFault, digest, measure, pack, unpack, work_on_files
 from .io.volume_trash import plan_exchange, removal_note, replaced_note
+from .io.whiteouts import remove_whiteouts
 from .node_trash import Disposal
 from .node_volumes import (
     IMPORT,
     SetAside,
+    User,
     VolumeLost,
     VolumeRecord,
+    VolumeUser,
     check_receives,
     volume_names,
 )
@@ -137,12 +138,12 @@ class StoredVolumes:
         except OSError as error:
             raise Unavailable(f"the volumes cannot be listed: {error}; check the disk of the node") from error
 
-    async def use(self, container: Container) -> Container:
+    async def use(self, container: User) -> User:
         """See `VolumeRecords.use`."""
         await self._resume(*volume_names(container.mounts))
         return await self._change(partial(self._records.use, container))
 
-    async def note_directories(self, container: Container) -> None:
+    async def note_directories(self, container: VolumeUser) -> None:
         """See `VolumeRecords.note_directory`."""
         for name in volume_names(container.mounts):
             with _disk_errors(name, "opened"):
@@ -548,7 +549,7 @@ class StoredVolumes:
             await asyncio.to_thread(HostMounts().require, bound, wait_s=limits.volume_mount_timeout_s)
         mount = _mount_of(volume)
         # Volumes are mounted on behalf of containers, so make one up.
-        user = Container(id=f"volume-{uuid4().hex}", layers=(), args=(), mounts=(mount,))
+        user = VolumeUser(id=f"volume-{uuid4().hex}", mounts=(mount,))
         directory = self._mounts.data(user.id, 0, mount)
         if mounted_type(volume.options) == "tmpfs" and not await asyncio.to_thread(is_mounted, directory):
             raise FailedPrecondition(

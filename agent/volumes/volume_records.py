@@ -29,7 +29,6 @@ import msgspec
 from msgspec.structs import replace
 
 from agent.mounts import mount_table
-from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import files
@@ -53,7 +52,7 @@ from covey.model.volumes import (
 from .io.bind_sources import require_mounted
 from .io.volume_files import STAGE
 from .node_trash import Disposal
-from .node_volumes import VolumeLost, VolumeRecord, is_named
+from .node_volumes import User, VolumeLost, VolumeRecord, is_named
 from .used_volumes import UsedVolumes
 from .volumes import UNFILLED, UNWRITTEN, Volumes
 
@@ -433,7 +432,7 @@ class VolumeRecords:
             made = self._make(replace(volume, used=False), fill)
             self._remember(made.name, made, mounted_types())
 
-    def use(self, container: Container) -> Container:
+    def use(self, container: User) -> User:
         """Create the volumes that a container needs; returns it with their options.
 
         Options of the container's own replace those that the volume had. Raises `Unavailable` for an error of the disk,

@@ -13,7 +13,7 @@ NAME = re.compile(r"_?(format|parse|human)_(bytes|duration|size)s?")
 UNITS = ({"k", "m", "g"}, {"KiB", "MiB"}, {"kB", "MB"}, {"ms", "s"}, {"min", "s"})
 UNITS_IN_A_PATTERN = re.compile(r"\[b?kmg|\bms\|s\b", re.IGNORECASE)
 EXCEPTIONS = {
-    "agent/runtime/oci/io/volume_files.py": "the process that packs volumes does not import the model",
+    "agent/volumes/io/volume_files.py": "the process that packs volumes does not import the model",
     "covey/docker_json/node_containers.py": "Docker's API has the words of Docker",
     "covey/model/log_drivers.py": "it checks options that have no effect; older agents refuse any other form",
 }

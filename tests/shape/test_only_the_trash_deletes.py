@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-THE_TRASH = "agent/runtime/oci/io/trash.py"
+THE_TRASH = "agent/volumes/io/trash.py"
 DELETES = {"remove_tree", "clean_up", "remove_or_move", "delete_hidden", "hide"}
 ALLOWED = {
     "blobs.py: self._partial": "downloads",

@@ -3,8 +3,8 @@
 How a container is created, and where to look:
 
 1. `preparation.py` makes its directory under `STATE/containers` (`bundle.py` names the files). It mounts the overlay of
-   the image's layers (`mounts.py`), prepares volumes (`volumes.py`), looks up the user in the image (`users.py`), and
-   writes the OCI runtime specification (`spec.py`, with `seccomp.py` and `cgroups.py`).
+   the image's layers (`agent/mounts.py`), prepares volumes (`agent/volumes`), looks up the user in the image
+   (`users.py`), and writes the OCI runtime specification (`spec.py`, with `seccomp.py` and `cgroups.py`).
 2. `io/conmon.py` starts conmon. conmon runs `runc create` and stays as the parent of the container: it writes the log,
    notices OOM kills, and saves the exit code, also while no agent is running.
 3. `oci_runtime.py` implements `Runtime`. It starts, signals and watches containers by pidfd. After a restart of the
@@ -15,14 +15,8 @@ Also here:
 * `io/executor.py` runs commands (health checks) in a running container, each in a cgroup of its own. So all processes
   of a command can be killed when it is over, has taken too long, or its agent was killed. `io/process_tree.py` kills
   children before their parents, so that no zombies are left. `runtime_errors.py` reads the runtime's error messages.
-* `stored_volumes.py` creates, removes, backs up and restores volumes for people. `volume_records.py` has what is known of
-  each one, and `io/volume_files.py` reads and writes their files in a process of its own.
-  `used_volumes.py` remembers which have had data, so that their loss is noticed.
-  `copying_volumes.py` adds copies of folders, and `folder_copies.py` remembers which of those are current.
-* `standbys.py` takes, sends and receives snapshots, with `io/snapshot_folders.py`, `io/snapshot_streams.py` and
-  `io/subvolumes.py`. `snapshot_volumes.py` makes subvolumes, and `io/volume_holders.py` freezes their containers.
-* `io/trash.py` takes removed and replaced data, and deletes it later. `covey/trash` has its layout on disk.
-* `io/bind_sources.py` checks that the disks of bind mounts are there; `io/shutdown_order.py` keeps them until tasks stop.
+* `io/volume_holders.py` freezes the containers of a volume for a snapshot.
+* `io/shutdown_order.py` keeps the disks of bind mounts until tasks stop.
 * `devices.py` looks up devices and disks on the host, and `cdi.py` reads the files that describe devices
   (`cdi_yaml.py` those in YAML).
 * `docker_socket.py` decides what a task gets that binds Docker's socket; `command_spec.py` what commands inherit.
@@ -40,8 +34,8 @@ Rules:
 * The agent may be killed after any step. So `remove` works from any unfinished state, and each step is recorded before
   it begins.
 * A pid is valid only together with the process's start time and the boot id.
-* Nothing below a container's root is opened by its plain path. `open_in_root.py` resolves paths as the container would,
-  so a symbolic link in an image cannot lead the agent to files of the host.
+* Nothing below a container's root is opened by its plain path. `agent/open_in_root.py` resolves paths as the container
+  would, so a symbolic link in an image cannot lead the agent to files of the host.
 * Facts about the host (which runtime, which cgroup layout, which limits) are found out once (`host_info.py`). So the
   specification is a pure function.
 """

@@ -64,6 +64,7 @@ from .io.live_changes import freeze, set_limits, thaw
 from .io.log_rotation import rotate_logs
 from .io.programs import OciPrograms
 from .io.shutdown_order import ShutdownOrder
+from .io.task_volumes import ended_volumes
 from .io.trace_remover import TraceRemover
 from .io.volume_holders import VolumeHolders
 from .memory_files import MemoryFiles
@@ -115,10 +116,11 @@ class OciRuntime:
         self._memory_files = MemoryFiles(run_dir / "files")
         volumes = Volumes(self._volumes_dir)
         self.trash = Trash(state_dir, trash_policy)
+        self.trash.volumes_of_ended = partial(ended_volumes, self._containers_dir)
         records = VolumeRecords(volumes, self._volumes_dir)
         self._handles: dict[str, ContainerHandle] = {}
-        holders = VolumeHolders(self._handles, self._host)
-        self.volumes = SnapshotVolumes(volumes, records, self._volume_mounts, self.trash, holders)
+        self._holders = VolumeHolders(self._handles, self._host)
+        self.volumes = SnapshotVolumes(volumes, records, self._volume_mounts, self.trash, self._holders)
         self.standbys = Standbys(self.volumes, self.trash)
         self._preparation = Preparation(
             self._host,
@@ -136,7 +138,7 @@ class OciRuntime:
         by_systemd = self._preparation.by_systemd
         self._programs = OciPrograms(self._host.layout, self._runtime_root, by_systemd=by_systemd)
         self._executor = Executor(
-            self._host, self._programs, self._run_to_completion, self._place_conmon, holders.entering
+            self._host, self._programs, self._run_to_completion, self._place_conmon, self._holders.entering
         )
         parts = (self._programs, self._memory_files, self._volume_mounts)
         self._traces = TraceRemover(
@@ -283,7 +285,7 @@ class OciRuntime:
                 f"container {container_id} is {handle.record.phase}: it cannot be started"
             )
         async with self._slots:
-            await self.volumes.holders.wait_thawed(handle)
+            await self._holders.wait_thawed(handle)
             self._record_phase(handle, RecordedPhase.STARTING)
             await self.kept.note_started(handle)
             fifo = None if handle.record.has_hooks else await self._programs.start_fifo(container_id)

@@ -4,14 +4,12 @@ import asyncio
 import logging
 import shutil
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from agent.runtime.oci.bundle import Bundle
-from agent.runtime.oci.io.task_volumes import anonymous_volumes
 from agent.volumes.node_trash import Disposal, Eviction, Space, TrashPolicy, choose_for_space, next_eviction
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.cleanup import clean_up
@@ -41,6 +39,7 @@ class Trash:
         self.policy = policy or TrashPolicy()
         self.on_evicted: Callable[[TrashedFiles, str], None] = lambda _entry, _reason: None
         self.collect_images: Callable[[], Awaitable[object]] | None = None
+        self.volumes_of_ended: Callable[[str], Iterable[tuple[Path, TrashNote]]] = lambda _container_id: ()
         self._deleting = dict[Path, asyncio.Task[str]]()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._evicting = asyncio.Lock()
@@ -176,7 +175,7 @@ class Trash:
             return [
                 TrashedFiles(volume, 0, replace(note, at_ns=note.ended_ns), volume / "data")
                 for id in container_ids
-                for volume, note in anonymous_volumes(Bundle(self._state / "containers" / id), "task-ended")
+                for volume, note in self.volumes_of_ended(id)
             ]
 
         try:

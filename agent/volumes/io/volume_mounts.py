@@ -22,7 +22,7 @@ from weakref import WeakValueDictionary
 
 from agent.mounts import BIND_RECURSIVE, is_mounted, mount
 from agent.open_in_root import directory_in_root
-from agent.runtime.runtime import Container
+from agent.volumes.node_volumes import VolumeUser
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.io.call_errors import uncancelled
@@ -60,7 +60,7 @@ class VolumeMounts:
         digest = hashlib.sha256(json.dumps(key, sort_keys=True).encode()).hexdigest()
         return self._directory / digest[:32] / "data"
 
-    async def mount(self, container: Container) -> None:
+    async def mount(self, container: VolumeUser) -> None:
         """Mount the volumes of `container` that have options. Raises `InvalidArgument` with the kernel's reason."""
         try:
             for number, volume in enumerate(container.mounts):

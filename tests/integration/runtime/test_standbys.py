@@ -1,13 +1,11 @@
 """Standby copies between two runtimes, on real Btrfs."""
 
 import asyncio
-import functools
 import os
 import struct
 import subprocess
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import aclosing
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
@@ -15,9 +13,7 @@ import pytest
 from agent.runtime.oci import cgroups
 from agent.volumes.io import subvolumes
 from agent.volumes.io.snapshot_folders import pin_standbys
-from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.node_volumes import VolumeLost, VolumeRecord
-from covey import limits
 from covey.errors import (
     AlreadyExists,
     Conflict,
@@ -25,7 +21,6 @@ from covey.errors import (
     FailedPrecondition,
     InvalidArgument,
     NotFound,
-    ResourceExhausted,
     Unavailable,
 )
 from covey.io import netns
@@ -35,6 +30,7 @@ from covey.v1 import standbys_pb2 as pb
 from devcluster.images.oci_layout import LayerEntry
 from tests.support.agents.container_bed import ContainerBed
 from tests.support.data.standby_bed import (
+    MB,
     btrfs_bed,
     data_of,
     demote,
@@ -48,7 +44,10 @@ from tests.support.data.standby_bed import (
     stream_of,
     take,
     task,
+    trashed,
     volumes_of,
+    with_agents,
+    write,
 )
 from tests.support.faults.disk_images import place_for_disks, take_image
 from tests.support.faults.small_disk import immutable, mounted, run
@@ -56,49 +55,7 @@ from tests.support.runs.leftovers import prefix
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
-MB = 1 << 20
 BOTH = ("db", "files")
-
-
-@pytest.fixture
-def a(tmp_path: Path) -> Iterator[ContainerBed]:
-    with btrfs_bed(tmp_path / "a", f"{prefix()}sa", tmp_path / "a.img") as bed:
-        yield bed
-
-
-@pytest.fixture
-def b(tmp_path: Path) -> Iterator[ContainerBed]:
-    with btrfs_bed(tmp_path / "b", f"{prefix()}sb", tmp_path / "b.img") as bed:
-        yield bed
-
-
-def with_agents(test: Callable[..., Awaitable[None]]) -> Callable[..., None]:
-    @functools.wraps(test)
-    def wrapped(**fixtures: object) -> None:
-        beds = [each for each in fixtures.values() if isinstance(each, ContainerBed)]
-
-        async def main() -> None:
-            for each in beds:
-                await each.runtime.open()
-            try:
-                await test(**fixtures)
-            finally:
-                for each in beds:
-                    await each.runtime.close()
-
-        asyncio.run(main())
-
-    return wrapped
-
-
-def write(path: Path, megabytes: int) -> None:
-    with path.open("r+b" if path.exists() else "wb") as file:
-        for _ in range(megabytes):
-            file.write(os.urandom(MB))
-
-
-async def trashed(bed: ContainerBed) -> list[tuple[str, dict[str, str]]]:
-    return [(each.note.cause, files_in(each.files)) for each in await bed.runtime.trash.list()]
 
 
 async def archive_of(bed: ContainerBed, name: str = "db") -> bytes:
@@ -445,45 +402,6 @@ async def test_a_difference_that_cannot_be_made_asks_for_a_whole_copy(
     await b.runtime.standbys.receive(volume, a.runtime.standbys.send(volume))
 
 
-@with_agents
-async def test_snapshots_fill_neither_disk(
-    a: ContainerBed, b: ContainerBed, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def leave(bed: ContainerBed, megabytes: int) -> None:
-        subvolumes.flush(volumes_of(bed))
-        free = subvolumes.total_and_free(volumes_of(bed))[1]
-        monkeypatch.setattr(limits, "standby_free_bytes_max", free - megabytes * MB)
-
-    monkeypatch.setattr(limits, "standby_free_percent", 100)
-    leave(a, 100)
-    await task(a, "echo 1 > /db/f")
-    await make_pass(a, b)
-    write(data_of(a) / "large", 30)
-    (volume,) = (await take(a, b)).volumes
-    leave(b, 10)
-    with pytest.raises(ResourceExhausted, match="leave to tasks"):
-        await b.runtime.standbys.receive(volume, a.runtime.standbys.send(volume))
-    assert (len(snapshots_of(b)), await standby_files(b)) == (1, {"f": "1"})
-    leave(b, 10)
-    with pytest.raises(ResourceExhausted, match="cannot spare"):
-        await b.runtime.standbys.receive(volume, a.runtime.standbys.send(volume))
-    leave(b, 50)
-    await b.runtime.standbys.receive(volume, a.runtime.standbys.send(volume))
-
-    leave(a, 15)
-    watching = asyncio.create_task(a.runtime.standbys.run())
-    async with aclosing(a.runtime.standbys.send(volume)) as stalled:
-        await anext(stalled)
-        write(data_of(a) / "large", 30)  # the snapshot keeps the old blocks
-        await wait_until_async("the snapshots to go", lambda: not snapshots_of(a))
-        with pytest.raises(ResourceExhausted):
-            _ = [each async for each in stalled]
-    watching.cancel()
-    monkeypatch.undo()
-    await make_pass(a, b)
-    assert await standby_files(b) == files_in(data_of(a))
-
-
 @pytest.mark.campaign
 def test_a_power_loss_at_any_step_leaves_a_complete_standby(a: ContainerBed, tmp_path: Path) -> None:
     def cut_power(*allowed: dict[str, str]) -> None:
@@ -567,30 +485,6 @@ async def test_a_node_that_leaves_keeps_its_standbys_in_the_trash(a: ContainerBe
         pin_standbys(each.directory / "state", "leave")
         assert not (volumes_of(each) / ".standby").exists()
     assert (await trashed(a), await trashed(b)) == ([], [("leave", {"f": "1"})])
-
-
-@with_agents
-async def test_space_is_taken_before_btrfs_has_committed_it(a: ContainerBed) -> None:
-    subvolumes.flush(volumes_of(a))
-    before = subvolumes.total_and_free(volumes_of(a))[1]
-    with (volumes_of(a) / ".much").open("wb") as much:
-        for number in range(40):
-            os.posix_fallocate(much.fileno(), number * MB, MB)
-        assert subvolumes.total_and_free(volumes_of(a))[1] <= before - 39 * MB
-
-
-@with_agents
-async def test_the_trash_deletes_no_more_than_a_btrfs_lacks(a: ContainerBed) -> None:
-    names = ["v1", "v2", "v3"]
-    await task(a, "true", names)
-    for name in names:
-        write(data_of(a, name) / "large", 30)
-        await a.runtime.volumes.remove(name, a.runtime.volumes.uses(name))
-    subvolumes.flush(volumes_of(a))
-    total, free = subvolumes.total_and_free(volumes_of(a))
-    a.runtime.trash.policy = TrashPolicy(high_percent=100 - (free + 15 * MB) * 100 // total)
-    await a.runtime.trash.collect()
-    assert [each.note.name for each in await a.runtime.trash.list()] == names[1:]
 
 
 _KILLED_WHILE_COPYING = """

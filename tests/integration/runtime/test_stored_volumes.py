@@ -115,7 +115,7 @@ def test_an_archive_there_and_back_is_the_same_to_the_byte(bed: ContainerBed) ->
     "commit", [*map(in_campaign, (V0_2, V0_3, V0_4, V0_5)), LATEST], ids=lambda commit: commit[:7]
 )
 def test_a_release_restores_our_backups_and_we_its(tmp_path: Path, commit: str) -> None:
-    released = Release(tmp_path / "released", commit).folder / "agent/runtime/oci/io/volume_files.py"
+    (released,) = Release(tmp_path / "released", commit).folder.glob("agent/**/volume_files.py")
     tree = tmp_path / "tree"
     fill(tree)
     odd_tree.make_volume(tree / "odd")

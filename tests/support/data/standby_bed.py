@@ -1,9 +1,11 @@
 """Nodes with real containers whose volumes are on a Btrfs of their own, and passes between them as a leader's."""
 
+import asyncio
+import functools
 import hashlib
 import os
 import time
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -13,6 +15,8 @@ from covey.model.states import MountKind
 from covey.v1 import standbys_pb2 as pb
 from tests.support.agents.container_bed import ContainerBed, container_bed
 from tests.support.faults.small_disk import run
+
+MB = 1 << 20
 
 
 @contextmanager
@@ -28,6 +32,35 @@ def btrfs_bed(directory: Path, name: str, image: Path, size: str = "400M") -> It
             yield bed
     finally:
         image.unlink()
+
+
+def with_agents(test: Callable[..., Awaitable[None]]) -> Callable[..., None]:
+    @functools.wraps(test)
+    def wrapped(**fixtures: object) -> None:
+        beds = [each for each in fixtures.values() if isinstance(each, ContainerBed)]
+
+        async def main() -> None:
+            for each in beds:
+                await each.runtime.open()
+            try:
+                await test(**fixtures)
+            finally:
+                for each in beds:
+                    await each.runtime.close()
+
+        asyncio.run(main())
+
+    return wrapped
+
+
+def write(path: Path, megabytes: int) -> None:
+    with path.open("r+b" if path.exists() else "wb") as file:
+        for _ in range(megabytes):
+            file.write(os.urandom(MB))
+
+
+async def trashed(bed: ContainerBed) -> list[tuple[str, dict[str, str]]]:
+    return [(each.note.cause, files_in(each.files)) for each in await bed.runtime.trash.list()]
 
 
 def volumes_of(bed: ContainerBed) -> Path:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from agent.runtime.oci.spec import INIT_TARGET
 from agent.runtime.runtime import ChangeKind, FileChange
+from agent.volumes.io.whiteouts import is_whiteout
 from covey.archives import attributes
 from covey.archives.entry import ArchivedKind, ArchiveEntry
 from covey.archives.faults import naming
@@ -64,17 +65,9 @@ def has_written_files(upper: Path, mount_points: Collection[str]) -> bool:
         for name in folder.files:
             with suppress(FileNotFoundError):  # the container has just deleted it
                 status = os.lstat(name, dir_fd=folder.fd)
-                if status.st_size or not (name in covered or _is_whiteout(status)):
+                if status.st_size or not (name in covered or is_whiteout(status)):
                     return True
     return False
-
-
-def remove_whiteouts(upper: Path) -> None:
-    """Remove the marks of deleted files from a layer that is to become a plain directory."""
-    for folder in walk_tree(upper):
-        for name in folder.files:
-            if _is_whiteout(os.lstat(name, dir_fd=folder.fd)):
-                os.unlink(name, dir_fd=folder.fd)
 
 
 def pack_changes(upper: Path, changes: Sequence[FileChange]) -> Generator[bytes, None, None]:
@@ -129,7 +122,7 @@ def _walk(upper: Path, layers: Sequence[str]) -> Iterator[FileChange]:
             with suppress(FileNotFoundError):  # the container has just deleted it
                 kind = ChangeKind.ADDED if in_image is None else ChangeKind.CHANGED
                 yield FileChange(
-                    f"{path}/{name}", ChangeKind.DELETED if _is_whiteout(os.lstat(name, dir_fd=fd)) else kind
+                    f"{path}/{name}", ChangeKind.DELETED if is_whiteout(os.lstat(name, dir_fd=fd)) else kind
                 )
         if hidden:
             for name in {name for each in below for name in os.listdir(each)} - {*folders, *files}:
@@ -157,15 +150,11 @@ def _look_up(name: str, directories: Sequence[str]) -> list[str] | None:
                 raise _too_long(path) from None
             raise
         if not stat.S_ISDIR(status.st_mode):
-            return found or (None if _is_whiteout(status) else [])
+            return found or (None if is_whiteout(status) else [])
         found.append(path)
         if _is_opaque(path):
             break
     return found or None
-
-
-def _is_whiteout(status: os.stat_result) -> bool:
-    return stat.S_ISCHR(status.st_mode) and status.st_rdev == 0
 
 
 def _is_opaque(directory: str | int) -> bool:

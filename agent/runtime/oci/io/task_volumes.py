@@ -27,3 +27,8 @@ def anonymous_volumes(bundle: Bundle, cause: str = "task-removed") -> Iterator[t
                 TrashKind.ANONYMOUS, name, cause, service, id=id, task_id=bundle.id, ended_ns=ended_ns
             )
             yield volume, note
+
+
+def ended_volumes(containers: Path, container_id: str) -> Iterator[tuple[Path, TrashNote]]:
+    """Do `anonymous_volumes` for a container that has ended, and is still there."""
+    return anonymous_volumes(Bundle(containers / container_id), "task-ended")

@@ -28,7 +28,7 @@ _THAW_LATER = 'timeout "$1" cat; shift; while [ $# -gt 0 ]; do echo "$2" >"$1"; 
 
 
 class VolumeHolders:
-    """`starting` counts, by volume, the containers that are being created."""
+    """See `Holders`."""
 
     def __init__(self, handles: Mapping[str, ContainerHandle], host: HostInfo) -> None:
         self._handles, self._host = handles, host
@@ -37,7 +37,7 @@ class VolumeHolders:
         self.starting = Counter[str]()
 
     async def is_held(self, name: str, data: Path) -> bool:
-        """Tell whether a container that has not ended has a volume, by its name or by a bind mount of its files."""
+        """See `Holders.is_held`."""
         living = [each for each in self._handles.values() if each.pidfd >= 0]
         if self.starting[name] or any(name in (each.record.volumes or ()) for each in living):
             return True
@@ -66,10 +66,7 @@ class VolumeHolders:
 
     @asynccontextmanager
     async def frozen(self, names: Collection[str], least: int, most_s: float) -> AsyncIterator[None]:
-        """Freeze the containers that have at `least` so many of these volumes.
-
-        Raises `Unavailable` after the block if they did not stay frozen, as it took more than `most_s`.
-        """
+        """See `Holders.frozen`."""
 
         def concerns(handle: ContainerHandle) -> bool:
             return handle.pidfd >= 0 and len({*names} & {*(handle.record.volumes or ())}) >= least
