@@ -65,6 +65,7 @@ class Standbys:
         self._streams = SnapshotStreams()
         self._changing = asyncio.Lock()  # held for no stream
         self._busy = list[Path]()  # the folders that streams read
+        self._last_taken = dict[str, str]()  # by volume, the id of a snapshot
         self._was_used = asyncio.Event()
         # By volume and parent: how many bytes did not fit, and until when that counts.
         self._unfit = dict[tuple[str, str], tuple[int, float]]()
@@ -136,6 +137,7 @@ class Standbys:
                 if await self._volumes.identify(name) != notes[name]:
                     raise Unavailable(f"volume {name} is being restored")
                 await asyncio.to_thread(self._folders.add, folder, name, id, notes[name])
+                self._last_taken[name] = id
         finally:
             for folder in folders.values():
                 await asyncio.to_thread(delete_folder, folder)
@@ -155,8 +157,10 @@ class Standbys:
         return "".join(common)
 
     def _equals(self, name: str, id: str, note: SnapshotNote) -> bool:
+        """Tell whether no block of a volume was written since this agent took that snapshot."""
         now, then = map(subvolumes.describe, (self._volumes.data(name), self._folders.data(name, id)))
-        return (then.origin, then.changed) == (now.uuid, now.changed) and self._folders.held(name)[id] == note
+        is_untouched = then.origin == now.uuid and now.generation <= then.created
+        return is_untouched and self._last_taken.get(name) == id and self._folders.held(name)[id] == note
 
     async def send(self, volume: pb.SnapshotVolume) -> AsyncGenerator[bytes, None]:
         """See `SendSnapshot`."""
@@ -260,7 +264,7 @@ class Standbys:
         changed = [name for name in new if name not in standbys or standbys[name].snapshot_id != id]
         for name in changed:
             if name in standbys and standbys[name].note.data_id != new[name].note.data_id:
-                self._offer(name, standbys[name], TrashKind.REPLACED, "replace-standby")
+                self._keep_in_trash(name, standbys[name], TrashKind.REPLACED, "replace-standby")
         if changed:
             subvolumes.flush(self._folders.root)
         self._save({**standbys, **new})
@@ -274,7 +278,9 @@ class Standbys:
             standbys = self._standbys()
             gone = {name: standbys.pop(name) for name in sorted({*names} & {*standbys})}
             kept = [
-                self._offer(n, each, TrashKind.VOLUME, "remove-standby") for n, each in gone.items() if keep
+                self._keep_in_trash(n, each, TrashKind.VOLUME, "remove-standby")
+                for n, each in gone.items()
+                if keep
             ]
             if gone:
                 self._save(standbys)
@@ -285,9 +291,9 @@ class Standbys:
         await self._check(names)
         return await self._locked(remove)
 
-    def _offer(self, name: str, standby: CommittedSnapshot, kind: TrashKind, cause: str) -> Disposal:
+    def _keep_in_trash(self, name: str, standby: CommittedSnapshot, kind: TrashKind, cause: str) -> Disposal:
         with self._folders.writable_copy(name, standby.snapshot_id) as copy:
-            return self._trash.offer(copy, FILES, TrashNote(kind, name, cause, name, standby.note.labels))
+            return self._trash.keep(copy, FILES, TrashNote(kind, name, cause, name, standby.note.labels))
 
     # --- switches ---
 

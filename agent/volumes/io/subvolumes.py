@@ -21,12 +21,17 @@ _TOP_INODE = 256
 
 
 class Subvolume(NamedTuple):
-    """`origin` is the `uuid` of what it is a snapshot of. `changed` is the last transaction that changed a file."""
+    """`origin` is the `uuid` of what it is a snapshot of. `created` is the transaction that made it.
+
+    `generation` is the last transaction that wrote any block of its tree. Unlike `ctransid`, it also counts the
+    synced writes that a mount replays from the log after a power cut.
+    """
 
     uuid: str
     origin: str
     is_received: bool
-    changed: int
+    created: int
+    generation: int
 
 
 def is_on_btrfs(path: Path) -> bool:
@@ -46,8 +51,10 @@ def is_subvolume(path: Path) -> bool:
 
 def describe(path: Path) -> Subvolume:
     """Describe a subvolume. Writes that are only in memory do not count yet."""
-    uuid, origin, received, changed = struct.unpack_from("=296x16s16s16sQ", _call(path, _INFO))
-    return Subvolume(uuid.hex(), origin.hex(), any(received), changed)
+    generation, uuid, origin, received, created = struct.unpack_from(
+        "=280xQ8x16s16s16s8xQ", _call(path, _INFO)
+    )
+    return Subvolume(uuid.hex(), origin.hex(), any(received), created, generation)
 
 
 def has_subvolumes(path: Path) -> bool:

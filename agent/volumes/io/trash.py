@@ -98,16 +98,25 @@ class Trash:
         """Do `TrashFolders.put`, unless the trash is off or the disk is short: then the folder stays. It blocks."""
         if not (refusal := self.refusal(source, note)):
             try:
-                entry = self.folders.put(source, name, note)
-                if self._shortage(source.parent):
-                    self._is_owed = True
-                return Disposal(note, entry=entry)
+                return self._put(source, name, note)
             except OSError as error:
                 if note.pinned or not is_disk_full(error):
                     raise
                 refusal = "the disk is full"
         _log.info("deleting %s %s at once: %s", note.kind, note.name, refusal)
         return Disposal(note, refusal)
+
+    def keep(self, source: Path, name: str, note: TrashNote) -> Disposal:
+        """Like `offer`, but however full the disk is: only a trash that is off refuses. Raises `OSError`. It blocks."""
+        if note.pinned or self.policy.retention_ns:
+            return self._put(source, name, note)
+        return self.offer(source, name, note)
+
+    def _put(self, source: Path, name: str, note: TrashNote) -> Disposal:
+        entry = self.folders.put(source, name, note)
+        if self._shortage(source.parent):
+            self._is_owed = True
+        return Disposal(note, entry=entry)
 
     def discard(
         self, source: Path, name: str, note: TrashNote | None, *, wait: bool = True

@@ -1,8 +1,10 @@
 """Standby copies and the trash where disk space is short, on real Btrfs."""
 
 import asyncio
+import errno
 import os
 from contextlib import aclosing
+from unittest.mock import Mock
 
 import pytest
 
@@ -22,6 +24,7 @@ from tests.support.data.standby_bed import (
     standby_files,
     take,
     task,
+    trashed,
     volumes_of,
     with_agents,
     write,
@@ -92,3 +95,35 @@ async def test_the_trash_deletes_no_more_than_a_btrfs_lacks(a: ContainerBed) -> 
     a.runtime.trash.policy = TrashPolicy(high_percent=100 - (free + 15 * MB) * 100 // total)
     await a.runtime.trash.collect()
     assert [each.note.name for each in await a.runtime.trash.list()] == names[1:]
+
+
+@pytest.mark.parametrize("cause", ["remove-standby", "replace-standby"])
+@pytest.mark.parametrize("trash", ["above its threshold", "off"])
+@with_agents
+async def test_only_a_trash_that_is_off_refuses_a_standby(
+    a: ContainerBed, b: ContainerBed, cause: str, trash: str
+) -> None:
+    await task(a, "echo last > /db/f")
+    await make_pass(a, b)
+    b.runtime.trash.policy = TrashPolicy(retention_ns=0) if trash == "off" else TrashPolicy(high_percent=1)
+    if cause == "remove-standby":
+        await b.runtime.standbys.remove(["db"], keep=True)
+    else:
+        await a.runtime.volumes.remove("db", a.runtime.volumes.uses("db"))
+        await task(a, "true")
+        await make_pass(a, b)
+    assert await trashed(b) == ([] if trash == "off" else [(cause, {"f": "last"})])
+    await b.runtime.trash.collect()
+    assert await trashed(b) == []
+
+
+@with_agents
+async def test_a_standby_stays_if_the_disk_is_too_full_for_an_entry(
+    a: ContainerBed, b: ContainerBed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await task(a, "echo last > /db/f")
+    await make_pass(a, b)
+    monkeypatch.setattr(b.runtime.trash.folders, "put", Mock(side_effect=OSError(errno.ENOSPC, "full")))
+    with pytest.raises(ResourceExhausted):
+        await b.runtime.standbys.remove(["db"], keep=True)
+    assert await standby_files(b) == {"f": "last"}
