@@ -42,14 +42,18 @@ async def test_writes_that_were_replayed_from_the_log_reach_the_standby(
         run("truncate", "-s", "300M", disk := below / "a.img")
         run("mkfs.btrfs", "-q", disk)
         run("mount", "-o", options, disk, volumes_of(a))
-        await task(a, "echo old > /db/small")
+        await task(a, "head -c 4096 /dev/zero > /db/small")
         write(data_of(a) / "large", 1)
-        write(data_of(a) / "untouched", 4)
+        write(data_of(a) / "untouched", 2)
         await make_pass(a, b)
         subvolumes.flush(volumes_of(a))  # the note of the snapshot, as the kernel does by itself
+        before = files_in(data_of(a))
         for name in ("small", "large", "upload"):
-            write_synced(data_of(a) / name, b"acknowledged")
+            write_synced(data_of(a) / name, b"acknowledged".ljust(4096))
         cut, written = take_image(disk, "cut.img"), files_in(data_of(a))
+        run("umount", volumes_of(a))
+        run("mount", "-o", "loop,ro,rescue=nologreplay", cut, volumes_of(a))
+        assert files_in(data_of(a)) == before, "only the log has the writes"
         run("umount", volumes_of(a))
         run("mount", "-o", options, cut, volumes_of(a))
         if lost == "host":
@@ -57,7 +61,7 @@ async def test_writes_that_were_replayed_from_the_log_reach_the_standby(
         assert files_in(data_of(a)) == written
         sent = await make_pass(a, b)
         assert await standby_files(b) == written
-        assert 0 < sent < 4 * MB, "only the difference is sent"
+        assert 0 < sent < 2 * MB, "only the difference is sent"
         assert (await take(a, b)).unchanged
 
 
