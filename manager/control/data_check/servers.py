@@ -1,6 +1,6 @@
 """Finds the databases that will get a second, separate copy, or a second server on the files of a file server."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from covey.derived.database_servers import database_server, newest_reports
@@ -9,7 +9,8 @@ from covey.derived.slot_key import SlotKey
 from covey.derived.stable_revision import current_revision
 from covey.model.objects import Node, Revision, Service, Storage, Task, VolumeLocation
 from covey.model.risks import Risk, RiskKind
-from covey.model.specs import Mount
+from covey.model.specs import Mount, ServiceSpec
+from covey.model.states import TaskState
 from covey.model.storage import is_on_file_server, may_hold_data, storage_of
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import SEPARATE, most_replicas
@@ -31,18 +32,20 @@ class _DatabaseFiles(NamedTuple):
 
 
 class _Danger(NamedTuple):
-    """A risk, and how many copies or servers it is about."""
+    """A risk, how many copies or servers it is about, and how many of them run already."""
 
     risk: Risk
     number: int
+    running: int
 
 
 def server_risks(before: View, after: View, service: Service, reported: set[str]) -> Iterator[Risk]:
     """Yield what a change adds to the copies and servers of a service's database. Its `reported` paths are skipped."""
     earlier = before.get(Service, service.id)
     known = {} if earlier is None else dict(_dangers(Forecast(before, earlier)))
-    for key, (risk, count) in _dangers(Forecast(after, service)):
-        is_new = key not in known or count > known[key].number
+    for key, (risk, count, running) in _dangers(Forecast(after, service)):
+        # The earlier spec does not say what runs: its update may not have replaced the servers.
+        is_new = count > running and (key not in known or count > known[key].number)
         if is_new and not (count == 1 and risk.path in reported):
             yield risk
 
@@ -54,30 +57,46 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
     nodes = forecast.nodes
     servers = len(nodes) if spec.mode.kind.everywhere else most_replicas(spec)
 
-    def danger(kind: RiskKind, files: _DatabaseFiles, text: str, count: int = 1) -> _Danger:
-        return _Danger(Risk(kind, name, (), files.mount.target, text), count)
+    def danger(kind: RiskKind, files: _DatabaseFiles, text: str, count: int, running: int) -> _Danger:
+        return _Danger(Risk(kind, name, (), files.mount.target, text), count, running)
 
     for files in _files_of(view, forecast.service) if servers else ():
         storage = files.storage
+        running = _nodes_of_servers(forecast, storage)
         if files.is_remote:
             if servers > 1:
                 text = texts.replicas_share(name, storage)
-                yield (storage, name), danger(RiskKind.SHARED_FILES, files, text, servers)
+                yield (storage, name), danger(RiskKind.SHARED_FILES, files, text, servers, len(running))
             is_idle = forecast.service.stopped or is_tool(view, forecast.service)
             for other in () if is_idle else _other_servers(view, forecast.service, storage):
                 text = texts.services_share(name, other, storage)
-                yield (storage, other.id), danger(RiskKind.SHARED_FILES, files, text)
+                yield (storage, other.id), danger(RiskKind.SHARED_FILES, files, text, 1, len(running))
         elif forecast.sharing.mode != SEPARATE:
             if (copies := min(servers, len(nodes))) > 1:
                 text = texts.replicas_split(name, storage)
-                yield (storage, name), danger(RiskKind.SECOND_COPY, files, text, copies)
+                yield (storage, name), danger(RiskKind.SECOND_COPY, files, text, copies, len(set(running)))
             elif not is_tool(view, forecast.service) and (holders := _out_of_reach(forecast, storage)):
                 text = texts.starts_elsewhere(view, name, storage, holders, forecast.sharing.allowed_nodes)
-                yield (storage, ""), danger(RiskKind.SECOND_COPY, files, text)
+                yield (storage, ""), danger(RiskKind.SECOND_COPY, files, text, 1, 0)
+
+
+def _nodes_of_servers(forecast: Forecast, storage: Storage) -> list[str]:
+    """List the node of each server that a service runs on these files now, and that may stay there."""
+    view, nodes = forecast.view, list[str]()
+    for task in view.find(Task, BY_SERVICE, forecast.service.id):
+        runs = task.status.state is TaskState.RUNNING and task.desired_state.wants_up
+        if runs and task.node_id in forecast.nodes and (revision := view.get(Revision, task.revision_id)):
+            has_files = any(each.storage == storage for each in _files_by_spec(view, revision.spec, [task]))
+            if has_files and not _is_tool_by_spec(revision.spec, [task]):
+                nodes.append(task.node_id)
+    return nodes
 
 
 def _files_of(view: View, service: Service) -> Iterator[_DatabaseFiles]:
-    spec, tasks = current_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id)
+    return _files_by_spec(view, current_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id))
+
+
+def _files_by_spec(view: View, spec: ServiceSpec, tasks: Sequence[Task]) -> Iterator[_DatabaseFiles]:
     server = database_server(spec, tasks)
     for mount in filter(is_common, server.mounts if server else ()):
         seen = [task for task in tasks if _has_mount(view, task, mount)]
@@ -96,7 +115,10 @@ def _has_mount(view: View, task: Task, mount: Mount) -> bool:
 
 def is_tool(view: View, service: Service) -> bool:
     """Tell whether a service only works with a database's files: its node, or else its command, shows no server."""
-    spec, tasks = current_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id)
+    return _is_tool_by_spec(current_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id))
+
+
+def _is_tool_by_spec(spec: ServiceSpec, tasks: Sequence[Task]) -> bool:
     if (server := database_server(spec, tasks)) is None or server.is_certain:
         return server is None
     if any(each.database and each.inspection for each in newest_reports(tasks)):

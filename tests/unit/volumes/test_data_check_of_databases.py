@@ -95,6 +95,46 @@ def test_a_second_replica_of_a_database(spec, expected) -> None:
     assert problems(cluster) == []
 
 
+@pytest.mark.parametrize(
+    ("mount", "risk"),
+    [(volume(), RiskKind.SECOND_COPY), (folder(), RiskKind.SECOND_COPY), (nfs(), RiskKind.SHARED_FILES)],
+)
+@pytest.mark.parametrize("mounts_other", [False, True])
+def test_undoing_an_update_that_has_replaced_no_server_adds_none(mount, risk, mounts_other) -> None:
+    spec = service("image=postgres replicas=2", mount)
+    cluster = started(spec)
+    tasks = cluster.running("svc-db")
+    stuck = service(
+        "image=postgres replicas=2 constraint=node.id==none", nfs("b", ":/b") if mounts_other else mount
+    )
+    updated(cluster, lambda _: stuck)
+    assert [each.id for each in cluster.running("svc-db")] == [each.id for each in tasks]
+    assert updated(cluster, lambda _: spec) == []
+    updated(cluster, lambda _: stuck)
+    assert risk in updated(cluster, lambda _: spec_with(spec, ["replicas=3"]))
+
+
+def test_undoing_an_update_adds_no_server_beside_another_service() -> None:
+    spec = service("image=postgres", nfs())
+    cluster = started(replace(spec, name="other"), started(spec))
+    updated(cluster, lambda _: service("image=postgres constraint=node.id==none", nfs("b", ":/b")))
+    assert cluster.running("svc-db")
+    assert updated(cluster, lambda _: spec) == []
+
+
+def test_copies_that_were_declared_are_a_problem_and_no_risk_once_the_declaration_goes() -> None:
+    cluster = started(service("image=postgres replicas=2", sharing="separate"))
+    assert updated(cluster, lambda _: service("image=postgres replicas=2")) == []
+    assert ["the database in" in each for each in problems(cluster)] == [True]
+
+
+@pytest.mark.parametrize(("image", "args"), [("web", ()), ("postgres", ("sleep", "9"))])
+def test_a_running_task_that_becomes_a_second_server_is_reported(image, args) -> None:
+    cluster = started(service("image=postgres", nfs(), name="other"))
+    started(with_settings(service(f"image={image}", nfs()), args=args), cluster)
+    assert updated(cluster, lambda _: service("image=postgres", nfs())) == [RiskKind.SHARED_FILES]
+
+
 def test_another_service_on_the_files_of_a_database() -> None:
     cluster = started(service("image=postgres"))
     assert kinds(cluster, lambda: cluster.create(service("image=postgres", name="here"))) == []
