@@ -23,6 +23,7 @@ import sqlite3
 import subprocess
 import sys
 import time
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -35,7 +36,7 @@ from . import reading
 
 CLUSTER = "golden"
 NODE = "m1"
-ACCESS = ("--allow", "devices", "--allow", "host-pid")
+OPTIONS = ("--allow", "devices", "--allow", "host-pid", "--btrfs", "1g")
 COMMANDS = """
     network create --label größe=XL --subnet 10.50.0.0/24 shop
     network create --ipv6 both
@@ -97,6 +98,15 @@ COMMANDS = """
     run --rm --constraint node.hostname==m1 --volume trashed:/data IMAGES/tools:1 sh -c 'echo grüß > /data/note'
     volume rm --node m1 trashed
     stack deploy -c FILES/stack.yml -c FILES/second.yml blog
+    stack rollback blog
+    volume create --node m1 mirrored
+    service create --name mirrored --standby 5s --mount source=mirrored,target=/data --volume-sharing exclusive
+        IMAGES/tools:1 sh -c 'echo grüß > /data/note; exec idle'
+    service create --name watched --replicas 0 --route watched.localhost --update-max-errors 5% --userns private
+        IMAGES/web:1
+    secret update --revoke password FILES/greeting
+    service update --mount-rm /cache --mount-add source=other-cache,target=/cache cache
+    cluster update --risky-changes refuse
     secret create alerts FILES/alerts
     cluster update --notify alerts --notify-after 10s
     service create --detach --name homeless --constraint node.labels.none==1 IMAGES/web:1
@@ -142,7 +152,7 @@ def covey(*words: str, **variables: str) -> str:
 
 def main(folder: Path) -> None:
     """Make it all, and remove the cluster again."""
-    covey("dev", "up", "--name", CLUSTER, "--managers", "1", "--workers", "1", *ACCESS)
+    covey("dev", "up", "--name", CLUSTER, "--managers", "1", "--workers", "1", *OPTIONS)
     try:
         rows = json.loads(covey("dev", "ls", "--name", CLUSTER, "--format", "json"))
         home = Path(next(row["log"] for row in rows if row["name"] == NODE)).parents[1]
@@ -156,6 +166,7 @@ def main(folder: Path) -> None:
             commands = COMMANDS.replace("IMAGES", images).replace("FILES", files)
             for command in re.split(r"\n {4}(?! )", commands)[1:]:
                 covey(*shlex.split(command), COVEY_HOST=host)
+        _switch_to_the_standby(host)
         status = ("cluster", "status", "--format", "json")
         wait_until(
             "a failed message", lambda: "notifications-failing" in covey(*status, COVEY_HOST=host), 180
@@ -171,6 +182,18 @@ def main(folder: Path) -> None:
         found = asyncio.run(reading.everything(shutil.copytree(folder, Path(copy) / "stored")))
     (folder / "contents.json").write_text(json.dumps(found, indent=1, ensure_ascii=False) + "\n")
     back_up_volume(folder, volume_files.__file__)
+
+
+def _switch_to_the_standby(host: str) -> None:
+    """Move a volume away, so that the node whose files are kept has its standby, and its old copy in the trash."""
+
+    def wait_for_standby(node: str) -> None:
+        listed = partial(covey, "volume", "ls", COVEY_HOST=host)
+        wait_until(f"a standby on {node}", lambda: re.search(f"{node}, .* behind", listed()), 120)
+
+    wait_for_standby("w1")
+    covey("volume", "move", "mirrored", "--to", "w1", COVEY_HOST=host)
+    wait_for_standby(NODE)
 
 
 def back_up_volume(folder: Path, program: str) -> None:

@@ -16,6 +16,7 @@ from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.io.kept_store import KeptStore
 from agent.tasks.io.database import Database
 from agent.tunnels.io import keys as tunnel_keys
+from agent.volumes.io.snapshot_folders import SnapshotFolders
 from agent.volumes.io.trash import Trash
 from agent.volumes.volumes import Volumes
 from covey.model import node_config
@@ -46,6 +47,7 @@ async def everything(folder: Path) -> Values:
         "containers": containers(state),
         "kept": await kept(state),
         "trash": trash(state),
+        "standbys": standbys(state),
     }
 
 
@@ -128,6 +130,18 @@ def trash(state: Path) -> Values:
     return {
         each.id: {"note": _plain(each.note), "files": sorted(path.name for path in each.files.iterdir())}
         for each in TrashFolders(state).list()
+    }
+
+
+def standbys(state: Path) -> Values:
+    """Return the record and the file names of each standby that an agent holds, by its volume."""
+    folders = SnapshotFolders(state / "volumes")
+    return {
+        name: {
+            "record": _plain(each),
+            "files": sorted(path.name for path in folders.data(name, each.snapshot_id).iterdir()),
+        }
+        for name, each in folders.standbys().items()
     }
 
 

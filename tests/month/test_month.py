@@ -20,7 +20,7 @@ from tests.support.releases.released import LATEST, ROOT, Release
 from tests.support.runs.campaign import SEED
 
 EVENTS_S = 60 * float(os.environ.get("COVEY_MONTH_MINUTES", "45"))
-NEW_KEYS = ("x-update-max-errors",)  # the keys of stack files that were added since the last release
+NEW_KEYS: tuple[str, ...] = ()  # the keys of stack files that were added since the last release
 BTRFS = "4G"
 pytestmark = [pytest.mark.root, pytest.mark.timeout(EVENTS_S + 9000)]
 
@@ -83,7 +83,6 @@ def protect(team: Team) -> None:
     """Deploy today's files, and turn on what is new. The shop's volumes get standbys; the blog has only its backups."""
     with team.visitors():
         team.deploy_all()
-        team.follow(team.status(), "cluster update --confinement strict")
         team.covey("cluster", "update", "--risky-changes", "refuse")
     team.standbys = {"shop_db": "shop_db", "shop_redis": "shop_redis", "shop_web": "shop_uploads"}
     for mount in ("db:/var/lib/postgresql/data", "redis:/data", "uploads:/srv/uploads"):

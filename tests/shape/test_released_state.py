@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from covey.feature_level import KINDS_SINCE
-from covey.model.states import ClientRole, UnhealthyAction
+from covey.model.states import ClientRole, ReleaseKind, UnhealthyAction
 from tests.compat import reading
 
 STORED = Path(__file__).parents[1] / "compat" / "stored"
@@ -161,6 +161,30 @@ def test_the_sixth_release_stored_what_its_level_brought() -> None:
     assert trashed["trashed"] == ["note"]
     (cluster,) = objects["Cluster"].values()
     assert cluster["feature_level"] == 6
+
+
+def test_the_seventh_release_stored_what_its_level_brought() -> None:
+    contents = json.loads((STORED / "6f5ba217" / "contents.json").read_text())
+    objects = contents["objects"]
+    assert objects.keys() >= {kind.__name__ for kind, level in KINDS_SINCE.items() if level <= 7}
+    services = {each["name"]: each for each in objects["Service"].values()}
+    specs = {name: objects["Revision"][each["revision_id"]]["spec"] for name, each in services.items()}
+    kinds = {each["number"]: each.get("kind", ReleaseKind.DEPLOY) for each in objects["Release"].values()}
+    assert kinds == {1: ReleaseKind.DEPLOY, 2: ReleaseKind.DEPLOY, 3: ReleaseKind.ROLLBACK}
+    assert specs["mirrored"]["standby_ns"] == 5 * 10**9
+    assert specs["mirrored"]["task"]["placement"]["volume_sharing"] == "exclusive"
+    (standby,) = (each["standby"] for each in objects["VolumeLocation"].values() if "standby" in each)
+    held = contents["standbys"]["mirrored"]
+    assert (held["record"]["source_node_id"], held["files"]) == (standby["source_node_id"], ["note"])
+    assert "mirrored" in [each["note"]["name"] for each in contents["trash"].values()]
+    assert specs["watched"]["error_limit"] == {"percent": 5.0}
+    assert specs["watched"]["task"]["container"]["userns_mode"] == "private"
+    assert [each["storage"]["volume"] for each in services["cache"]["left_files"]] == ["cache"]
+    assert any("revoked" in each for each in objects["FileContent"].values())
+    (cluster,) = objects["Cluster"].values()
+    assert cluster["feature_level"] == 7
+    assert cluster["spec"]["refuse_risky_changes"]
+    assert cluster["spec"]["strict_confinement"]
 
 
 def test_the_blobs_of_the_third_release_are_found(tmp_path: Path) -> None:

@@ -26,6 +26,7 @@ from tests.support.clusters import traces
 from tests.support.clusters.dev_cluster import SHORT_DELAYS
 from tests.support.clusters.managers import MANAGERS, SeveralManagers, several_managers
 from tests.support.data.backups import PASSWORD
+from tests.support.data.standbys import until_sent
 from tests.support.faults.commits import Commits
 from tests.support.faults.ledger import Writer, numbers
 from tests.support.faults.prober import addresses_of
@@ -63,9 +64,10 @@ def release(request: pytest.FixtureRequest, tmp_path: Path) -> Release:
 @pytest.fixture
 def dev(release: Release) -> Iterator[SeveralManagers]:
     """Three managers and two workers, all of the released version."""
+    btrfs = ("w1:1g", "w2:1g") if release.level >= 7 else ()
     with ExitStack() as stack:
         with release.for_new_nodes():
-            dev = stack.enter_context(several_managers("u", workers=2))
+            dev = stack.enter_context(several_managers("u", workers=2, btrfs=btrfs))
         yield dev
 
 
@@ -103,6 +105,8 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _run_a_sidecar_at_a_fixed_address(dev, release)
     if release.level >= 6:
         _remove_a_volume(dev, release)
+    if release.level >= 7:
+        _keep_a_standby(dev, release)
     assert not any(_is_new(dev, release, node) for node in dev.config.nodes)
     containers = dev.processes("web") | dev.processes("client")
     host = Host(dev.paths.socket("m1"))
@@ -115,6 +119,7 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         with load.phase("upgrade of w1"):
             _upgrade(dev, release, "w1")
         _use(dev)  # an old leader, with an agent of each version
+        _write_for_the_standby(dev, release, "old-leader")
         last = dev.leader()
         for node in (node for node in MANAGERS if node != last):
             with load.phase(f"upgrade of {node}"):
@@ -126,6 +131,7 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _depose(dev, last)
         assert not _is_new(dev, release, last)
         _use(dev)  # a new leader, with a manager and agents of the old version
+        _write_for_the_standby(dev, release, "new-leader")
         if release.level >= 2:
             _change_stack(dev, last, "second-password")
         else:
@@ -144,6 +150,10 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
     words = ("-m", "covey.cli", "service", "ls", "--format", "json")
     listed = json.loads(release.run(*words, COVEY_HOST=f"unix://{dev.paths.socket('m1')}"))
     assert {"web", "client"} <= {service["name"] for service in listed}, "an old program reads it"
+    _go_on_with_what_the_release_left(dev, release)
+
+
+def _go_on_with_what_the_release_left(dev: SeveralManagers, release: Release) -> None:
     _stay_with_data(dev)
     if release.level >= 3:
         _promote_the_canary(dev)
@@ -159,7 +169,11 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _replace_the_owner_of_the_sidecar(dev)
     if release.level >= 6:
         _restore_the_volume(dev)
-    _confine_strictly(dev)
+    if release.level >= 7:
+        _move_to_the_standby(dev)
+        _return_to_the_first_release(dev)
+    else:
+        _confine_strictly(dev)
 
 
 def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
@@ -363,6 +377,37 @@ def _restore_the_volume(dev: SeveralManagers) -> None:
     assert (
         dev.covey("run", "--rm", "--volume=trashed:/data", dev.tools, "cat", "/data/note") == "from the trash"
     )
+
+
+def _keep_a_standby(dev: SeveralManagers, release: Release) -> None:
+    """Have w2 keep a standby of a volume on w1, by the released command."""
+    covey = partial(release.run, "-m", "covey.cli", COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
+    covey("volume", "create", "--node", "w1", "mirrored")
+    options = ("--standby", "5s", "--mount", "source=mirrored,target=/data", *SHORT_DELAYS)
+    covey("service", "create", "--name", "mirrored", *options, dev.tools)
+    _write_for_the_standby(dev, release, "before")
+
+
+def _write_for_the_standby(dev: SeveralManagers, release: Release, name: str) -> None:
+    """Wait until a new file has reached the standby's disk, if the release has standbys."""
+    if release.level >= 7:
+        (dev.paths.volumes("w1") / "mirrored/data" / name).touch()
+        until_sent(dev)
+        assert list(dev.paths.volumes("w2").glob(f".standby/mirrored/*/data/{name}"))
+
+
+def _move_to_the_standby(dev: SeveralManagers) -> None:
+    assert "that node keeps the standby" in dev.covey("volume", "move", "mirrored", "--to", "w2")
+    dev.until_ready("mirrored")
+    assert dev.covey("exec", "mirrored", "ls", "/data").split() == ["before", "new-leader", "old-leader"]
+
+
+def _return_to_the_first_release(dev: SeveralManagers) -> None:
+    """The released managers have recorded it, with the first version of the secret."""
+    dev.covey("stack", "rollback", "--to", "1", "shop")
+    dev.until_ready("shop_reader")
+    keys = {dev.covey("exec", task.id, "cat", "/run/secrets/key") for task in dev.running("shop_reader")}
+    assert keys == {"first-password\n"}
 
 
 def _guard_a_route(dev: SeveralManagers, release: Release) -> None:

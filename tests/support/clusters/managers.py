@@ -23,10 +23,12 @@ MANAGERS = ("m1", "m2", "m3")
 
 
 @contextmanager
-def several_managers(name: str, managers: int = 3, workers: int = 1) -> Iterator["SeveralManagers"]:
+def several_managers(
+    name: str, managers: int = 3, workers: int = 1, btrfs: tuple[str, ...] = ()
+) -> Iterator["SeveralManagers"]:
     """A new cluster, which is removed afterwards."""
     paths = ClusterPaths(f"{name}{os.getpid()}"[:20])
-    config = DevClusterConfig(managers=managers, workers=workers)
+    config = DevClusterConfig(managers=managers, workers=workers, btrfs=btrfs)
     try:
         cluster.up(paths, config, lambda _step: None)
         made = SeveralManagers(paths, config)
