@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from covey.derived.database_servers import database_server
 from covey.derived.slot_key import SlotKey
+from covey.derived.stable_revision import current_revision
 from covey.model.missing_data import awaited_data, data_wait_ns, waiting_text
 from covey.model.names import node_name
 from covey.model.objects import MissingData, Node, Task
@@ -18,7 +19,7 @@ from covey.model.specs import FOREVER_NS
 from covey.model.states import DataState, MountKind, ServiceModeKind, UpdateOrder
 from covey.model.storage import may_hold_data, storage_of
 from covey.model.volume_sharing import SEPARATE
-from covey.model.volumes import is_folder
+from covey.model.volumes import claimed_folders, is_folder
 from manager.store.lookup import get_cluster
 from manager.volumes.held_files import HeldFiles, SlotHistory, nodes_of_database
 
@@ -39,6 +40,9 @@ class FolderAffinity:
         spec = group.revision.spec
         binds = (each for each in spec.task.container.mounts if each.kind is MountKind.BIND)
         self._folders = [storage_of(each, each.source) for each in binds if may_hold_data(each)]
+        # A claim may be left over from a spec that tied the slot to its folder.
+        tied = claimed_folders(spec, current_revision(group.view, group.service).spec)
+        self._tied = [storage_of(each, each.source) for each in tied]
         self.applies = (
             bool(self._folders) and spec.mode.kind is ServiceModeKind.REPLICATED and not spec.one_off
         )
@@ -115,4 +119,5 @@ class FolderAffinity:
 
     def _held(self, task: Task) -> HeldFiles | None:
         files = self._history.files(SlotKey(task.slot)) if self.applies else ()
-        return next((e for e in files if e.node_id and not e.copy and e.named in self._folders), None)
+        unbound = (each for each in files if not (each.copy and each.named in self._tied))
+        return next((each for each in unbound if each.node_id and each.named in self._folders), None)

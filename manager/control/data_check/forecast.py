@@ -132,7 +132,7 @@ class Forecast:
             return frozenset((moving.move.to_node_id,))
         if data.copies:
             return data.nodes or frozenset((held.node_id,))  # with volumes on several nodes, it only waits
-        if held.copy is None and self._keeps_folder(slot, held.node_id, history):
+        if not held.storage.volume and self._keeps_folder(slot, held.node_id, history):
             return frozenset((held.node_id,))
         return self.fallback_nodes(slot, data)
 

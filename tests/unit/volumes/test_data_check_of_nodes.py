@@ -30,7 +30,7 @@ from tests.support.planners.data_changes import (
 )
 from tests.support.planners.data_cluster import DataCluster, with_constraints, with_mounts
 from tests.support.planners.problems import problems_of
-from tests.support.planners.scenario import spec_with
+from tests.support.planners.scenario import FRESH, spec_with
 
 
 def test_constraints_that_leave_the_data_and_return_to_an_older_copy() -> None:
@@ -164,6 +164,27 @@ def test_a_canary_goes_to_the_folder_of_its_slot(image: str) -> None:
     cluster.write(lambda draft: draft.put(trials.adopt_update(draft, before, current, after)))
     cluster.wait(20)
     assert sorted((each.canary, each.node_id) for each in cluster.live(id)) == [(False, "c"), (True, "c")]
+
+
+@pytest.mark.parametrize("has_canary", [False, True])
+def test_a_slot_stays_with_a_folder_that_no_longer_ties_it(has_canary: bool) -> None:
+    """Its claim is left over, and binds nothing."""
+    cluster = DataCluster()
+    cluster.only("c")
+    started(service("", folder(), labels={FOLDERS_LABEL: "/data"}), cluster)
+    cluster.create(spec_with(replace(FRESH, name="load"), ["replicas=3"]))
+    cluster.run(1)
+    cluster.only("a", "b", "c")
+    current, before = cluster.revision("svc-db"), cluster.service("svc-db")
+    spec = spec_with(current.spec, ["canary=1"]) if has_canary else replace(current.spec, labels={})
+    after = revisions.next_revision(before, current, spec_with(spec, ["image=web:2"]), cluster.rng)
+
+    def update() -> None:
+        cluster.write(lambda draft: draft.put(trials.adopt_update(draft, before, current, after)))
+
+    assert kinds(cluster, update) == []
+    assert [each.node_id for each in cluster.live("svc-db") if each.revision_id == after.id] == ["c"]
+    assert kinds(cluster, lambda: cluster.set_node("c", availability=Availability.DRAIN)) == [OTHER]
 
 
 def test_a_report_names_the_readers_that_follow_a_slot_to_its_new_copy() -> None:
