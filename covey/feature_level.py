@@ -18,6 +18,7 @@ field, member of an enumeration, kind of object, or format of the log:
   keep the files of one-off tasks.
 * 6: release 0.6.0.
 * 7: release 0.7.0.
+* 8: after release 0.7.0. Besides the fields with `since=8`: agents report and pin their trash, and stamp snapshots.
 """
 
 from collections.abc import Iterable, Sequence
@@ -43,6 +44,7 @@ from covey.model.objects import (
     RouteAuthority,
     RouteCertificate,
     Service,
+    SpareCopy,
     StoredFile,
     Task,
     VolumeClaim,
@@ -56,7 +58,7 @@ from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
 
-FEATURE_LEVEL = 7
+FEATURE_LEVEL = 8
 """The level of this release."""
 
 KINDS_SINCE: dict[type[Struct], int] = {
@@ -69,6 +71,7 @@ KINDS_SINCE: dict[type[Struct], int] = {
     NotificationReceiver: 4,
     BackupSeries: 4,
     Release: 7,
+    SpareCopy: 8,
 }
 """The levels of the kinds of objects that the first release did not have."""
 
@@ -155,6 +158,8 @@ EXCLUSIVE_VOLUMES = Feature(7, "volume-sharing exclusive")  # agents act only on
 CHECKED_LOADS = Feature(7, "loads that wait for a first start, and check passwords", FeatureScope.NODE)
 NODE_RECOVERY = Feature(7, "covey node recover", instead="restore each service: covey backup restore SERVICE")
 STANDBYS = _feature(ServiceSpec, "standby_ns", "standby", FeatureScope.ALL_NODES)
+KNOWN_COPIES = Feature(KINDS_SINCE[SpareCopy], "the list of a volume's copies")
+TRASH_PINS = Feature(KNOWN_COPIES.level, "pins in the trash", FeatureScope.NODE)
 REBOOTS = _feature(Node, "reboot", "covey cluster patch")
 VOLUME_CREATION_TIMES = _feature(VolumeLocation, "created_ns", "the creation times of volumes")
 FOLDER_COPIES = _feature(VolumeLocation, "copied_from", "copies of folders", FeatureScope.NODE)

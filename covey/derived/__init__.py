@@ -10,6 +10,7 @@ The functions are pure, and are not part of the public API.
 * `slot_key`: which slot a task is in.
 * `stable_revision`: the revision by which a service works during a trial of canaries.
 * `copy_state`: the state of a copy of a volume, which decides whether tasks use it, and the table of transitions.
+* `known_copies`: all copies of a volume's data, on nodes and in backups, the best first.
 * `lost_data`: the backups of the data on a lost node, and the advice that leads to them.
 * `recovery_plan`: the steps of `covey node recover`, as the leader plans them.
 * `releases`: which releases of a stack a rollback undoes.

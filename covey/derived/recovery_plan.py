@@ -12,6 +12,7 @@ class RecoveryStep(Struct, frozen=True):
     replace files there, and the services in `stop` are stopped meanwhile.
 
     If it is `skipped`, that text says why, and what people can do. With `is_note`, nobody has to do anything.
+    `warnings` name the copies that are newer than the backups.
     """
 
     service: str = ""
@@ -24,6 +25,7 @@ class RecoveryStep(Struct, frozen=True):
     stop: tuple[str, ...] = ()
     skipped: str = ""
     is_note: bool = False
+    warnings: tuple[str, ...] = ()
 
     @property
     def slot(self) -> str:

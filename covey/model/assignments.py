@@ -72,16 +72,45 @@ class ReportedVolume(Part, frozen=True):
     created_ns: int = 0
 
 
+class ReportedTrash(Part, frozen=True):
+    """An entry of a node's trash that has the files of the named volume `name`, which was created at `created_ns`.
+
+    The managers have told the node the moment `files_ns` of what they have put there; it is 0 for all else. `is_pinned`
+    is their mark, and `is_permanent` says that the entry does not expire even without it.
+    """
+
+    id: str = ""
+    name: str = ""
+    cause: str = ""
+    created_ns: int = 0
+    removed_ns: int = 0
+    files_ns: int = 0
+    is_pinned: bool = False
+    is_permanent: bool = False
+
+
+class TrashReport(Part, frozen=True):
+    """The entries of a node's trash that have the files of named volumes, at most `limits.trash_reported_max`.
+
+    `removed` names the volumes that this agent has removed on request since it started, also without an entry.
+    """
+
+    entries: tuple[ReportedTrash, ...] = ()
+    removed: tuple[str, ...] = ()
+
+
 class VolumeReport(Part, frozen=True):
     """All named volumes of a node, ordered by name.
 
     Those in `unreadable` exist, but nothing more can be said of them now. `truncated`: the node has more than
-    `limits.volumes_reported_max`, and some are left out.
+    `limits.volumes_reported_max`, and some are left out. The `trash` is listed after the volumes; it is None if that has
+    failed, and from agents below feature level 8.
     """
 
     volumes: tuple[ReportedVolume, ...] = ()
     unreadable: tuple[str, ...] = ()
     truncated: bool = False
+    trash: TrashReport | None = None
 
 
 class VolumeSources(Part, frozen=True):

@@ -31,6 +31,7 @@ from covey.model.objects import (
     RouteAuthority,
     RouteCertificate,
     Service,
+    SpareCopy,
     StoredFile,
     Task,
     VolumeLocation,
@@ -72,6 +73,7 @@ class ClusterContent(Part, frozen=True):
     backup_series: tuple[BackupSeries, ...] = ()
     receivers: tuple[NotificationReceiver, ...] = ()
     releases: tuple[Release, ...] = ()
+    spare_copies: tuple[SpareCopy, ...] = ()
 
     def objects(self) -> Iterator[Object]:
         """Give all objects, the cluster last."""
@@ -90,6 +92,7 @@ class ClusterContent(Part, frozen=True):
         yield from self.backup_series
         yield from self.receivers
         yield from self.releases
+        yield from self.spare_copies
         yield self.cluster
 
 
@@ -125,6 +128,7 @@ def content_of(cluster: Cluster, objects: Sequence[Object]) -> ClusterContent:
         receivers=of(NotificationReceiver),
         backup_series=of(BackupSeries),
         releases=of(Release),
+        spare_copies=of(SpareCopy),
     )
 
 

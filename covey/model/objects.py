@@ -918,6 +918,9 @@ class Standby(Part, frozen=True):
     It has at least what was written before `equal_at_ns`; 0 means that it has no complete snapshot yet. `fault` says why
     it is missing or late, and `no_room` why its node could not run the tasks now. `has_restarted`: the leader has
     stopped the tasks so that the volume can have snapshots, and none was sent since.
+
+    `sent_ns` is the stamp of a snapshot that the source has sent, by the source's clock. Files with an earlier stamp have
+    gone back in time. `checked_boot_id`: they were compared with it in this boot of the source, since it was last down.
     """
 
     source_node_id: str = ""
@@ -926,6 +929,8 @@ class Standby(Part, frozen=True):
     fault: str = ""
     no_room: str = ""
     has_restarted: bool = False
+    sent_ns: Annotated[int, Option(since=8)] = 0
+    checked_boot_id: Annotated[str, Option(since=8)] = ""
 
 
 class Retirement(Part, frozen=True):
@@ -990,6 +995,36 @@ class VolumeLocation(Part, frozen=True):
     retirement: Annotated[Retirement | None, Option(since=7)] = None
     created_ns: Annotated[int, Option(since=7)] = 0
     """Tells the reported volume from earlier ones of its name on the node. 0 if an earlier release has reported it."""
+    left_ns: Annotated[int, Option(since=8)] = 0
+    """The moment of an old copy's files: when its slots left it, or its node went down before that. 0: unknown."""
+    gone_back: Annotated[bool, Option(since=8)] = False
+    """Its files are older than those that it has had, as after the return of an old disk. A person has to choose."""
+
+
+class SpareCopy(Part, frozen=True):
+    """The files of a named volume in a node's trash, or a former standby that is yet to go there (`is_standby`).
+
+    The id is `location_id(node_id, entry_id)`. The files are of the moment `files_ns`; 0 if that is unknown. They came
+    into the trash at `removed_ns`. `is_removed`: the user has removed or replaced that data.
+
+    `source_id` is the copy whose standby it may become again. `pinned_for` names the files, lost or out of reach, of
+    which it may be the best surviving copy (`covey.derived.known_copies.files_of`). `is_pinned`: its node has that mark.
+    `is_permanent`: it does not expire even without the mark.
+    """
+
+    id: str = ""
+    meta: Meta = Meta()
+    name: str = ""
+    node_id: str = ""
+    entry_id: str = ""
+    files_ns: int = 0
+    removed_ns: int = 0
+    is_standby: bool = False
+    is_removed: bool = False
+    source_id: str = ""
+    pinned_for: str = ""
+    is_pinned: bool = False
+    is_permanent: bool = False
 
 
 def location_id(node_id: str, name: str) -> str:
@@ -1190,7 +1225,7 @@ class BackupFinding(Part, frozen=True):
 
 
 class BackupSeries(Part, frozen=True):
-    """A series that is being written. Its id is its name, and its repository is ready at the destination `address`.
+    """A series of backups. Its id is its name, and its repository is ready at the destination `address`.
 
     `owed_ns` is the first due time since the last good backup, or 0. Attempts are numbered: `attempts` have begun, the
     last that came to an end is `finished`, and somebody has asked for number `wanted`. While one runs, it `ends_by_ns`.
@@ -1224,6 +1259,16 @@ class BackupSeries(Part, frozen=True):
     """Damage that a restore has met in its present repository, which it has yet to leave."""
     warnings: Annotated[BackupFinding | None, Option(since=6)] = None
     """The warnings of the last good backup, one a line, and since when they have been the same."""
+    volumes: Annotated[tuple[str, ...], Option(since=8)] = ()
+    """The volumes that its dumps stand for."""
+    has_ended: Annotated[bool, Option(since=8)] = False
+    """It gets no new backups. It stays so that its newest one is known."""
+    is_removed: Annotated[bool, Option(since=8)] = False
+    """The user has removed its volume since."""
+    is_partial: Annotated[bool, Option(since=8)] = False
+    """Its last good backup lacks the files that a dump stands for."""
+    is_doubtful: Annotated[bool, Option(since=8)] = False
+    """Its last good backup has the files of a database that was running, or of a copy that had gone back in time."""
 
 
 class SentProblem(Part, frozen=True):
@@ -1320,6 +1365,7 @@ Object = (
     | BackupSeries
     | NotificationReceiver
     | Release
+    | SpareCopy
 )
 
 KINDS: tuple[type[Object], ...] = (
@@ -1339,4 +1385,5 @@ KINDS: tuple[type[Object], ...] = (
     BackupSeries,
     NotificationReceiver,
     Release,
+    SpareCopy,
 )

@@ -73,15 +73,45 @@ class ReportedVolume(_message.Message):
     created_ns: int
     def __init__(self, name: _Optional[str] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., copied_from: _Optional[str] = ..., created_ns: _Optional[int] = ...) -> None: ...
 
+class ReportedTrash(_message.Message):
+    __slots__ = ("id", "name", "cause", "created_ns", "removed_ns", "files_ns", "is_pinned", "is_permanent")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    CREATED_NS_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_NS_FIELD_NUMBER: _ClassVar[int]
+    FILES_NS_FIELD_NUMBER: _ClassVar[int]
+    IS_PINNED_FIELD_NUMBER: _ClassVar[int]
+    IS_PERMANENT_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    name: str
+    cause: str
+    created_ns: int
+    removed_ns: int
+    files_ns: int
+    is_pinned: bool
+    is_permanent: bool
+    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., cause: _Optional[str] = ..., created_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., files_ns: _Optional[int] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ...) -> None: ...
+
+class TrashReport(_message.Message):
+    __slots__ = ("entries", "removed")
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    entries: _containers.RepeatedCompositeFieldContainer[ReportedTrash]
+    removed: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, entries: _Optional[_Iterable[_Union[ReportedTrash, _Mapping]]] = ..., removed: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class VolumeReport(_message.Message):
-    __slots__ = ("volumes", "unreadable", "truncated")
+    __slots__ = ("volumes", "unreadable", "truncated", "trash")
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     UNREADABLE_FIELD_NUMBER: _ClassVar[int]
     TRUNCATED_FIELD_NUMBER: _ClassVar[int]
+    TRASH_FIELD_NUMBER: _ClassVar[int]
     volumes: _containers.RepeatedCompositeFieldContainer[ReportedVolume]
     unreadable: _containers.RepeatedScalarFieldContainer[str]
     truncated: bool
-    def __init__(self, volumes: _Optional[_Iterable[_Union[ReportedVolume, _Mapping]]] = ..., unreadable: _Optional[_Iterable[str]] = ..., truncated: _Optional[bool] = ...) -> None: ...
+    trash: TrashReport
+    def __init__(self, volumes: _Optional[_Iterable[_Union[ReportedVolume, _Mapping]]] = ..., unreadable: _Optional[_Iterable[str]] = ..., truncated: _Optional[bool] = ..., trash: _Optional[_Union[TrashReport, _Mapping]] = ...) -> None: ...
 
 class VolumeSources(_message.Message):
     __slots__ = ("service_id", "service_name", "sources", "labels", "everywhere")

@@ -1048,20 +1048,24 @@ class VolumeMove(_message.Message):
     def __init__(self, id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., renewals: _Optional[int] = ...) -> None: ...
 
 class Standby(_message.Message):
-    __slots__ = ("source_node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted")
+    __slots__ = ("source_node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted", "sent_ns", "checked_boot_id")
     SOURCE_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
     IS_LATE_FIELD_NUMBER: _ClassVar[int]
     FAULT_FIELD_NUMBER: _ClassVar[int]
     NO_ROOM_FIELD_NUMBER: _ClassVar[int]
     HAS_RESTARTED_FIELD_NUMBER: _ClassVar[int]
+    SENT_NS_FIELD_NUMBER: _ClassVar[int]
+    CHECKED_BOOT_ID_FIELD_NUMBER: _ClassVar[int]
     source_node_id: str
     equal_at_ns: int
     is_late: bool
     fault: str
     no_room: str
     has_restarted: bool
-    def __init__(self, source_node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ...) -> None: ...
+    sent_ns: int
+    checked_boot_id: str
+    def __init__(self, source_node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., sent_ns: _Optional[int] = ..., checked_boot_id: _Optional[str] = ...) -> None: ...
 
 class Retirement(_message.Message):
     __slots__ = ("unsent_since_ns",)
@@ -1070,7 +1074,7 @@ class Retirement(_message.Message):
     def __init__(self, unsent_since_ns: _Optional[int] = ...) -> None: ...
 
 class VolumeLocation(_message.Message):
-    __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump", "unfinished_restore", "former_lineage", "copied_from", "standby", "retirement", "created_ns")
+    __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump", "unfinished_restore", "former_lineage", "copied_from", "standby", "retirement", "created_ns", "left_ns", "gone_back")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1101,6 +1105,8 @@ class VolumeLocation(_message.Message):
     STANDBY_FIELD_NUMBER: _ClassVar[int]
     RETIREMENT_FIELD_NUMBER: _ClassVar[int]
     CREATED_NS_FIELD_NUMBER: _ClassVar[int]
+    LEFT_NS_FIELD_NUMBER: _ClassVar[int]
+    GONE_BACK_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -1131,7 +1137,39 @@ class VolumeLocation(_message.Message):
     standby: Standby
     retirement: Retirement
     created_ns: int
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ..., former_lineage: _Optional[str] = ..., copied_from: _Optional[str] = ..., standby: _Optional[_Union[Standby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., created_ns: _Optional[int] = ...) -> None: ...
+    left_ns: int
+    gone_back: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ..., former_lineage: _Optional[str] = ..., copied_from: _Optional[str] = ..., standby: _Optional[_Union[Standby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., created_ns: _Optional[int] = ..., left_ns: _Optional[int] = ..., gone_back: _Optional[bool] = ...) -> None: ...
+
+class SpareCopy(_message.Message):
+    __slots__ = ("id", "meta", "name", "node_id", "entry_id", "files_ns", "removed_ns", "is_standby", "is_removed", "source_id", "pinned_for", "is_pinned", "is_permanent")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    ENTRY_ID_FIELD_NUMBER: _ClassVar[int]
+    FILES_NS_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_NS_FIELD_NUMBER: _ClassVar[int]
+    IS_STANDBY_FIELD_NUMBER: _ClassVar[int]
+    IS_REMOVED_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_ID_FIELD_NUMBER: _ClassVar[int]
+    PINNED_FOR_FIELD_NUMBER: _ClassVar[int]
+    IS_PINNED_FIELD_NUMBER: _ClassVar[int]
+    IS_PERMANENT_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    name: str
+    node_id: str
+    entry_id: str
+    files_ns: int
+    removed_ns: int
+    is_standby: bool
+    is_removed: bool
+    source_id: str
+    pinned_for: str
+    is_pinned: bool
+    is_permanent: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., entry_id: _Optional[str] = ..., files_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., is_standby: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., source_id: _Optional[str] = ..., pinned_for: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ...) -> None: ...
 
 class UnfinishedRestore(_message.Message):
     __slots__ = ("finish", "undo", "pending_undo")
@@ -1241,7 +1279,7 @@ class BackupSource(_message.Message):
     def __init__(self, service: _Optional[str] = ..., place: _Optional[str] = ..., volume: _Optional[str] = ..., lineage: _Optional[str] = ...) -> None: ...
 
 class BackupSeries(_message.Message):
-    __slots__ = ("id", "meta", "source", "node_id", "address", "schedule", "owed_ns", "attempts", "finished", "wanted", "ends_by_ns", "failures", "error", "good_id", "good_at_ns", "checked_ns", "read_ns", "check_error", "damage", "shrinking", "restore_error", "warnings")
+    __slots__ = ("id", "meta", "source", "node_id", "address", "schedule", "owed_ns", "attempts", "finished", "wanted", "ends_by_ns", "failures", "error", "good_id", "good_at_ns", "checked_ns", "read_ns", "check_error", "damage", "shrinking", "restore_error", "warnings", "volumes", "has_ended", "is_removed", "is_partial", "is_doubtful")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
@@ -1264,6 +1302,11 @@ class BackupSeries(_message.Message):
     SHRINKING_FIELD_NUMBER: _ClassVar[int]
     RESTORE_ERROR_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    HAS_ENDED_FIELD_NUMBER: _ClassVar[int]
+    IS_REMOVED_FIELD_NUMBER: _ClassVar[int]
+    IS_PARTIAL_FIELD_NUMBER: _ClassVar[int]
+    IS_DOUBTFUL_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     source: BackupSource
@@ -1286,7 +1329,12 @@ class BackupSeries(_message.Message):
     shrinking: BackupFinding
     restore_error: str
     warnings: BackupFinding
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[BackupSource, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., owed_ns: _Optional[int] = ..., attempts: _Optional[int] = ..., finished: _Optional[int] = ..., wanted: _Optional[int] = ..., ends_by_ns: _Optional[int] = ..., failures: _Optional[int] = ..., error: _Optional[str] = ..., good_id: _Optional[str] = ..., good_at_ns: _Optional[int] = ..., checked_ns: _Optional[int] = ..., read_ns: _Optional[int] = ..., check_error: _Optional[str] = ..., damage: _Optional[_Union[BackupFinding, _Mapping]] = ..., shrinking: _Optional[_Union[BackupFinding, _Mapping]] = ..., restore_error: _Optional[str] = ..., warnings: _Optional[_Union[BackupFinding, _Mapping]] = ...) -> None: ...
+    volumes: _containers.RepeatedScalarFieldContainer[str]
+    has_ended: bool
+    is_removed: bool
+    is_partial: bool
+    is_doubtful: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[BackupSource, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., owed_ns: _Optional[int] = ..., attempts: _Optional[int] = ..., finished: _Optional[int] = ..., wanted: _Optional[int] = ..., ends_by_ns: _Optional[int] = ..., failures: _Optional[int] = ..., error: _Optional[str] = ..., good_id: _Optional[str] = ..., good_at_ns: _Optional[int] = ..., checked_ns: _Optional[int] = ..., read_ns: _Optional[int] = ..., check_error: _Optional[str] = ..., damage: _Optional[_Union[BackupFinding, _Mapping]] = ..., shrinking: _Optional[_Union[BackupFinding, _Mapping]] = ..., restore_error: _Optional[str] = ..., warnings: _Optional[_Union[BackupFinding, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., has_ended: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_partial: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ...) -> None: ...
 
 class BackupFinding(_message.Message):
     __slots__ = ("at_ns", "text", "backup_id")

@@ -23,7 +23,7 @@ class StandbyList(_message.Message):
     def __init__(self, standbys: _Optional[_Iterable[_Union[HeldStandby, _Mapping]]] = ..., missing_images: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class HeldStandby(_message.Message):
-    __slots__ = ("name", "snapshot_id", "equal_at_ns", "source_node_id", "held_ids", "has_volume", "promoted", "volume_created_ns")
+    __slots__ = ("name", "snapshot_id", "equal_at_ns", "source_node_id", "held_ids", "has_volume", "promoted", "volume_created_ns", "stamp_ns")
     NAME_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
@@ -32,6 +32,7 @@ class HeldStandby(_message.Message):
     HAS_VOLUME_FIELD_NUMBER: _ClassVar[int]
     PROMOTED_FIELD_NUMBER: _ClassVar[int]
     VOLUME_CREATED_NS_FIELD_NUMBER: _ClassVar[int]
+    STAMP_NS_FIELD_NUMBER: _ClassVar[int]
     name: str
     snapshot_id: str
     equal_at_ns: int
@@ -40,30 +41,44 @@ class HeldStandby(_message.Message):
     has_volume: bool
     promoted: bool
     volume_created_ns: int
-    def __init__(self, name: _Optional[str] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., held_ids: _Optional[_Iterable[str]] = ..., has_volume: _Optional[bool] = ..., promoted: _Optional[bool] = ..., volume_created_ns: _Optional[int] = ...) -> None: ...
+    stamp_ns: int
+    def __init__(self, name: _Optional[str] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., held_ids: _Optional[_Iterable[str]] = ..., has_volume: _Optional[bool] = ..., promoted: _Optional[bool] = ..., volume_created_ns: _Optional[int] = ..., stamp_ns: _Optional[int] = ...) -> None: ...
 
 class TakeSnapshot(_message.Message):
-    __slots__ = ("names", "standbys")
+    __slots__ = ("names", "standbys", "sent_ns", "only_check")
+    class SentNsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     NAMES_FIELD_NUMBER: _ClassVar[int]
     STANDBYS_FIELD_NUMBER: _ClassVar[int]
+    SENT_NS_FIELD_NUMBER: _ClassVar[int]
+    ONLY_CHECK_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     standbys: _containers.RepeatedCompositeFieldContainer[HeldStandby]
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., standbys: _Optional[_Iterable[_Union[HeldStandby, _Mapping]]] = ...) -> None: ...
+    sent_ns: _containers.ScalarMap[str, int]
+    only_check: bool
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., standbys: _Optional[_Iterable[_Union[HeldStandby, _Mapping]]] = ..., sent_ns: _Optional[_Mapping[str, int]] = ..., only_check: _Optional[bool] = ...) -> None: ...
 
 class TakenSnapshot(_message.Message):
-    __slots__ = ("id", "unchanged", "volumes", "needs_restart")
+    __slots__ = ("id", "unchanged", "volumes", "needs_restart", "gone_back")
     ID_FIELD_NUMBER: _ClassVar[int]
     UNCHANGED_FIELD_NUMBER: _ClassVar[int]
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     NEEDS_RESTART_FIELD_NUMBER: _ClassVar[int]
+    GONE_BACK_FIELD_NUMBER: _ClassVar[int]
     id: str
     unchanged: bool
     volumes: _containers.RepeatedCompositeFieldContainer[SnapshotVolume]
     needs_restart: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., unchanged: _Optional[bool] = ..., volumes: _Optional[_Iterable[_Union[SnapshotVolume, _Mapping]]] = ..., needs_restart: _Optional[_Iterable[str]] = ...) -> None: ...
+    gone_back: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., unchanged: _Optional[bool] = ..., volumes: _Optional[_Iterable[_Union[SnapshotVolume, _Mapping]]] = ..., needs_restart: _Optional[_Iterable[str]] = ..., gone_back: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SnapshotVolume(_message.Message):
-    __slots__ = ("name", "snapshot_id", "parent_id", "data_id", "labels")
+    __slots__ = ("name", "snapshot_id", "parent_id", "data_id", "labels", "stamp_ns")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -76,12 +91,14 @@ class SnapshotVolume(_message.Message):
     PARENT_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_ID_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
+    STAMP_NS_FIELD_NUMBER: _ClassVar[int]
     name: str
     snapshot_id: str
     parent_id: str
     data_id: str
     labels: _containers.ScalarMap[str, str]
-    def __init__(self, name: _Optional[str] = ..., snapshot_id: _Optional[str] = ..., parent_id: _Optional[str] = ..., data_id: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    stamp_ns: int
+    def __init__(self, name: _Optional[str] = ..., snapshot_id: _Optional[str] = ..., parent_id: _Optional[str] = ..., data_id: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., stamp_ns: _Optional[int] = ...) -> None: ...
 
 class SendSnapshot(_message.Message):
     __slots__ = ("volume",)
@@ -135,19 +152,27 @@ class PromoteStandbys(_message.Message):
     def __init__(self, names: _Optional[_Iterable[str]] = ..., snapshot_id: _Optional[str] = ..., not_before_ns: _Optional[int] = ...) -> None: ...
 
 class DemoteVolume(_message.Message):
-    __slots__ = ("name", "unsent", "only_promoted")
+    __slots__ = ("name", "unsent", "only_promoted", "files_ns", "pin")
     NAME_FIELD_NUMBER: _ClassVar[int]
     UNSENT_FIELD_NUMBER: _ClassVar[int]
     ONLY_PROMOTED_FIELD_NUMBER: _ClassVar[int]
+    FILES_NS_FIELD_NUMBER: _ClassVar[int]
+    PIN_FIELD_NUMBER: _ClassVar[int]
     name: str
     unsent: bool
     only_promoted: bool
-    def __init__(self, name: _Optional[str] = ..., unsent: _Optional[bool] = ..., only_promoted: _Optional[bool] = ...) -> None: ...
+    files_ns: int
+    pin: bool
+    def __init__(self, name: _Optional[str] = ..., unsent: _Optional[bool] = ..., only_promoted: _Optional[bool] = ..., files_ns: _Optional[int] = ..., pin: _Optional[bool] = ...) -> None: ...
 
 class RemoveStandbys(_message.Message):
-    __slots__ = ("names", "keep")
+    __slots__ = ("names", "keep", "entry_id", "pin")
     NAMES_FIELD_NUMBER: _ClassVar[int]
     KEEP_FIELD_NUMBER: _ClassVar[int]
+    ENTRY_ID_FIELD_NUMBER: _ClassVar[int]
+    PIN_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     keep: bool
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., keep: _Optional[bool] = ...) -> None: ...
+    entry_id: str
+    pin: bool
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., keep: _Optional[bool] = ..., entry_id: _Optional[str] = ..., pin: _Optional[bool] = ...) -> None: ...

@@ -60,6 +60,14 @@ class RemoveTrash(_message.Message):
     ids: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class PinTrash(_message.Message):
+    __slots__ = ("pin", "unpin")
+    PIN_FIELD_NUMBER: _ClassVar[int]
+    UNPIN_FIELD_NUMBER: _ClassVar[int]
+    pin: _containers.RepeatedScalarFieldContainer[str]
+    unpin: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, pin: _Optional[_Iterable[str]] = ..., unpin: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class PreviewTrash(_message.Message):
     __slots__ = ("service_ids", "volumes")
     SERVICE_IDS_FIELD_NUMBER: _ClassVar[int]

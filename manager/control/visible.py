@@ -20,6 +20,7 @@ from covey.model.objects import (
     RouteAuthority,
     RouteCertificate,
     Service,
+    SpareCopy,
     StoredFile,
     Task,
     UnlockKeys,
@@ -40,6 +41,7 @@ HIDDEN_KINDS = (
     RouteCertificate,
     BackupSeries,
     Release,
+    SpareCopy,
 )
 """What the feed leaves out: the data of secrets and configs, keys, and kinds that released readers cannot skip."""
 
@@ -87,6 +89,7 @@ def _visible_fields(item: Object) -> dict[str, Any]:
             | RouteCertificate()
             | BackupSeries()
             | Release()
+            | SpareCopy()
         ):
             raise AssertionError("the hidden kinds are left out")
 

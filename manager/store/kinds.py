@@ -17,6 +17,7 @@ from covey.model.objects import (
     RouteAuthority,
     RouteCertificate,
     Service,
+    SpareCopy,
     StoredFile,
     Task,
     VolumeLocation,
@@ -43,6 +44,7 @@ TAGS: dict[ObjectKind, int] = {
     BackupSeries: 14,
     NotificationReceiver: 15,
     Release: 16,
+    SpareCopy: 17,
 }
 KIND_OF_TAG: dict[int, ObjectKind] = {tag: kind for kind, tag in TAGS.items()}
 

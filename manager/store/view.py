@@ -17,6 +17,7 @@ from covey.model.objects import (
     Release,
     Revision,
     Service,
+    SpareCopy,
     StoredFile,
     Task,
     VolumeLocation,
@@ -138,6 +139,10 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_UNFINISHED: lambda location: (True,) if location.unfinished_restore else (),
         BY_LEAVER: lambda location: location.left_by,
         BY_SLOT: lambda location: {(claim.service, claim.slot) for claim in location.claims},
+    },
+    SpareCopy: {
+        BY_VOLUME: lambda spare: (spare.name,),
+        BY_NODE: lambda spare: (spare.node_id,),
     },
     ClusterImage: {
         BY_IMAGE: lambda image: image.names,

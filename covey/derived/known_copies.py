@@ -1,0 +1,296 @@
+"""Lists all known copies of a volume's data, and ranks them ([ADR 72](../../docs/adr/0072-one-list-of-copies.md)).
+
+Recovery, the removal of nodes, the cleanup and all advice read this list. It follows the volume's name, never a
+service. Where several nodes have a current copy of that name, as separate replicas do, an entry's `owner_id` says whose
+data it has.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from enum import StrEnum
+from functools import cached_property
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from covey import limits
+from covey.model.node_troubles import DOWN
+from covey.model.objects import BackupSeries, Cluster, Node, Service, SpareCopy, VolumeLocation, location_id
+from covey.model.standbys import is_complete
+from covey.model.states import NodeState
+from covey.model.stored_objects import StoredObjects
+from covey.model.volume_doubts import NodeNames, copies_to_follow, is_gone
+from covey.model.volumes import is_folder
+
+
+class CopyKind(StrEnum):
+    """Where a known copy is kept."""
+
+    CURRENT = "current"
+    OLD = "old"
+    STANDBY = "standby"
+    TRASH = "trash"
+    BACKUP = "backup"
+    DUMP = "dump"
+
+
+BACKUP_KINDS = (CopyKind.BACKUP, CopyKind.DUMP)
+
+
+class KnownCopy(Struct, frozen=True):
+    """One copy of a volume's data. `id` is that of the stored object, and `place` the name of its node or its series.
+
+    Its files are of the moment `at_ns`. If that is 0, they are the present ones (`is_live`), or of an unknown moment
+    that is not after `before_ns`. `obstacle` says why it cannot be reached, and `command` brings it back.
+
+    `owner_id` is the current copy whose data it has, if that is known. `is_removed`: the user has removed or replaced
+    that data. `is_doubtful`: it may lack writes from before its moment. `is_pinned`: it is in a trash, and does not expire.
+    """
+
+    id: str = ""
+    volume: str = ""
+    kind: str = ""
+    place: str = ""
+    node_id: str = ""
+    at_ns: int = 0
+    before_ns: int = 0
+    obstacle: str = ""
+    command: str = ""
+    owner_id: str = ""
+    is_live: bool = False
+    is_removed: bool = False
+    is_doubtful: bool = False
+    is_pinned: bool = False
+
+    @property
+    def latest_ns(self) -> int:
+        """The latest moment that its files can be of."""
+        return self.at_ns or self.before_ns
+
+    def outranks(self, other: "KnownCopy") -> bool:
+        """Tell whether it is certainly the newer one. Moments come from several clocks, so close ones decide nothing."""
+        if self.is_removed or self.is_doubtful or other.is_live:
+            return False
+        return self.is_live or self.at_ns > other.latest_ns + limits.copy_moments_apart_ns
+
+
+def files_of(copy: VolumeLocation) -> str:
+    """Return a text that changes when the files of a copy are replaced or given up. It begins with the copy's id."""
+    return f"{copy.id} {copy.created_ns} {copy.restored_ns} {copy.emptied_ns}"
+
+
+def down_at_ns(node: Node | None) -> int:
+    """Return when a node was marked as down; 0 if it is not down."""
+    if node is None or node.status.state is not NodeState.DOWN:
+        return 0
+    return node.troubles_began_ns.get(DOWN, node.meta.updated_at_ns)
+
+
+def is_out_of_reach(view: StoredObjects, copy: VolumeLocation) -> bool:
+    """Tell whether the newest files of a copy are lost, or on a node that is not up."""
+    node = view.get(Node, copy.node_id)
+    return (
+        copy.lost
+        or copy.gone_back
+        or is_gone(copy)
+        or node is None
+        or node.status.state is not NodeState.READY
+    )
+
+
+class KnownCopies:
+    """The list, for one state of the cluster. It reads only the store, and each kind of object once.
+
+    The store has the time of a standby only as of its last transition or pause. `equal_at` may have later ones, by the ids
+    of standbys.
+    """
+
+    def __init__(self, view: StoredObjects, equal_at: Mapping[str, int] | None = None) -> None:
+        self._view, self._equal_at = view, equal_at or {}
+
+    def of_volume(self, name: str) -> list[KnownCopy]:
+        """List all copies of the volumes with this name, the best first."""
+        locations = self._locations.get(name, ())
+        volumes = [each for each in locations if each.standby is None and _has_files(each)]
+        current = copies_to_follow(volumes)
+        found = [
+            *(self._volume(each, current) for each in volumes),
+            *(self._standby(each) for each in locations if is_complete(each)),
+            *(self._spare(each, current) for each in self._spares.get(name, ())),
+            *(self._backup(name, each, current) for each in self._series.get(name, ())),
+        ]
+        return _best_first(found)
+
+    def beside(self, copy: VolumeLocation) -> list[KnownCopy]:
+        """List the other copies of one copy's data, the best first. Those without an owner are of the only current copy."""
+        found = self.of_volume(copy.name)
+        others = {each.id for each in found if each.kind == CopyKind.CURRENT} - {copy.id}
+        return _best_first(
+            each for each in found if each.id != copy.id and (each.owner_id == copy.id or not others)
+        )
+
+    def names(self) -> list[str]:
+        """Name the volumes of which anything is stored."""
+        return sorted({*self._locations, *self._spares, *self._series})
+
+    # --- the kinds of copies ---
+
+    def _volume(self, copy: VolumeLocation, current: Sequence[VolumeLocation]) -> KnownCopy:
+        found = self._on_node(copy.id, copy.name, CopyKind.OLD, copy.node_id)
+        if copy.lost or is_gone(copy):
+            found = replace(found, obstacle="its files have vanished")
+        use = f"covey volume use {copy.name} --node {self._names.typed(copy.node_id)}"
+        if copy in current:
+            is_whole = not (copy.lost or copy.gone_back or is_gone(copy))
+            return replace(
+                found,
+                kind=CopyKind.CURRENT,
+                at_ns=down_at_ns(self._view.get(Node, copy.node_id)) if is_whole else 0,
+                command=use if copy.gone_back else "",
+                owner_id=copy.id,
+                is_live=is_whole and not found.obstacle,
+                is_doubtful=not is_whole,
+            )
+        left = {(each.service, each.slot) for each in copy.former_claims}
+        owners = (each.id for each in current if any((e.service, e.slot) in left for e in each.claims))
+        if copy.retirement is not None:
+            found, use = (
+                replace(found, obstacle=found.obstacle or "it is on its way to the trash"),
+                "covey trash ls",
+            )
+        return replace(
+            found,
+            at_ns=copy.left_ns,
+            before_ns=copy.meta.updated_at_ns,
+            command=use,
+            owner_id=next(owners, ""),
+            is_doubtful=copy.borrowed or copy.gone_back or copy.lost or copy.unfinished_restore is not None,
+        )
+
+    def _standby(self, row: VolumeLocation) -> KnownCopy:
+        assert row.standby is not None, "it is a standby"
+        source_id = location_id(row.standby.source_node_id, row.name)
+        source = self._view.get(VolumeLocation, source_id)
+        if source is not None and not is_out_of_reach(self._view, source):
+            command = f"covey volume move {row.name} --to {self._names.typed(row.node_id)}"
+        elif source is not None and source.claims and not self._node_obstacle(source.node_id):
+            command = f"covey service recover {self.writer_of(source)}"
+        else:
+            command = f"covey node recover {self._names.typed(row.standby.source_node_id)}"
+        return replace(
+            self._on_node(row.id, row.name, CopyKind.STANDBY, row.node_id),
+            at_ns=self._equal_at.get(row.id) or row.standby.equal_at_ns,
+            command=command,
+            owner_id=source_id,
+        )
+
+    def _spare(self, spare: SpareCopy, current: Sequence[VolumeLocation]) -> KnownCopy:
+        command = f"covey trash restore {spare.entry_id}"
+        # Tasks that wait for their data go to a restored copy by themselves.
+        if any(
+            e.node_id != spare.node_id and not (e.lost or self._node_obstacle(e.node_id)) for e in current
+        ):
+            command += f" && covey volume use {spare.name} --node {self._names.typed(spare.node_id)}"
+        return replace(
+            self._on_node(spare.id, spare.name, CopyKind.TRASH, spare.node_id),
+            at_ns=spare.files_ns,
+            before_ns=spare.removed_ns,
+            command=command,
+            owner_id=spare.source_id or spare.pinned_for.partition(" ")[0],
+            is_removed=spare.is_removed,
+            is_pinned=spare.is_permanent or bool(spare.pinned_for),
+        )
+
+    def _backup(self, name: str, series: BackupSeries, current: Sequence[VolumeLocation]) -> KnownCopy:
+        lineages = series.source.lineage.split("+")
+        addresses = ("", *(each.backups.address for each in self._view.all(Cluster)))
+        return KnownCopy(
+            series.id,
+            name,
+            CopyKind.BACKUP if series.source.volume else CopyKind.DUMP,
+            series.id,
+            at_ns=series.good_at_ns,
+            obstacle="" if series.address in addresses else "it is at an earlier destination",
+            command=f"covey backup restore {series.id}",
+            owner_id=next((each.id for each in current if each.lineage and each.lineage in lineages), ""),
+            is_removed=series.is_removed,
+            is_doubtful=series.is_doubtful,
+        )
+
+    def _on_node(self, id: str, name: str, kind: CopyKind, node_id: str) -> KnownCopy:
+        return KnownCopy(
+            id, name, kind, self._names.shown(node_id), node_id, obstacle=self._node_obstacle(node_id)
+        )
+
+    def _node_obstacle(self, node_id: str) -> str:
+        node = self._view.get(Node, node_id)
+        if node is not None and node.status.state is NodeState.READY:
+            return ""
+        return f"node {self._names.shown(node_id)} is down"
+
+    def writer_of(self, copy: VolumeLocation) -> str:
+        """Name a service that claims a copy: one that exists, if there is any."""
+        present = {each.name for each in self._view.all(Service) if not each.pending_delete}
+        return min((each.service for each in copy.claims), key=lambda name: name not in present)
+
+    # --- what is read once ---
+
+    @cached_property
+    def _names(self) -> NodeNames:
+        return NodeNames(self._view.all(Node))
+
+    @cached_property
+    def _locations(self) -> Mapping[str, Sequence[VolumeLocation]]:
+        found = defaultdict[str, list[VolumeLocation]](list)
+        for each in self._view.all(VolumeLocation):
+            if not is_folder(each.name):
+                found[each.name].append(each)
+        return found
+
+    @cached_property
+    def _spares(self) -> Mapping[str, Sequence[SpareCopy]]:
+        found = defaultdict[str, list[SpareCopy]](list)
+        for each in self._view.all(SpareCopy):
+            found[each.name].append(each)
+        return found
+
+    @cached_property
+    def _series(self) -> Mapping[str, Sequence[BackupSeries]]:
+        """The series with a backup, by volume. A partial backup is no copy by itself, but a part of its dump."""
+        found = defaultdict[str, list[BackupSeries]](list)
+        for each in self._view.all(BackupSeries):
+            if each.good_id and not each.is_partial:
+                for name in self._volumes_in(each):
+                    found[name].append(each)
+        return found
+
+    def _volumes_in(self, series: BackupSeries) -> Iterator[str]:
+        if series.source.volume:
+            yield series.source.volume
+        elif series.volumes:
+            yield from series.volumes
+        else:  # managers below feature level 8 have stored these dumps
+            yield from filter(None, map(self._by_lineage.get, series.source.lineage.split("+")))
+
+    @cached_property
+    def _by_lineage(self) -> Mapping[str, str]:
+        return {e.lineage: name for name, some in self._locations.items() for e in some if e.lineage}
+
+
+def _has_files(copy: VolumeLocation) -> bool:
+    """The target of a move has only some of them, and those of a file server are no node's."""
+    return (copy.used or copy.gone_back) and not (copy.shared or copy.leftover)
+
+
+def _best_first(copies: Iterable[KnownCopy]) -> list[KnownCopy]:
+    """Order copies by their moments. A backup comes before a standby only if it outranks that."""
+    found = list(copies)
+    standbys = [each for each in found if each.kind == CopyKind.STANDBY]
+
+    def rank(copy: KnownCopy) -> tuple[bool, bool, int, str]:
+        at_ns = copy.latest_ns
+        if copy.kind in BACKUP_KINDS or copy.is_doubtful:
+            at_ns = min((at_ns, *(each.at_ns - 1 for each in standbys if not copy.outranks(each))))
+        return copy.is_removed, not copy.is_live, -at_ns, copy.id
+
+    return sorted(found, key=rank)
