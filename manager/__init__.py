@@ -13,6 +13,7 @@ it knows is in the store, and everything it does starts and ends there:
 The packages are layers, and each imports only those below it (`pyproject.toml` has the contract):
 
     api                           answers the other calls: logs, the feed, audits, backups, status
+    standbys                      which node keeps the standby of a volume
     control                       the control API, with `--plan` and `service why`
     ca | group | metrics          certificates of nodes; the group of managers; metrics and traces
     leader | dispatcher           what only the leader does: it plans, and serves the agents

@@ -1,4 +1,4 @@
-"""Finds the standby of a copy, and keeps it through a move. `manager.api.standbys` chooses and fills standbys.
+"""Finds the standby of a copy, and keeps it through a move. `manager.standbys` chooses their nodes.
 
 A standby is a location with an id of its own, because its node keeps it apart from the volumes. Only the index
 `BY_STANDBY` has it, so nothing that looks for a volume's copies or a node's volumes can take it for one.

@@ -5,8 +5,8 @@ from collections import Counter
 import pytest
 
 from covey.model.objects import Retirement
-from manager.api.standbys.progress import StandbyProgress
 from manager.control.volumes import moves
+from manager.standbys.progress import StandbyProgress
 from manager.volumes import service_volumes
 from tests.fakes.fake_standbys import FakeStandbys
 from tests.sim.__main__ import run_seeds

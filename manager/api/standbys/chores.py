@@ -18,6 +18,9 @@ from covey.v1.images_pb2 import PullImage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.codec import to_message
 from manager.control.volumes.users import mounting_tasks
+from manager.standbys.planner import StandbyPlanner, pause_of
+from manager.standbys.progress import RETRY_MS, RETRY_MS_MAX
+from manager.standbys.sets import StandbySet, node_fault
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster, name_of_node
 from manager.store.view import BY_RETIRED, View
@@ -25,9 +28,6 @@ from manager.volumes import copies
 from manager.volumes.standbys import all_standbys, standby_of
 
 from .passes import Nodes, Pass, demote, make_pass, read_held, read_standbys, remove_standbys
-from .planner import StandbyPlanner, pause_of
-from .progress import RETRY_MS, RETRY_MS_MAX
-from .sets import StandbySet, node_fault
 
 PULL_RETRY_MS_MAX = 3_600_000  # registries limit the number of pulls
 EARLY_MS = 500  # the loop wakes once a second, so a pass may begin so much before its time

@@ -10,8 +10,7 @@ from covey.model.objects import VolumeLocation
 from covey.model.standbys import is_complete
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-
-from .progress import StandbyProgress
+from manager.standbys.progress import StandbyProgress
 
 
 class Nodes(Protocol):

@@ -15,11 +15,11 @@ from covey.model.volume_moves import PlannedMove, is_reported
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.standbys_pb2 import PromoteStandbys, StandbyList
 from manager.control.volumes.moves import what_waits
+from manager.standbys.sets import node_fault
 from manager.store.lookup import name_of_node
 from manager.store.view import View
 from manager.volumes import copies
 
-from .sets import node_fault
 from .standby_loop import StandbyLoop
 
 SHORT_PASS_S = (

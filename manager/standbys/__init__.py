@@ -1,0 +1,11 @@
+"""Plans the standby copies of volumes ([ADR 71](../../docs/adr/0071-standby-copies.md)). `manager.api.standbys` fills them.
+
+* `sets`: which volumes are snapshotted together, and why their sending may have to pause.
+* `planner`: chooses the node of each set, and stores what has changed.
+* `restarts`: stops the tasks of a volume once, so that it can become a subvolume.
+* `progress`: what only this leader knows: the exact lags, the last errors, and when a pass is due.
+
+Invariants:
+
+* A standby keeps its node while its source cannot send, unless that node is removed.
+"""
