@@ -186,7 +186,9 @@ class Agent:
         def finish() -> None:
             new = (name for name in host.volumes - listed.keys() if host.made_ms.get(name, -1) >= now_ms)
             volumes = listed | {name: self._reported(name) for name in new}
-            report = VolumeReport(tuple(volumes[name] for name in sorted(volumes)))
+            report = VolumeReport(
+                tuple(volumes[name] for name in sorted(volumes)), trash=self.world.trash_of(self.name)
+            )
             deliver(session_events.VolumesListed(report, epoch))
 
         self.listed_ms = max(self.listed_ms + 1, now_ms + self.rng.choice((5.0, 5.0, 3_000.0)))

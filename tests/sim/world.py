@@ -21,6 +21,7 @@ import pytest
 from covey import errors
 from covey.derived.stable_revision import current_revision
 from covey.feature_level import FEATURE_LEVEL
+from covey.model.assignments import TrashReport
 from covey.model.objects import Cluster, Network, Node, NodeDescription, NodeStatus, Revision, Service
 from covey.model.specs import ClusterSpec, DataWait, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
@@ -119,6 +120,10 @@ class World:
         """Return the leader of the highest term."""
         leading = [manager for manager in self.managers.values() if manager.leads]
         return max(leading, key=lambda m: m.core.soft_state.term if m.core else 0, default=None)
+
+    def trash_of(self, node: str) -> TrashReport | None:
+        """Return what a node reports of its trash, in the profiles that have one."""
+        return None
 
     def holds_data(self, node: str, volume: str) -> bool:
         """Whether a volume that a node has is not empty."""

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from covey import errors, limits
 from covey.feature_level import FEATURE_LEVEL
+from covey.model.assignments import TrashReport
 from covey.model.objects import Cluster, Node, VolumeLocation
 from covey.model.specs import ContainerSpec, DataWait, Mount, Placement, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.standbys import is_complete, standby_id
@@ -26,7 +27,7 @@ from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from manager.volumes.standbys import all_standbys
-from tests.fakes.fake_standbys import FakeStandbys, TrashEntry
+from tests.fakes.fake_standbys import FakeStandbys
 from tests.sim.checkers import InvariantViolation, check_valid
 from tests.sim.clock import EPOCH_MS
 from tests.sim.containers import RunningContainer
@@ -100,7 +101,13 @@ class StandbysWorld(OperatorWorld):
             agent.host.created_ns[name] = self.nodes[node_id].created_ns[name]
             agent.list_volumes()
 
-        return FakeStandbys(partial(self.new_name, "id"), in_use, on_volume)
+        def on_trash() -> None:
+            self.agent(node_id).list_volumes()
+
+        def now_ns() -> int:
+            return int((EPOCH_MS + self.clock.now_ms + self.agent(node_id).clock_skew_ms) * 1e6)
+
+        return FakeStandbys(partial(self.new_name, "id"), in_use, on_volume, on_trash, now_ns)
 
     # --- the phases of a run ---
 
@@ -215,8 +222,8 @@ class StandbysWorld(OperatorWorld):
             ):
                 if self.nodes[copy.node_id].in_use(copy.name):
                     return "an old copy is in use"
-                if old := self.nodes[copy.node_id].volumes.pop(copy.name, None):
-                    self.nodes[copy.node_id].trash.append(TrashEntry(copy.name, old.rows, is_permanent=True))
+                if copy.name in self.nodes[copy.node_id].volumes:
+                    self.nodes[copy.node_id].remove_volume(copy.name, is_permanent=True)
                 self.nodes[copy.node_id].on_volume(copy.name)
         return ""
 
@@ -259,6 +266,9 @@ class StandbysWorld(OperatorWorld):
 
     def standby(self, source_node_id: str, volume: str) -> VolumeLocation | None:
         return self.tables.get(VolumeLocation, standby_id(source_node_id, volume))
+
+    def trash_of(self, node: str) -> TrashReport:
+        return self.nodes[node].trash_report()
 
     def holds_data(self, node: str, volume: str) -> bool:
         return volume in self.nodes[node].volumes
