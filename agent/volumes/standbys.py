@@ -23,6 +23,7 @@ from covey import limits
 from covey.errors import (
     AlreadyExists,
     Conflict,
+    Corrupt,
     CoveyError,
     FailedPrecondition,
     InvalidArgument,
@@ -198,7 +199,11 @@ class Standbys:
         await self._check([name], id, volume.parent_id or id)
 
         def begin() -> None:
-            self._require_held(name, volume.parent_id)
+            parent = self._require_held(name, volume.parent_id).get(volume.parent_id)
+            if parent is not None and parent.data_id != volume.data_id:
+                raise Corrupt(
+                    f"snapshot {volume.parent_id} has other data of the name {name}; send all files"
+                )
             if self._folders.prune(name, [volume.parent_id, id], self._busy):
                 subvolumes.flush(self._folders.root)
             folders.append(self._folders.new_folder())
@@ -240,8 +245,9 @@ class Standbys:
                 f"the snapshot of volume {volume.name} needs more than {data_size(least)}, which the disk of "
                 f"{self._volumes.directory} cannot spare; free some space, or enlarge it"
             )
+        parent = self._folders.data(volume.name, volume.parent_id) if volume.parent_id else None
         try:
-            await self._streams.receive(folder, counted(), self._require_room)
+            await self._streams.receive(folder, parent, counted(), self._require_room)
         except ResourceExhausted:
             self._unfit[key] = received, time.monotonic() + limits.standby_unfit_retry_s
             raise

@@ -25,6 +25,7 @@ ALLOWED = {
     "oci_runtime.py: self._traces.leftovers": "resumes the deletion of containers",
     "snapshot_folders.py: folder": "a snapshot that is no standby, or whose files the trash has",
     "snapshot_folders.py: folders.root": "empty, after the trash has taken the standbys",
+    "snapshot_streams.py: folder / _VIEW": "empty folders, on which a parent was mounted",
     "snapshot_volumes.py: spare": "an unfinished copy, or the folder whose complete copy has taken its place",
     "stored_volumes.py: left": "resumes a deletion that the trash began",
     "stored_volumes.py: directory": "the stage of a restore, after the trash has taken its share",

@@ -5,7 +5,7 @@
 * `.committed.json` says which snapshots are the standbys. It is one file, so that several volumes change at once.
 
 No volume's name begins with a dot, so no release takes these for volumes. Only root can enter, as streams carry devices
-and setuid programs. It is a subvolume, so that `btrfs receive` finds parents however the Btrfs is mounted.
+and setuid programs. It is a subvolume, without which the `btrfs receive` of 0.7.0 finds no parents.
 """
 
 import errno

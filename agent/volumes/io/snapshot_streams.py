@@ -2,7 +2,8 @@
 
 import asyncio
 import subprocess
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+import sys
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
@@ -10,14 +11,16 @@ from covey import limits
 from covey.errors import Corrupt, CoveyError, Unavailable
 from covey.io.piped_process import PipedProcess
 from covey.io.process import require_program
+from covey.io.trees import remove_tree
 from covey.trash.folders import names_in
 
-from . import subvolumes
+from . import confined_receive, subvolumes
 from .snapshot_folders import DATA
 
 _END = bytes.fromhex(
     "00000000 1500 506cc99d"
 )  # the last command of a stream: no content, its number, its CRC
+_VIEW = "view"  # see `confined_receive`
 _CHECK_BYTES = 1024 * 1024  # between two looks at the free space
 
 
@@ -39,8 +42,8 @@ class SnapshotStreams:
 
     async def send(self, data: Path, parent: Path | None) -> AsyncGenerator[bytes, None]:
         """Yield a snapshot, or its difference to a parent. After `Corrupt`, the whole snapshot may still be readable."""
-        arguments = ("send", *(("-p", str(parent)) if parent else ()), str(data))
-        async with self._run(arguments, subprocess.DEVNULL, subprocess.PIPE) as process:
+        argv = (_btrfs(), "--quiet", "send", *(("-p", str(parent)) if parent else ()), str(data))
+        async with self._run(argv, subprocess.DEVNULL, subprocess.PIPE) as process:
             while True:
                 async with _bounded(limits.volume_work_timeout_s):  # comparing large trees yields nothing
                     piece = await process.read()
@@ -51,12 +54,19 @@ class SnapshotStreams:
                 raise Corrupt(f"the snapshot cannot be read: {fault}")
 
     async def receive(
-        self, folder: Path, pieces: AsyncIterator[bytes], require_room: Callable[[], Awaitable[None]]
+        self,
+        folder: Path,
+        parent: Path | None,
+        pieces: AsyncIterator[bytes],
+        require_room: Callable[[], Awaitable[None]],
     ) -> None:
-        """Make `DATA` in a new folder of `SnapshotFolders`, and write it to the disk. The stream is not trusted."""
+        """Make `DATA` in a new folder of `SnapshotFolders`, and write it to the disk.
+
+        The stream is not trusted: it can read only `parent`, a snapshot in the same `SnapshotFolders`.
+        """
         tail, unchecked = b"", 0
-        arguments = ("receive", "--chroot", "-m", str(folder.parent.resolve()), str(folder))
-        async with self._run(arguments, subprocess.PIPE, subprocess.DEVNULL) as process:
+        argv = await asyncio.to_thread(_receiving, folder, parent)
+        async with self._run(argv, subprocess.PIPE, subprocess.DEVNULL) as process:
             with suppress(BrokenPipeError):  # it has found a fault, and `_finish` says which
                 while True:
                     async with _bounded(limits.volume_work_timeout_s):
@@ -68,6 +78,7 @@ class SnapshotStreams:
                         unchecked = 0
                         await require_room()
             fault = await self._finish(process)
+        await asyncio.to_thread(remove_tree, folder / _VIEW)
         # `btrfs receive` takes a stream that stops between two commands for a complete one.
         if fault or tail != _END or not await asyncio.to_thread(_is_complete, folder):
             await require_room()
@@ -78,8 +89,7 @@ class SnapshotStreams:
         await asyncio.to_thread(subvolumes.flush, folder)
 
     @asynccontextmanager
-    async def _run(self, arguments: tuple[str, ...], stdin: int, stdout: int) -> AsyncIterator[PipedProcess]:
-        argv = [require_program("btrfs", "btrfs-progs"), "--quiet", *arguments]
+    async def _run(self, argv: Sequence[str], stdin: int, stdout: int) -> AsyncIterator[PipedProcess]:
         process = PipedProcess(argv, stdin=stdin, stdout=stdout)
         self._running[process] = None
         try:
@@ -97,8 +107,27 @@ class SnapshotStreams:
             raise reason
         if code < 0:
             raise Unavailable(f"btrfs was killed by signal {-code}")
-        said = (each for each in process.errors().splitlines() if not each.startswith("Chroot to "))
-        return ("; ".join(said) or f"exit code {code}") if code else ""
+        if code == confined_receive.NOT_STARTED:
+            raise Unavailable(
+                f"btrfs cannot be started in a mount namespace: {process.errors()}; check the disk of the node"
+            )
+        said = [each for each in process.errors().splitlines() if not each.startswith("Chroot to ")]
+        # It leaves out a clone whose source it cannot reach, and still exits with 0.
+        if code or any(each.startswith("ERROR: ") for each in said):
+            return "; ".join(said) or f"exit code {code}"
+        return ""
+
+
+def _btrfs() -> str:
+    return require_program("btrfs", "btrfs-progs")
+
+
+def _receiving(folder: Path, parent: Path | None) -> Sequence[str]:
+    """The command that receives a stream. It blocks."""
+    paths = [folder, folder / _VIEW]
+    if parent is not None:
+        paths += [parent, folder / _VIEW / subvolumes.path_within(parent.parent) / parent.name]
+    return [sys.executable, "-I", "-S", confined_receive.__file__, _btrfs(), *map(str, paths)]
 
 
 def _is_complete(folder: Path) -> bool:

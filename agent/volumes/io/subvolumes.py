@@ -16,6 +16,7 @@ from covey.io.syscalls import ioctl, syncfs
 
 _CREATE, _DESTROY, _SNAPSHOT = 0x5000940E, 0x5000940F, 0x50009417
 _FS_INFO, _INFO, _CHILDREN = 0x8400941F, 0x81F8943C, 0xD000943D
+_PATH_OF_INODE = 0xD0009412
 _READ_ONLY = 2
 _TOP_INODE = 256
 
@@ -55,6 +56,12 @@ def describe(path: Path) -> Subvolume:
         "=280xQ8x16s16s16s8xQ", _call(path, _INFO)
     )
     return Subvolume(uuid.hex(), origin.hex(), any(received), created, generation)
+
+
+def path_within(folder: Path) -> str:
+    """The path of a folder from the top of its subvolume, however that is mounted."""
+    found = _call(folder, _PATH_OF_INODE, struct.pack("=QQ", 0, folder.stat().st_ino))
+    return os.fsdecode(found[16:].partition(b"\0")[0])
 
 
 def has_subvolumes(path: Path) -> bool:

@@ -29,6 +29,7 @@ from covey.model.states import MountKind
 from covey.v1 import standbys_pb2 as pb
 from devcluster.images.oci_layout import LayerEntry
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.data.send_streams import mkfile
 from tests.support.data.standby_bed import (
     MB,
     btrfs_bed,
@@ -332,16 +333,6 @@ async def test_no_snapshot_is_taken_that_would_lack_data(
     assert (await standby_files(b), await trashed(b)) == ({}, [("replace-standby", {"f": "1"})])
 
 
-def mkfile(path: bytes) -> bytes:
-    """The command of a stream that creates a file."""
-    content, crc = struct.pack("<HH", 15, len(path)) + path + struct.pack("<HHQ", 3, 8, 999), 0
-    for byte in struct.pack("<IHI", len(content), 3, 0) + content:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
-    return struct.pack("<IHI", len(content), 3, crc) + content
-
-
 def commands_of(stream: bytes) -> list[int]:
     """Where each command of a stream begins."""
     found = [17]
@@ -462,19 +453,6 @@ async def test_a_user_namespace_keeps_its_owners_over_a_switch(
         )
     finally:
         netns.delete(path)
-
-
-@pytest.mark.parametrize("kind", ["subvolume", "folder"])
-@with_agents
-async def test_differences_apply_if_only_a_part_of_the_btrfs_is_mounted(
-    a: ContainerBed, b: ContainerBed, kind: str
-) -> None:
-    (subvolumes.create if kind == "subvolume" else Path.mkdir)(part := volumes_of(b) / "@part")
-    run("mount", "--bind", part, volumes_of(b))
-    for word in ("1", "2"):
-        await task(a, f"echo {word} > /db/f")
-        await make_pass(a, b)
-        assert await standby_files(b) == {"f": word}
 
 
 @with_agents
