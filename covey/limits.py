@@ -122,6 +122,11 @@ leader_answer_ms_max = 60_000  # how far that grows for a leader at which many a
 search_pause_ms_max = 4_000  # agents must find a new leader before it declares their nodes down
 status_reports_in_flight_max = 16
 status_report_tasks_max = 1_000
+reported_number_max = 2**62  # what managers add to is cut to this, so that it stays within 64 bits
+inspected_targets_bytes_max = 4 * 1024  # of the mounts that a task's status names; further ones are left out
+copied_folder_bytes_max = (
+    4 * 1024
+)  # of the path that a volume is reported to be a copy of; Linux has no longer one
 node_description_bytes_max = 8 * 1024  # without its conditions
 node_conditions_max = 16  # that a node reports
 node_condition_chars_max = 250  # of a cause, and of a remedy

@@ -1,6 +1,7 @@
 """Keeps an unexpected error in one call from ending the process: it is logged and counted, and only that call fails.
 
-A call is whatever a daemon serves for one caller: an RPC, a stream, a query, a connection. Code that holds state (Raft,
+A call is whatever a daemon serves for one caller: an RPC, a stream, a query, a connection. A piece of the leader's
+own work that holds no state, such as one backup, counts as a call too. Code that holds state (Raft,
 the store, the dispatcher, the agent's task loop) does not use this module. After a bug its state cannot be trusted, so
 the process ends, and coveyd starts it again.
 
@@ -52,6 +53,14 @@ def family() -> MetricFamily:
 def is_unexpected(error: BaseException) -> bool:
     """Tell a bug from a refusal, and from the failure of a connection or a disk."""
     return isinstance(error, Bug) or not isinstance(error, CoveyError | OSError)
+
+
+def failure_text(what: str, error: Exception) -> str:
+    """Say why the leader's work with a node has failed. An unexpected error is reported, and only its type is shown."""
+    if isinstance(error, CoveyError):
+        return str(error)
+    report(what, error)
+    return f"an unexpected error ({type(error).__name__}); see the leader's log"
 
 
 @contextmanager

@@ -90,9 +90,12 @@ def find_problems(facts: ProblemFacts, finders: Iterable[Finder] = FINDERS) -> l
 
 
 def _first_cause(problem: ClusterProblem, found: Mapping[str, ClusterProblem]) -> ClusterProblem | None:
-    """Follow `caused_by` as far as it names problems that are there."""
-    cause = found.get(problem.caused_by)
-    return None if cause is None else _first_cause(cause, found) or cause
+    """Follow `caused_by` as far as it names problems that are there. Nodes can report conditions that form a cycle."""
+    first, seen = None, {problem.key}
+    while (cause := found.get((first or problem).caused_by)) and cause.key not in seen:
+        first = cause
+        seen.add(cause.key)
+    return first
 
 
 def advice_texts(facts: ProblemFacts) -> list[str]:

@@ -14,6 +14,8 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import TypeVar
 
+from google.protobuf.message import DecodeError
+
 from covey import errors, limits
 from covey.errors import (
     CoveyError,
@@ -234,6 +236,10 @@ class NodeCallServer:
             with suppress(CoveyError):
                 if (response := upcoming.result()) is not None:
                     return response
+        except DecodeError as error:
+            raise Unavailable(
+                f"{self._name(call.node_id)} has sent an answer that cannot be read ({error}); see its agent's log"
+            ) from error
         finally:
             upcoming.cancel()
         self._check_node(call.node_id)
@@ -335,9 +341,9 @@ async def _within(coming: Awaitable[T], most_s: float) -> T:
 
 
 def _check_end(end: CallEnd) -> None:
-    """Raise the error with which an agent has ended a call, if any."""
+    """Raise the error with which an agent has ended a call, if any. Its text may be stored, so it is cut."""
     if end.error:
-        kind = getattr(errors, end.error, None)
+        kind, text = getattr(errors, end.error, None), end.message[: limits.status_message_chars_max]
         if isinstance(kind, type) and issubclass(kind, CoveyError):
-            raise kind(end.message)
-        raise Unavailable(end.message)
+            raise kind(text)
+        raise Unavailable(text)

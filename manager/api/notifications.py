@@ -12,6 +12,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from covey.errors import Conflict, CoveyError, FailedPrecondition, ResourceExhausted
+from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.io.waiting import aligned_s, within
 from covey.model.objects import Cluster
@@ -102,14 +103,21 @@ class Notifications:
                 while True:
                     self._finished.clear()
                     now_ns = time.time_ns()
-                    problems = self._problems(now_ns) if is_notifying(get_cluster(self._store)) else ()
-                    for delivery in notifier.plan(self._store, problems, now_ms(), now_ns):
-                        group.create_task(self._deliver(notifier, delivery), name="notification")
+                    if (problems := self._look(now_ns)) is not None:
+                        for delivery in notifier.plan(self._store, problems, now_ms(), now_ns):
+                            group.create_task(self._deliver(notifier, delivery), name="notification")
                     if not notifier.is_stored(self._store):
                         await self._commit(notifier.write)
                     await within(aligned_s(LOOK_S), self._finished.wait())
         finally:
             self._notifier = None
+
+    def _look(self, now_ns: int) -> Sequence[ClusterProblem] | None:
+        """List the problems. None if that fails: then nothing is sent, not even the heartbeat that says all is well."""
+        problems: Sequence[ClusterProblem] | None = None
+        with call_errors.contained("the list of problems"):
+            problems = self._problems(now_ns) if is_notifying(get_cluster(self._store)) else ()
+        return problems
 
     async def _deliver(self, notifier: Notifier, delivery: Delivery) -> None:
         receiver, result = delivery.receiver, await deliver(delivery.receiver, delivery.message)

@@ -14,7 +14,7 @@ from covey import limits
 from covey.errors import FailedPrecondition, NotLeader, PeerFault
 from covey.ids import new_id
 from covey.io.waiting import cancel_and_wait
-from covey.model.assignments import TaskReport, VolumeReport
+from covey.model.assignments import ReportedVolume, TaskReport, VolumeReport
 from covey.model.autoscaling import UsageSample
 from covey.model.conditions import bounded
 from covey.model.error_limits import RouteAnswers
@@ -135,7 +135,7 @@ async def _read(
         if registered and message.WhichOneof("kind") == "audit_answer":
             on_audit_answer(caller.node_id, message.audit_answer)
             continue
-        event = _event(message, session_id, caller)
+        event = read_event(message, session_id, caller)
         if isinstance(event, Registered) is registered:
             rule = "a session must start with `register`, which can be sent only once"
             raise PeerFault(f"node {caller.node_id} sent {message.WhichOneof('kind')}: {rule}")
@@ -147,7 +147,8 @@ async def _read(
         await dispatcher.wait_for_room()
 
 
-def _event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
+def read_event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
+    """Read and check an agent's message. Raises `PeerFault` or `InvalidArgument`, which end only its session."""
     match message.WhichOneof("kind"):
         case "heartbeat":
             beat = message.heartbeat
@@ -205,7 +206,14 @@ def _volumes(message: assignments_pb2.VolumeReport, caller: Caller) -> VolumeRep
             raise PeerFault(
                 f"node {caller.node_id} reported {name[:300]!r}, which is not the name of a volume"
             )
-    return report
+    return replace(report, volumes=tuple(map(_bounded_volume, report.volumes)))
+
+
+def _bounded_volume(volume: ReportedVolume) -> ReportedVolume:
+    """Make a volume small enough for a log entry, and leave room for the generations after its restore."""
+    is_path = len(volume.copied_from.encode()) <= limits.copied_folder_bytes_max
+    restored_ns = min(volume.restored_ns, limits.reported_number_max)
+    return replace(volume, copied_from=volume.copied_from if is_path else "", restored_ns=restored_ns)
 
 
 def _described(message: objects_pb2.NodeDescription, caller: Caller) -> NodeDescription:

@@ -8,7 +8,7 @@ from covey import limits
 from covey.feature_level import cluster_level, without_newer_fields
 from covey.model.assignments import TaskReport
 from covey.model.node_troubles import with_beginnings
-from covey.model.objects import Cluster, Node, NodeStatus, Task, TaskStatus
+from covey.model.objects import Cluster, MountInspection, Node, NodeStatus, Task, TaskStatus
 from covey.model.reasons import with_reason
 from covey.model.states import NodeState
 from manager.dispatcher.events import WriteClones, WriteNode, WriteStatuses, WriteVolumes
@@ -19,6 +19,8 @@ from manager.volumes.inventory import may_have_run, note_start, write_inventory
 REPORTS_PER_COMMIT_MAX = 250  # small enough even if every report has the maximum length
 LOCATIONS_PER_COMMIT_MAX = 250  # of volumes; a log entry has room for far more, but statuses wait meanwhile
 _REASON_CHARS_MAX = 64
+_TASK_NAME_CHARS_MAX = 256
+_TEXT_HEADER_BYTES = 3  # in the log
 
 
 def write_node(draft: Draft, write: WriteNode, now_ns: int = 0) -> None:
@@ -92,11 +94,27 @@ def _with_short_texts(status: TaskStatus) -> TaskStatus:
     most = limits.task_error_chars_max
     if status.database:
         status = replace(status, database=status.database[:_REASON_CHARS_MAX])
+    if status.inspection is not None:
+        status = replace(status, inspection=_short_inspection(status.inspection))
     if len(status.err) <= most and len(status.message) <= most and len(status.reason) <= _REASON_CHARS_MAX:
         return status
     return replace(
         status, err=status.err[:most], message=status.message[:most], reason=status.reason[:_REASON_CHARS_MAX]
     )
+
+
+def _short_inspection(inspection: MountInspection) -> MountInspection:
+    """Keep the targets that fit, first those that tell most about the data."""
+    room, kept = limits.inspected_targets_bytes_max, dict[str, tuple[str, ...]]()
+    for name in ("database_targets", "shared_targets", "unreadable_targets", "file_targets"):
+        fitting = list[str]()
+        for target in getattr(inspection, name):
+            if (size := len(target.encode()) + _TEXT_HEADER_BYTES) > room:
+                break
+            fitting.append(target)
+            room -= size
+        kept[name] = tuple(fitting)
+    return replace(inspection, other_server=inspection.other_server[:_TASK_NAME_CHARS_MAX], **kept)
 
 
 def split_writes(

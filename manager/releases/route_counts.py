@@ -71,8 +71,9 @@ class RouteCounts:
 
 
 def added(first: AnswerCounts, second: AnswerCounts) -> AnswerCounts:
-    """Return the sum."""
-    return AnswerCounts(first.requests + second.requests, first.errors + second.errors)
+    """Return the sum. It can be stored, whatever nodes have reported."""
+    most = limits.reported_number_max
+    return AnswerCounts(min(first.requests + second.requests, most), min(first.errors + second.errors, most))
 
 
 def since(earlier: AnswerCounts, later: AnswerCounts) -> AnswerCounts:

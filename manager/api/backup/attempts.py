@@ -331,8 +331,4 @@ class Attempts:
 
 
 def _text(name: str, error: Exception) -> str:
-    """Return an error's message for users. An unexpected error is reported in the log, and only its type is shown."""
-    if isinstance(error, CoveyError):
-        return str(error)
-    call_errors.report(f"the backup of {name}", error)
-    return f"an unexpected error ({type(error).__name__}); see the leader's log"
+    return call_errors.failure_text(f"the backup of {name}", error)

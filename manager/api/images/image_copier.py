@@ -9,7 +9,8 @@ from collections import Counter
 from contextlib import aclosing, suppress
 
 from covey import limits
-from covey.errors import CoveyError, FailedPrecondition, NotLeader, Refused, Unavailable
+from covey.errors import FailedPrecondition, NotLeader, Refused, Unavailable
+from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.io.waiting import Broadcast, aligned_s, within
 from covey.model.image_copies import available_holders, is_available
@@ -84,9 +85,10 @@ class ImageCopier:
             await self._store.update(lambda draft: add_holder(draft, *copy))
             self._confirmed.setdefault(copy.digest, set()).add(copy.node_id)
             log.info("node %s holds image %s", node, image.title)
-        except CoveyError as error:
-            log.warning("node %s could not get a copy of image %s: %s", node, copy.digest, error)
-            self._planner.note_failure(copy, f"node {node}: {error}", now_ms())
+        except Exception as error:  # noqa: BLE001  whatever the node has said, only this copy fails
+            text = call_errors.failure_text(f"a copy of image {copy.digest}", error)
+            log.warning("node %s could not get a copy of image %s: %s", node, copy.digest, text)
+            self._planner.note_failure(copy, f"node {node}: {text}", now_ms())
         finally:
             self._running.discard(copy)
             self._due.set()

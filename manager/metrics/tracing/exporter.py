@@ -7,6 +7,7 @@ import sys
 from importlib import import_module
 from typing import Protocol, cast
 
+from covey.io import call_errors
 from manager.store.store import Store
 from manager.store.watch_queue import Lagged
 
@@ -44,8 +45,9 @@ async def export_traces(store: Store, writer: TraceWriter) -> None:
         watch = store.watch()
         try:
             async for commit in watch:
-                for trace in traces_of(store, commit):
-                    writer.write(trace)
+                with call_errors.contained("the traces of a commit"):
+                    for trace in traces_of(store, commit):
+                        writer.write(trace)
             return
         except Lagged as error:
             log.warning("some traces are missing: %s", error)

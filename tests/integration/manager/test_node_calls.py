@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iter
 from random import Random
 
 import pytest
+from google.protobuf.empty_pb2 import Empty
 from msgspec.structs import replace
 
 from agent.calls import call_answerer
@@ -17,19 +18,22 @@ from agent.local_server import LocalServer
 from agent.session.messages import IncomingCall
 from covey import limits
 from covey.client.node_calls import NodeCall, call_node
-from covey.errors import Bug, InvalidArgument, NotFound, PermissionDenied, Unavailable
-from covey.io.waiting import within
-from covey.model.objects import Cluster, Node, NodeStatus, Task
+from covey.errors import Bug, FailedPrecondition, InvalidArgument, NotFound, PermissionDenied, Unavailable
+from covey.feature_level import FEATURE_LEVEL
+from covey.io import call_errors
+from covey.io.waiting import cancel_and_wait, within
+from covey.model.objects import Cluster, ClusterImage, Node, NodeDescription, NodeStatus, Task
 from covey.model.states import NodeRole, NodeState
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from covey.v1.exec_pb2 import Exec
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse, WatchCallRequest, WatchCallResponse
 from covey.wire.channel import Channel, connect_control
 from covey.wire.codec import from_message
-from covey.wire.method import NODES, ServedBy, ServerStream
+from covey.wire.method import NODES, Bidirectional, ServedBy, ServerStream
 from covey.wire.server import Server, serve_control
 from covey.wire.services import NodeCallBrokerService
 from manager.api.forwarding import Forwarding, LeaderConnection
+from manager.api.images.image_copier import ImageCopier
 from manager.api.node_calls import NodeCallServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
@@ -49,6 +53,13 @@ class OlderBroker:
 
     name = "covey.v1.OlderBroker"
     watch_call = ServerStream(WatchCallRequest, WatchCallResponse, NODES, ServedBy.ANY)
+
+
+class UncheckedBroker:
+    """Takes any bytes for responses: `Empty` keeps the fields that it does not know."""
+
+    name = NodeCallBrokerService.name
+    answer_call = Bidirectional(Empty, NodeCallRequest, NODES, ServedBy.ANY)
 
 
 class CalledManager:
@@ -410,5 +421,69 @@ def test_a_bug_in_the_agents_side_of_the_stream_fails_the_call(monkeypatch: pyte
             monkeypatch.setattr("agent.calls.call_answerer._Requests.put", bug)
             with pytest.raises(Unavailable, match="run the command again"):
                 await say(call, b"hello")
+
+    with_calls(scenario)
+
+
+def answer_with(parts: Parts, response: bytes) -> None:
+    """Have the agent answer each call with these bytes."""
+
+    async def answer(call: IncomingCall) -> None:
+        async def responses() -> AsyncGenerator[Empty, None]:
+            yield Empty.FromString(NodeCallResponse(call_id=call.call_id).SerializeToString())
+            yield Empty.FromString(response)
+
+        async with connect_control(call.manager, WORKER) as channel:
+            async for _ in channel.exchange(UncheckedBroker.answer_call, responses()):
+                pass
+
+    parts.echo.answerer.answer = lambda call: parts.echo.spawn(answer(call), "")
+
+
+NOT_UTF8 = NodeCallResponse(call_id="x").SerializeToString().replace(b"x", b"\xff")
+
+
+def test_an_answer_that_cannot_be_decoded_is_the_fault_of_its_node() -> None:
+    async def scenario(parts: Parts) -> None:
+        answer_with(parts, NOT_UTF8)
+        with pytest.raises(Unavailable, match="has sent an answer that cannot be read"):
+            await anext(parts.leader.calls.call_for_manager(request(node_id=NODE)))
+
+    with_calls(scenario)
+
+
+def test_the_error_of_a_node_is_cut_so_that_the_leader_can_store_it() -> None:
+    async def scenario(parts: Parts) -> None:
+        end = NodeCallResponse(end={"error": "NotFound", "message": "x" * limits.entry_bytes_max})
+        answer_with(parts, end.SerializeToString())
+        with pytest.raises(NotFound) as raised:
+            await anext(parts.leader.calls.call_for_manager(request(node_id=NODE)))
+        assert len(str(raised.value)) == limits.status_message_chars_max
+
+    with_calls(scenario)
+
+
+@pytest.mark.parametrize("is_bug", [False, True])
+def test_a_bad_answer_or_a_bug_fails_only_one_copy_of_an_image(
+    is_bug: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario(parts: Parts) -> None:
+        store, digest, before = parts.leader.store, "sha256:" + "a" * 64, call_errors.count()
+        answer_with(parts, NOT_UTF8)
+        if is_bug:
+            monkeypatch.setattr(NodeCallServer, "call_for_manager", bug)
+        node = replace(store.get(Node, NODE), description=NodeDescription(feature_level=FEATURE_LEVEL))
+        for item in (node, ClusterImage(id=digest)):
+            await store.update(lambda draft, item=item: draft.put(item))
+        copier = ImageCopier(store, parts.leader.calls)
+        copying = asyncio.create_task(copier.run())
+        try:
+            with pytest.raises(
+                FailedPrecondition, match="an unexpected error" if is_bug else "cannot be read"
+            ):
+                await copier.wait_for_copies(digest, NODE, 20)
+        finally:
+            await cancel_and_wait(copying, reraise=True)
+        assert (call_errors.count() > before) == is_bug
 
     with_calls(scenario)
