@@ -92,7 +92,10 @@ class StandbyOperations:
     async def remove(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Delete standbys."""
         request = call.request.remove_standbys
-        yield self._removed(request.names, await self._standbys.remove(request.names, keep=request.keep))
+        kept = await self._standbys.remove(
+            request.names, keep=request.keep, entry_id=request.entry_id, pin=request.pin
+        )
+        yield self._removed(request.names, kept)
 
     async def _answer(self, names: Collection[str]) -> NodeCallResponse:
         return NodeCallResponse(standbys=StandbyList(standbys=await self._standbys.read(names)))

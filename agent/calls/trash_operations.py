@@ -1,4 +1,4 @@
-"""Lists and deletes the entries of this node's trash. `volume_operations.py` restores them."""
+"""Lists, pins and deletes the entries of this node's trash. `volume_operations.py` restores them."""
 
 # shell: asks the runtime for its trash
 
@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator, Collection, Sequence
 from agent.runtime.runtime import ContainerState
 from agent.volumes.node_trash import Disposal
 from covey.errors import CoveyError
-from covey.trash.entries import TrashedFiles
+from covey.trash.entries import TrashedFiles, check_entry_id
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.trash_pb2 import TrashEntry, TrashList
 from covey.v1.volumes_pb2 import Removed
@@ -28,7 +28,12 @@ class TrashOperations:
 
     def operations(self) -> Operations:
         """List the operations."""
-        return {"list_trash": self.list, "remove_trash": self.remove, "preview_trash": self.preview}
+        return {
+            "list_trash": self.list,
+            "remove_trash": self.remove,
+            "preview_trash": self.preview,
+            "pin_trash": self.pin,
+        }
 
     async def list(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Describe all entries."""
@@ -52,6 +57,14 @@ class TrashOperations:
         if problems:
             raise type(problems[0])("; ".join(map(str, problems)))
         yield NodeCallResponse(removed=removed)
+
+    async def pin(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Set and clear the managers' marks."""
+        request = call.request.pin_trash
+        for id in (*request.pin, *request.unpin):
+            check_entry_id(id)
+        await self._node.runtime.trash.mark(request.pin, request.unpin)
+        yield NodeCallResponse()
 
     async def preview(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Say what would become of the files of some services' containers."""
@@ -95,5 +108,5 @@ def trash_message(node: NodeParts, disposal: Disposal) -> TrashEntry:
         message.id, message.path, message.bytes = entry.id, str(entry.files), entry.bytes
         message.removed_ns = entry.note.at_ns
         expires_ns = entry.note.kept_since_ns(time.time_ns()) + node.runtime.trash.policy.retention_ns
-        message.expires_ns = 0 if note.pinned or not entry.number else min(expires_ns, _NS_MAX)
+        message.expires_ns = 0 if note.stays or not entry.number else min(expires_ns, _NS_MAX)
     return message

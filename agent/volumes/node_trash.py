@@ -1,7 +1,7 @@
-"""The interface to the trash of a node, and the order in which its entries are deleted."""
+"""The interface to the trash of a node, the order in which its entries are deleted, and which are reported."""
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from enum import StrEnum
 from typing import Protocol
@@ -9,6 +9,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from covey import limits
+from covey.model.assignments import ReportedTrash
 from covey.trash.entries import TrashedFiles, TrashKind, TrashNote
 
 
@@ -76,6 +77,10 @@ class NodeTrash(Protocol):
         """Delete an entry, and wait until its space is free. Returns whether it was still there."""
         ...
 
+    async def mark(self, pin: Collection[str], unpin: Collection[str]) -> None:
+        """See `PinTrash` in trash.proto. Raises `ResourceExhausted` if the disk has no room for a mark."""
+        ...
+
     async def is_short(self) -> bool:
         """Whether the disk of the volumes is above the threshold, or almost full."""
         ...
@@ -105,7 +110,7 @@ def next_eviction(
     entries: Sequence[TrashedFiles], retention_ns: int, now_ns: int, for_space: Sequence[TrashedFiles]
 ) -> tuple[TrashedFiles, Eviction] | None:
     """Choose the entry to delete next, if any. `for_space` are those that `choose_for_space` chose."""
-    entries = [each for each in entries if not each.note.pinned]
+    entries = [each for each in entries if not each.note.stays]
     for each in entries:
         if now_ns - each.note.kept_since_ns(now_ns) >= retention_ns:
             return each, Eviction.EXPIRED
@@ -124,7 +129,7 @@ def choose_for_space(
     size: that may be enough, so the disk must be looked at again when it is gone.
     """
     chosen = list[tuple[TrashedFiles, Space]]()
-    for each in _by_value([each for each in entries if not each.note.pinned]):
+    for each in _by_value([each for each in entries if not each.note.stays]):
         if not lacking:
             break
         if (size := sizes[each.number]) is None:
@@ -138,6 +143,23 @@ def choose_for_space(
         else:
             lacking += size
     return needed[::-1]
+
+
+def reported_entries(entries: Iterable[TrashedFiles]) -> tuple[ReportedTrash, ...]:
+    """Describe the entries that the managers are told of, oldest first. See `TrashReport` in assignments.proto."""
+    ranked = sorted(
+        (each for each in entries if each.note.is_reported),
+        key=lambda each: (each.note.stays, each.note.files_ns > 0, each.number),
+    )
+    return tuple(map(_reported, sorted(ranked[-limits.trash_reported_max :], key=lambda each: each.number)))
+
+
+def _reported(entry: TrashedFiles) -> ReportedTrash:
+    note = entry.note
+    times = note.created_ns, note.at_ns, note.files_ns
+    return ReportedTrash(
+        entry.id, note.name, note.cause, *times, is_pinned=note.is_marked, is_permanent=note.pinned
+    )
 
 
 def _by_value(entries: Sequence[TrashedFiles]) -> Sequence[TrashedFiles]:

@@ -110,7 +110,8 @@ class NodeVolumes(Protocol):
     """
 
     changed: asyncio.Event
-    """Set when a volume was created, first used, restored or removed, or to ask for a report. The reporter clears it."""
+    """Set when a volume was created, first used, restored or removed, when its entries in the trash have changed, or to
+    ask for a report. The reporter clears it."""
 
     on_event: Callable[[str, str, str], None]
     """Set by the agent. Called with `create` or `destroy`, a volume's name, and why its files were deleted at once."""
@@ -163,7 +164,8 @@ class NodeVolumes(Protocol):
     ) -> Disposal | None:
         """Remove a volume. Raises `NotFound` or `FailedPrecondition`.
 
-        With `keep`, its files are offered to the trash. Returns what became of them then; None if there were none.
+        With `keep`, a user has asked for it: reports say so, and its files are offered to the trash. Returns what became
+        of them then; None if there were none.
         Directories and file servers that were mounted keep their files.
         """
         ...
@@ -223,7 +225,7 @@ class NodeVolumes(Protocol):
         ...
 
     async def remove_set_aside(self, copy: SetAside) -> bool:
-        """Delete a copy. Returns whether it was still there."""
+        """Delete a copy, unless the managers have pinned it. Returns whether it has deleted it."""
         ...
 
     def with_room(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:

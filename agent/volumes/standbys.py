@@ -39,7 +39,7 @@ from covey.io.waiting import aligned_s
 from covey.model.names import listed
 from covey.model.quantity import data_size
 from covey.model.volumes import is_volume_name
-from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, TrashKind, TrashNote
+from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, TrashKind, TrashNote, check_entry_id
 from covey.trash.folders import FILES, is_disk_full
 from covey.v1 import standbys_pb2 as pb
 
@@ -47,6 +47,7 @@ from .io import subvolumes
 from .io.snapshot_folders import DATA, CommittedSnapshot, SnapshotFolders, SnapshotNote, delete_folder
 from .io.snapshot_streams import SnapshotStreams
 from .io.trash import Trash
+from .io.volume_trash import Removal
 from .node_trash import Disposal
 from .node_volumes import check_receives
 from .snapshot_volumes import SnapshotVolumes
@@ -270,36 +271,49 @@ class Standbys:
         changed = [name for name in new if name not in standbys or standbys[name].snapshot_id != id]
         for name in changed:
             if name in standbys and standbys[name].note.data_id != new[name].note.data_id:
-                self._keep_in_trash(name, standbys[name], TrashKind.REPLACED, "replace-standby")
+                replaced = standbys[name].trash_note(name, "replace-standby", TrashKind.REPLACED)
+                self._keep_in_trash(standbys[name], replaced)
         if changed:
             subvolumes.flush(self._folders.root)
         self._save({**standbys, **new})
         for name in changed:
             self._folders.prune(name, (), self._busy)
 
-    async def remove(self, names: Collection[str], *, keep: bool) -> Sequence[Disposal]:
+    async def remove(
+        self, names: Collection[str], *, keep: bool, entry_id: str = "", pin: bool = False
+    ) -> Sequence[Disposal]:
         """See `RemoveStandbys`."""
 
         def remove() -> Sequence[Disposal]:
             standbys = self._standbys()
             gone = {name: standbys.pop(name) for name in sorted({*names} & {*standbys})}
-            kept = [
-                self._keep_in_trash(n, each, TrashKind.VOLUME, "remove-standby")
-                for n, each in gone.items()
-                if keep
-            ]
+            earlier = next((each for each in self._trash.folders.list() if each.id == entry_id), None)
+            if earlier is not None and earlier.note.name not in names:
+                raise AlreadyExists(f"trash entry {entry_id} has other files; choose another id")
+            kept = [Disposal(earlier.note, entry=earlier)] if earlier else []
+            for name, each in gone.items() if keep or pin or entry_id else ():
+                # A standby that was committed after an interrupted call has other files, and gets an entry of its own.
+                if earlier is None or earlier.note.files_ns != each.equal_at_ns:
+                    note = replace(each.trash_note(name, "remove-standby"), is_marked=pin)
+                    kept.append(self._keep_in_trash(each, note if earlier else replace(note, id=entry_id)))
             if gone:
                 self._save(standbys)
             for name in names:
                 self._folders.prune(name, (), self._busy)
             return kept
 
+        if entry_id:
+            check_entry_id(entry_id)
+            if len(names) != 1:
+                raise InvalidArgument(f"entry {entry_id} cannot take {len(names)} standbys; name one volume")
         await self._check(names)
+        if pin and entry_id:  # an earlier call may have made it without the mark
+            await self._trash.mark([entry_id], ())
         return await self._locked(remove)
 
-    def _keep_in_trash(self, name: str, standby: CommittedSnapshot, kind: TrashKind, cause: str) -> Disposal:
-        with self._folders.writable_copy(name, standby.snapshot_id) as copy:
-            return self._trash.keep(copy, FILES, TrashNote(kind, name, cause, name, standby.note.labels))
+    def _keep_in_trash(self, standby: CommittedSnapshot, note: TrashNote) -> Disposal:
+        with self._folders.writable_copy(note.name, standby.snapshot_id) as copy:
+            return self._trash.keep(copy, FILES, note)
 
     # --- switches ---
 
@@ -325,7 +339,7 @@ class Standbys:
         found = await asyncio.to_thread(lambda: list(filter(None, map(self._volumes.record, names))))
         for name in [check_receives(each.name, each).name for each in found]:
             is_spare = await asyncio.to_thread(self._volumes.is_promoted, name, standbys[name].note.data_id)
-            await self._volumes.remove(name, uses[name], "move", keep=not is_spare)
+            await self._volumes.remove_as(name, uses[name], Removal(None if is_spare else "move"))
         for name in names:
             await self._volumes.promote(name, self._folders.data(name, id), standbys[name].note)
         promoted = {name: replace(standbys[name], is_promoted=True) for name in names}
@@ -339,7 +353,8 @@ class Standbys:
         if request.only_promoted and not held.promoted:
             raise AlreadyExists(f"volume {request.name} has data of its own on this node, so it stays")
         cause = UNSENT_CAUSE if request.unsent else OLD_COPY_CAUSE
-        return await self._volumes.remove(request.name, uses, cause, keep=not held.promoted)
+        how = Removal() if held.promoted else Removal(cause, files_ns=request.files_ns, is_marked=request.pin)
+        return await self._volumes.remove_as(request.name, uses, how)
 
     # --- space ---
 

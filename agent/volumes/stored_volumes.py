@@ -39,13 +39,13 @@ from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.model.volumes import bound_directory, mounted_type
 from covey.trash.entries import TrashedFiles, TrashKind
-from covey.trash.folders import VOLUME, is_same_mount, names_in
+from covey.trash.folders import is_same_mount, names_in
 
 from .io.trash import Trash
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
 from .io.volume_program import VolumeFault, digest, measure, pack, unpack, work_on_files
-from .io.volume_trash import plan_exchange, removal_note, replaced_note
+from .io.volume_trash import Removal, plan_exchange, removal_note, replaced_note, take_away
 from .io.whiteouts import remove_whiteouts
 from .node_trash import Disposal
 from .node_volumes import (
@@ -77,6 +77,7 @@ class StoredVolumes:
         self._unresumed: set[str] | None = None  # see `_resume`; None until the volumes could be listed
         self._resuming = asyncio.Lock()
         self.changed = asyncio.Event()
+        trash.on_changed = self.changed.set
         self.on_event: Callable[[str, str, str], None] = lambda _action, _name, _reason: None
 
     async def open(self, in_use: Collection[str] = ()) -> None:
@@ -134,7 +135,8 @@ class StoredVolumes:
         """See `NodeVolumes.report`."""
         try:
             await self._resume()
-            return await asyncio.to_thread(self._records.report)
+            report = await asyncio.to_thread(self._records.report)
+            return replace(report, trash=await self._trash.report())
         except OSError as error:
             raise Unavailable(f"the volumes cannot be listed: {error}; check the disk of the node") from error
 
@@ -217,14 +219,15 @@ class StoredVolumes:
         self, name: str, uses: int, cause: str = "remove", *, keep: bool = True
     ) -> Disposal | None:
         """See `NodeVolumes.remove`. Files that the trash does not take are deleted in the background."""
+        return await self.remove_as(name, uses, Removal(cause, is_requested=True) if keep else Removal())
+
+    async def remove_as(self, name: str, uses: int, how: Removal) -> Disposal | None:
+        """Do as `remove`, also if no user has asked for it."""
         with self._as_busy(name, "removed"):
-            return await uncancelled(self._remove(name, uses, cause if keep else None))
+            return await uncancelled(self._remove(name, uses, how))
 
-    async def _remove(self, name: str, uses: int, cause: str | None) -> Disposal | None:
-        def rename(volume: VolumeRecord, directory: Path) -> Disposal | None:
-            note = removal_note(self._volumes, volume, cause) if cause else None
-            return self._trash.discard(directory, VOLUME, note, wait=False)
-
+    async def _remove(self, name: str, uses: int, how: Removal) -> Disposal | None:
+        rename = partial(take_away, self._trash, self._volumes, how)
         async with self._closed(name, uses):
             with _disk_errors(name, "removed"):
                 await self._resume(name)
@@ -339,7 +342,7 @@ class StoredVolumes:
 
         try:
             if await asyncio.to_thread(is_unfilled):
-                await self._remove(name, uses, None)
+                await self._remove(name, uses, Removal())
         except (CoveyError, OSError) as error:  # the caller is told why the restore has failed
             _log.warning("volume %s stays after its failed restore: %s", name, error)
 
@@ -514,7 +517,7 @@ class StoredVolumes:
     async def remove_set_aside(self, copy: SetAside) -> bool:
         """See `NodeVolumes.remove_set_aside`."""
         entry = next((each for each in await self._trash.list() if each.number == copy.id), None)
-        return entry is not None and await self._trash.remove(entry)
+        return entry is not None and await self._trash.remove(entry, unless_marked=True)
 
     def with_room(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
         """See `NodeVolumes.with_room`."""

@@ -2,7 +2,9 @@
 
 A rename cannot cross mounts, so there are several *roots*: `STATE/trash`, and `.trash` in each part of the state
 directory that is another mount. An entry is `ROOT/NUMBER`, with `note.json` and the renamed folder. The note is written
-first, so after a crash the files are either where they were, or in a complete entry.
+first, so after a crash the files are either where they were, or in a complete entry. The managers' mark is the empty
+file `pinned` beside the note, so that it needs no block of a full disk. To clear it, it is renamed to `unpinned`, whose
+time says when.
 
 While the files of a volume are exchanged (`volume_files.py`), its stage may have two entries:
 
@@ -19,7 +21,7 @@ import os
 import re
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
 from uuid import uuid4
@@ -39,11 +41,16 @@ FILES, VOLUME, CONTAINER = "files", "volume", "container"
 """The name of a folder in its entry. It tells where the user's files are, even if the note is damaged."""
 _CONTENTS = (FILES, f"{VOLUME}/data", f"{CONTAINER}/upper")
 _NOTE = "note.json"
+_MARK, _CLEARED_MARK = "pinned", "unpinned"
 _HIDDEN = ".removed-"
 
 
 class TrashFolders:
-    """The trash of the state directory `state`. Safe to use from several threads. `additions` counts new entries."""
+    """The trash of the state directory `state`. Safe to use from several threads.
+
+    `additions` counts the entries that have begun to expire. `on_change` gets the note of each entry that has come
+    or gone, or whose mark has changed, in the thread that did it.
+    """
 
     def __init__(self, state: Path) -> None:
         self._state = state
@@ -51,6 +58,7 @@ class TrashFolders:
         self._known = dict[tuple[Path, str], TrashedFiles]()  # so that each note is read only once
         self._last_number = 0
         self.additions = 0
+        self.on_change: Callable[[TrashNote], None] = lambda _note: None
 
     def _roots(self) -> Sequence[Path]:
         volumes, host = self._state / "volumes", HostMounts()
@@ -104,23 +112,42 @@ class TrashFolders:
             try:
                 _write_note(place, replace(note, at_ns=note.at_ns or time.time_ns()))
             except OSError as error:
-                if not (note.pinned and is_disk_full(error)):  # an entry without a note is pinned, too
+                # An entry without a note is pinned, too, but the managers would not know it.
+                if note.is_marked or not (note.pinned and is_disk_full(error)):
                     raise
+            if note.is_marked:
+                _set_mark(place)
             sync_directory(place.parent)
             _rename(source, place / name)
             self.additions += 1
+            self.on_change(note)
             return _read_entry(place)
+
+    def mark(self, ids: Collection[str], *, is_marked: bool) -> None:
+        """Set or clear the managers' mark of those of these entries that are there, durably."""
+        with self._lock:
+            for each in self.list():
+                if each.id in ids and each.note.is_marked != is_marked:
+                    del self._known[each.root, str(each.number)]
+                    (_set_mark if is_marked else _clear_mark)(each.place)
+                    if not is_marked:
+                        self.additions += 1
+                    self.on_change(each.note)
 
     def hide_entry(self, entry: TrashedFiles) -> Path | None:
         """Take an entry out of the trash. Returns the directory to delete, or None if it is already gone."""
         with self._lock:
-            return hide(entry.place) if entry.place.exists() else None
+            if not entry.place.exists():
+                return None
+            hidden = hide(entry.place)
+            self.on_change(entry.note)
+            return hidden
 
     def note_clock(self, now_ns: int) -> None:
         """Begin the retention of the entries whose time is in the future."""
         with self._lock:
             for each in self.list():
-                if each.note.at_ns > now_ns and not 0 < each.note.ahead_since_ns <= now_ns:
+                if each.note.retained_at_ns > now_ns and not 0 < each.note.ahead_since_ns <= now_ns:
                     _write_note(each.place, replace(each.note, ahead_since_ns=now_ns))
                     del self._known[each.root, str(each.number)]
 
@@ -165,6 +192,7 @@ class TrashFolders:
         with self._lock:
             _rename(entry, self._new_place(entry, number))
             self.additions += 1
+            self.on_change(old if old.name else of_volume)
 
     # --- what a leave and earlier releases have left ---
 
@@ -250,7 +278,25 @@ def _files_of(place: Path) -> Path | None:
 
 def _read_entry(place: Path) -> TrashedFiles | None:
     number, files = int(place.name), _files_of(place)
-    return TrashedFiles(place.parent, number, _read_note(place, number), files) if files else None
+    if files is None:
+        return None
+    note = replace(_read_note(place, number), is_marked=(place / _MARK).exists())
+    with suppress(FileNotFoundError):
+        note = replace(note, unmarked_ns=(place / _CLEARED_MARK).stat().st_mtime_ns)
+    return TrashedFiles(place.parent, number, note, files)
+
+
+def _set_mark(place: Path) -> None:
+    (place / _MARK).touch()
+    sync_directory(place)
+
+
+def _clear_mark(place: Path) -> None:
+    with (place / _MARK).open("rb") as mark:
+        now_ns = time.time_ns()
+        os.utime(mark.fileno(), ns=(now_ns, now_ns))
+        os.fsync(mark.fileno())
+    _rename(place / _MARK, place / _CLEARED_MARK)
 
 
 def _read_note(place: Path, number: int) -> TrashNote:
@@ -262,7 +308,7 @@ def _read_note(place: Path, number: int) -> TrashNote:
 
 
 def _write_note(place: Path, note: TrashNote) -> None:
-    write_atomic(place / _NOTE, msgspec.json.encode(note))
+    write_atomic(place / _NOTE, msgspec.json.encode(replace(note, is_marked=False, unmarked_ns=0)))
 
 
 def _rename(source: Path, target: Path) -> None:

@@ -1,4 +1,4 @@
-"""Keeps the calls to nodes that change or carry standby copies for the managers themselves."""
+"""Keeps the calls to nodes that concern standby copies, or pin entries of the trash, for the managers themselves."""
 
 from covey.errors import PermissionDenied
 from covey.v1 import standbys_pb2
@@ -12,8 +12,12 @@ _CALLS = frozenset(
 
 
 def refuse_standby_call(request: NodeCallRequest) -> None:
-    """Raise `PermissionDenied` for an operation of standbys.proto."""
-    if (kind := request.WhichOneof("kind")) in _CALLS:
+    """Raise `PermissionDenied` for an operation of standbys.proto, and for `PinTrash`."""
+    if (kind := request.WhichOneof("kind")) == "pin_trash":
+        raise PermissionDenied(
+            "only the leader may call pin_trash; use `covey trash rm` to delete a pinned entry"
+        )
+    if kind in _CALLS:
         raise PermissionDenied(
             f"only the leader may call {kind}; use `covey volume move` to switch to a standby"
         )

@@ -46,6 +46,10 @@ class CommittedSnapshot(msgspec.Struct, frozen=True):
     images: tuple[str, ...] = ()
     is_promoted: bool = False
 
+    def trash_note(self, name: str, cause: str, kind: TrashKind = TrashKind.VOLUME) -> TrashNote:
+        """Describe its files for the trash."""
+        return TrashNote(kind, name, cause, name, self.note.labels, files_ns=self.equal_at_ns)
+
 
 class SnapshotFolders:
     """The snapshots below the directory of the volumes. One thread at a time may change them."""
@@ -141,7 +145,7 @@ def pin_standbys(state: Path, cause: str) -> None:
         return
     for name, each in folders.standbys().items():
         if subvolumes.is_subvolume(folders.data(name, each.snapshot_id)):
-            note = TrashNote(TrashKind.VOLUME, name, cause, name, each.note.labels, pinned=True)
+            note = msgspec.structs.replace(each.trash_note(name, cause), pinned=True)
             with folders.writable_copy(name, each.snapshot_id) as copy:
                 TrashFolders(state).put(copy, FILES, note)
     folders.commit({})

@@ -4,17 +4,37 @@ import asyncio
 import logging
 import shutil
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
+from collections import deque
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Iterable,
+    Iterator,
+    Sequence,
+)
 from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from agent.volumes.node_trash import Disposal, Eviction, Space, TrashPolicy, choose_for_space, next_eviction
-from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
+from agent.volumes.node_trash import (
+    Disposal,
+    Eviction,
+    Space,
+    TrashPolicy,
+    choose_for_space,
+    next_eviction,
+    reported_entries,
+)
+from covey import limits
+from covey.errors import CoveyError, FailedPrecondition, NotFound, ResourceExhausted, Unavailable
 from covey.io.cleanup import clean_up
 from covey.io.logs import RepeatFilter
 from covey.io.waiting import aligned_s, cancel_and_wait
+from covey.model.assignments import TrashReport
 from covey.model.quantity import data_size
 from covey.trash.entries import TrashedFiles, TrashKind, TrashNote
 from covey.trash.folders import FILES, TrashFolders, hide, is_disk_full
@@ -32,18 +52,21 @@ _log = logging.getLogger(__name__)
 
 
 class Trash:
-    """See `NodeTrash`."""
+    """See `NodeTrash`. `on_changed` is called on the loop when `report` would differ."""
 
     def __init__(self, state: Path, policy: TrashPolicy | None = None) -> None:
         self.folders = TrashFolders(state)
+        self.folders.on_change = self._note_change
         self.policy = policy or TrashPolicy()
+        self.on_changed: Callable[[], None] = lambda: None
         self.on_evicted: Callable[[TrashedFiles, str], None] = lambda _entry, _reason: None
         self.collect_images: Callable[[], Awaitable[object]] | None = None
         self.volumes_of_ended: Callable[[str], Iterable[tuple[Path, TrashNote]]] = lambda _container_id: ()
         self._deleting = dict[Path, asyncio.Task[str]]()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._evicting = asyncio.Lock()
-        self._held = set[int]()  # the numbers of the entries that are being restored
+        self._held = dict[int, TrashedFiles]()  # by number, the entries that are being restored
+        self._removed = deque[str](maxlen=limits.trash_reported_max)  # see `removing`
         self._roots = set[Path]()  # those that had entries to evict at the last check
         self._state = state
         self._sizes = dict[int, Space]()  # by number; entries do not change
@@ -65,6 +88,48 @@ class Trash:
         """Stop the deletions that run in the background. The next agent resumes them."""
         await cancel_and_wait(*self._deleting.values())
 
+    # --- what the managers know and decide ---
+
+    async def report(self) -> TrashReport | None:
+        """Describe the trash; None if it cannot be listed. An entry counts until its restore has succeeded."""
+        held = self._held.copy()
+        try:
+            entries = {each.number: each for each in await self.list()}
+        except Unavailable as error:
+            self._warn(str(error))
+            return None
+        found = reported_entries({**held, **self._held, **entries}.values())
+        return TrashReport(found, tuple(sorted({*self._removed.copy()})))
+
+    @contextmanager
+    def removing(self, name: str) -> Iterator[None]:
+        """Remove a volume on request in this block. Reports say so before it is gone, lest it count as vanished."""
+        self._removed.append(name)
+        try:
+            yield
+        except BaseException:
+            self._removed.remove(name)
+            raise
+
+    def _note_change(self, note: TrashNote) -> None:
+        if note.is_reported and self._loop is not None and not self._loop.is_closed():
+            self._loop.call_soon_threadsafe(self.on_changed)
+
+    async def mark(self, pin: Collection[str], unpin: Collection[str]) -> None:
+        """See `NodeTrash.mark`. Marks are cleared first, since that needs no room and may make some."""
+        async with self._evicting:
+            try:
+                await asyncio.to_thread(self.folders.mark, {*unpin} - {*pin}, is_marked=False)
+                await asyncio.to_thread(self.folders.mark, {*pin}, is_marked=True)
+            except OSError as error:
+                if is_disk_full(error):
+                    raise ResourceExhausted(
+                        f"cannot write {error.filename}: the disk is full; free some space, or enlarge it"
+                    ) from error
+                raise Unavailable(
+                    f"cannot pin entries of the trash: {error}; check the disk of the node"
+                ) from error
+
     # --- removing data ---
 
     async def is_short(self) -> bool:
@@ -76,7 +141,7 @@ class Trash:
 
         A short disk refuses only what it would evict anyway, once the running deletions are done.
         """
-        if note.pinned:
+        if note.stays:
             return ""
         if not self.policy.retention_ns:
             return TURNED_OFF
@@ -100,7 +165,7 @@ class Trash:
             try:
                 return self._put(source, name, note)
             except OSError as error:
-                if note.pinned or not is_disk_full(error):
+                if note.stays or not is_disk_full(error):
                     raise
                 refusal = "the disk is full"
         _log.info("deleting %s %s at once: %s", note.kind, note.name, refusal)
@@ -108,7 +173,7 @@ class Trash:
 
     def keep(self, source: Path, name: str, note: TrashNote) -> Disposal:
         """Like `offer`, but however full the disk is: only a trash that is off refuses. Raises `OSError`. It blocks."""
-        if note.pinned or self.policy.retention_ns:
+        if note.stays or self.policy.retention_ns:
             return self._put(source, name, note)
         return self.offer(source, name, note)
 
@@ -213,19 +278,24 @@ class Trash:
             if entry is None:
                 raise NotFound("these files are no longer in the trash; see `covey trash ls`")
             self._refuse_held(entry)
-            self._held.add(number)
+            self._held[number] = entry
         try:
             yield entry
         finally:
-            self._held.remove(number)
+            del self._held[number]
+            self._note_change(entry.note)
 
     def _refuse_held(self, entry: TrashedFiles) -> None:
         if entry.number in self._held:
             raise FailedPrecondition(f"trash entry {entry.id} is being restored; try again when that is done")
 
-    async def remove(self, entry: TrashedFiles) -> bool:
+    async def remove(self, entry: TrashedFiles, *, unless_marked: bool = False) -> bool:
         """See `NodeTrash.remove`."""
         async with self._evicting:
+            if unless_marked and any(
+                e.number == entry.number and e.note.is_marked for e in await self.list()
+            ):
+                return False
             self._refuse_held(entry)
             deletion = await self.delete(entry, "requested by a user")
         if deletion is not None and (problem := await asyncio.shield(deletion)):
@@ -381,7 +451,7 @@ class Trash:
     ) -> tuple[TrashedFiles, Eviction] | None:
         try:
             entries = await self.list()
-            self._roots = {each.root for each in entries if not each.note.pinned}
+            self._roots = {each.root for each in entries if not each.note.stays}
             self._sizes = {
                 each.number: self._sizes[each.number] for each in entries if each.number in self._sizes
             }
@@ -407,7 +477,7 @@ class Trash:
     def _evictable(self, directory: Path) -> Sequence[TrashedFiles]:
         """The entries that may be deleted for space on the disk of a directory."""
         entries = [
-            each for each in self.folders.list() if not each.note.pinned and each.number not in self._held
+            each for each in self.folders.list() if not each.note.stays and each.number not in self._held
         ]
         roots = {root for root in {each.root for each in entries} if disk_of(root) == disk_of(directory)}
         return [each for each in entries if each.root in roots]

@@ -1,14 +1,39 @@
 """Decides what the trash gets of a volume that is removed, or whose files are replaced. All of it blocks."""
 
+from contextlib import nullcontext
+from pathlib import Path
+
+from msgspec import Struct
 from msgspec.structs import replace
 
+from agent.volumes.node_trash import Disposal
 from agent.volumes.node_volumes import VolumeRecord
 from agent.volumes.volumes import DATA_ID, UNWRITTEN, Volumes
 from covey.io import files
 from covey.trash.entries import UNSENT_CAUSE, TrashKind, TrashNote
-from covey.trash.folders import names_in
+from covey.trash.folders import VOLUME, names_in
 
 from .trash import TURNED_OFF, Trash
+
+
+class Removal(Struct, frozen=True):
+    """Why a volume is removed. Without a `cause`, its files are deleted. `TrashNote` explains the last fields."""
+
+    cause: str | None = None
+    is_requested: bool = False
+    files_ns: int = 0
+    is_marked: bool = False
+
+
+def take_away(
+    trash: Trash, volumes: Volumes, how: Removal, volume: VolumeRecord, directory: Path
+) -> Disposal | None:
+    """Move the directory of a volume to the trash, or have it deleted in the background."""
+    note = removal_note(volumes, volume, how.cause) if how.cause else None
+    if note is not None and note.is_reported:  # nobody would clear the mark of another
+        note = replace(note, files_ns=how.files_ns, is_marked=how.is_marked)
+    with trash.removing(volume.name) if how.is_requested else nullcontext():
+        return trash.discard(directory, VOLUME, note, wait=False)
 
 
 def replaced_note(volume: VolumeRecord, cause: str = "", *, unwritten: bool = False) -> TrashNote:

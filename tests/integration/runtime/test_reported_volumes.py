@@ -31,9 +31,9 @@ ARCHIVE = member("restored", b"x") + END
 
 
 async def undated_report(volumes: NodeVolumes) -> VolumeReport:
-    """Return the report without the times of creation."""
+    """Return the report without the times of creation and the trash."""
     report = await volumes.report()
-    return replace(report, volumes=tuple(replace(each, created_ns=0) for each in report.volumes))
+    return replace(report, volumes=tuple(replace(each, created_ns=0) for each in report.volumes), trash=None)
 
 
 async def reported(volumes: NodeVolumes, name: str = "data") -> ReportedVolume:
