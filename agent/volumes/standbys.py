@@ -47,7 +47,7 @@ from .io import subvolumes
 from .io.snapshot_folders import DATA, CommittedSnapshot, SnapshotFolders, SnapshotNote, delete_folder
 from .io.snapshot_streams import SnapshotStreams
 from .io.trash import Trash
-from .io.volume_trash import Removal
+from .io.volume_trash import RemovalTerms
 from .node_trash import Disposal
 from .node_volumes import check_receives
 from .snapshot_volumes import SnapshotVolumes
@@ -339,7 +339,7 @@ class Standbys:
         found = await asyncio.to_thread(lambda: list(filter(None, map(self._volumes.record, names))))
         for name in [check_receives(each.name, each).name for each in found]:
             is_spare = await asyncio.to_thread(self._volumes.is_promoted, name, standbys[name].note.data_id)
-            await self._volumes.remove_as(name, uses[name], Removal(None if is_spare else "move"))
+            await self._volumes.remove_as(name, uses[name], RemovalTerms(None if is_spare else "move"))
         for name in names:
             await self._volumes.promote(name, self._folders.data(name, id), standbys[name].note)
         promoted = {name: replace(standbys[name], is_promoted=True) for name in names}
@@ -353,7 +353,11 @@ class Standbys:
         if request.only_promoted and not held.promoted:
             raise AlreadyExists(f"volume {request.name} has data of its own on this node, so it stays")
         cause = UNSENT_CAUSE if request.unsent else OLD_COPY_CAUSE
-        how = Removal() if held.promoted else Removal(cause, files_ns=request.files_ns, is_marked=request.pin)
+        how = (
+            RemovalTerms()
+            if held.promoted
+            else RemovalTerms(cause, files_ns=request.files_ns, is_marked=request.pin)
+        )
         return await self._volumes.remove_as(request.name, uses, how)
 
     # --- space ---

@@ -45,7 +45,7 @@ from .io.trash import Trash
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
 from .io.volume_program import VolumeFault, digest, measure, pack, unpack, work_on_files
-from .io.volume_trash import Removal, plan_exchange, removal_note, replaced_note, take_away
+from .io.volume_trash import RemovalTerms, plan_exchange, removal_note, replaced_note, take_away
 from .io.whiteouts import remove_whiteouts
 from .node_trash import Disposal
 from .node_volumes import (
@@ -219,14 +219,16 @@ class StoredVolumes:
         self, name: str, uses: int, cause: str = "remove", *, keep: bool = True
     ) -> Disposal | None:
         """See `NodeVolumes.remove`. Files that the trash does not take are deleted in the background."""
-        return await self.remove_as(name, uses, Removal(cause, is_requested=True) if keep else Removal())
+        return await self.remove_as(
+            name, uses, RemovalTerms(cause, is_requested=True) if keep else RemovalTerms()
+        )
 
-    async def remove_as(self, name: str, uses: int, how: Removal) -> Disposal | None:
+    async def remove_as(self, name: str, uses: int, how: RemovalTerms) -> Disposal | None:
         """Do as `remove`, also if no user has asked for it."""
         with self._as_busy(name, "removed"):
             return await uncancelled(self._remove(name, uses, how))
 
-    async def _remove(self, name: str, uses: int, how: Removal) -> Disposal | None:
+    async def _remove(self, name: str, uses: int, how: RemovalTerms) -> Disposal | None:
         rename = partial(take_away, self._trash, self._volumes, how)
         async with self._closed(name, uses):
             with _disk_errors(name, "removed"):
@@ -342,7 +344,7 @@ class StoredVolumes:
 
         try:
             if await asyncio.to_thread(is_unfilled):
-                await self._remove(name, uses, Removal())
+                await self._remove(name, uses, RemovalTerms())
         except (CoveyError, OSError) as error:  # the caller is told why the restore has failed
             _log.warning("volume %s stays after its failed restore: %s", name, error)
 

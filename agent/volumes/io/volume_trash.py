@@ -16,7 +16,7 @@ from covey.trash.folders import VOLUME, names_in
 from .trash import TURNED_OFF, Trash
 
 
-class Removal(Struct, frozen=True):
+class RemovalTerms(Struct, frozen=True):
     """Why a volume is removed. Without a `cause`, its files are deleted. `TrashNote` explains the last fields."""
 
     cause: str | None = None
@@ -26,7 +26,7 @@ class Removal(Struct, frozen=True):
 
 
 def take_away(
-    trash: Trash, volumes: Volumes, how: Removal, volume: VolumeRecord, directory: Path
+    trash: Trash, volumes: Volumes, how: RemovalTerms, volume: VolumeRecord, directory: Path
 ) -> Disposal | None:
     """Move the directory of a volume to the trash, or have it deleted in the background."""
     note = removal_note(volumes, volume, how.cause) if how.cause else None

@@ -14,7 +14,7 @@ from agent.calls.standby_operations import StandbyOperations
 from agent.calls.trash_operations import TrashOperations
 from agent.calls.volume_operations import VolumeOperations
 from agent.volumes.io.snapshot_folders import SnapshotFolders, pin_standbys
-from agent.volumes.io.volume_trash import Removal
+from agent.volumes.io.volume_trash import RemovalTerms
 from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.node_volumes import VolumeRecord
 from covey.errors import AlreadyExists, InvalidArgument, PermissionDenied, ResourceExhausted, Unavailable
@@ -191,7 +191,7 @@ async def test_a_full_disk_takes_a_mark_or_says_so(a: ContainerBed) -> None:
     small_disk.fill(volumes_of(a))
     await call(a, pin_trash={"pin": [first]})
     with pytest.raises(Unavailable, match="No space left"):
-        await a.runtime.volumes.remove_as("db", 0, Removal(UNSENT_CAUSE, is_marked=True))
+        await a.runtime.volumes.remove_as("db", 0, RemovalTerms(UNSENT_CAUSE, is_marked=True))
     assert files_in(data_of(a)) == {"f": "1"}
     with pytest.raises(OSError, match="No space left"):
         [(volumes_of(a) / f".{each}").touch() for each in range(64)]
