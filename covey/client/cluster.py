@@ -5,7 +5,8 @@ from contextlib import aclosing, asynccontextmanager
 from typing import TYPE_CHECKING
 
 from covey import limits
-from covey.errors import Unavailable
+from covey.derived.known_copies import KnownCopy
+from covey.errors import Unavailable, Unsupported
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.audit import AuditReport
 from covey.model.host_files import HostFile
@@ -246,6 +247,23 @@ class ClusterClient:
         """Return the standbys of all volumes, with their lags. It needs a leader of feature level 7."""
         pages = await self._pages(ControlService.list_standbys, pb.ListStandbysRequest())
         return [from_message(each, StandbyStatus) for page in pages for each in page.standbys]
+
+    async def list_known_copies(self, volumes: Sequence[str] = ()) -> list[KnownCopy]:
+        """Return all copies of these volumes, or of all: by name, the best first. It needs a leader.
+
+        Raises `FailedPrecondition` while a manager is below feature level 8.
+        """
+        request = pb.ListKnownCopiesRequest(volumes=volumes)
+
+        async def read() -> list[KnownCopy]:
+            try:
+                async with aclosing(self._channel.stream(ControlService.list_known_copies, request)) as pages:
+                    return [from_message(each, KnownCopy) async for page in pages for each in page.copies]
+            except Unsupported:  # name the hosts to upgrade, instead of trying again
+                await require_known_options(self._channel, request)
+                raise
+
+        return await retry_unavailable(read)
 
     async def plan_volume_moves(
         self,

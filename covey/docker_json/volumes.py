@@ -1,6 +1,8 @@
 """Volumes in Docker's JSON."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+
+from msgspec.structs import asdict
 
 from covey.client.volumes import NodeVolume
 
@@ -28,6 +30,12 @@ class DockerNodeVolume(DockerPart, frozen=True):
     Node: str = ""
 
 
+class VolumeWithCopies(DockerNodeVolume, frozen=True):
+    """What the templates of `covey volume inspect` get. Docker's API has no `Copies`."""
+
+    Copies: tuple[dict[str, object], ...] | None = always(None)
+
+
 class DockerVolumeList(DockerPart, frozen=True):
     """The answer to `GET /volumes`."""
 
@@ -47,6 +55,14 @@ def volume(item: NodeVolume, *, with_usage: bool = False) -> DockerNodeVolume:
         UsageData=DockerVolumeUsage(item.references, item.size_bytes) if with_usage else None,
         Node=item.node,
     )
+
+
+def volume_with_copies(item: NodeVolume, copies: Iterable[Mapping[str, object]] | None) -> VolumeWithCopies:
+    """Return a volume with its copies, whose keys get capitals like Docker's. None: they could not be read."""
+    if copies is None:
+        return VolumeWithCopies(**asdict(volume(item)))
+    shown = tuple({key.capitalize(): value for key, value in each.items()} for each in copies)
+    return VolumeWithCopies(**asdict(volume(item)), Copies=shown)
 
 
 def volumes(items: Iterable[NodeVolume]) -> DockerVolumeList:

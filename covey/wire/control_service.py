@@ -46,6 +46,7 @@ class ControlService:
         pb.ListVolumeLocationsRequest, pb.ListVolumeLocationsResponse, READERS, ServedBy.UP_TO_DATE
     )
     list_standbys = ServerStream(pb.ListStandbysRequest, pb.ListStandbysResponse, READERS)
+    list_known_copies = ServerStream(pb.ListKnownCopiesRequest, pb.ListKnownCopiesResponse, READERS)
     transfer_standby = ServerStream(pb.TransferStandbyRequest, pb.TransferStandbyResponse, OPERATORS)
     plan_volume_moves = Unary(pb.PlanVolumeMovesRequest, pb.PlanVolumeMovesResponse, OPERATORS)
     begin_volume_move = Unary(pb.BeginVolumeMoveRequest, pb.BeginVolumeMoveResponse, OPERATORS)

@@ -34,6 +34,7 @@ ROUTES: tuple[PageRoute | StreamRoute | FileRoute, ...] = (
     PageRoute("networks", networks.networks),
     PageRoute("networks/{name}", networks.network, rest_s=1.0),
     PageRoute("volumes", volumes.volumes, rest_s=1.0),
+    PageRoute("volumes/{name}", volumes.volume, rest_s=1.0),
     PageRoute("images", images.images, rest_s=2.0),
     PageRoute("secrets", stored_files.stored_files),
     PageRoute("events", events.events, rest_s=1.0),

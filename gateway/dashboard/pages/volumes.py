@@ -2,20 +2,23 @@
 
 # shell: asks the manager, because the change feed has no volumes
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from covey.client.backups import BackupClient
 from covey.client.volume_copies import claimants
 from covey.derived.copy_state import OLD, CopyState, copy_state
+from covey.derived.known_copies import KnownCopy
 from covey.errors import Unavailable
-from covey.feature_level import VOLUME_LOCATIONS
+from covey.feature_level import KNOWN_COPIES, VOLUME_LOCATIONS, Feature
 from covey.model.backups import series_by_copy
 from covey.model.names import node_name
 from covey.model.objects import Node, VolumeLocation, location_id
 from covey.model.standbys import StandbyStatus
 from covey.model.states import NodeState
-from covey.version_gate import refusal
+from covey.version_gate import older_managers, refusal
 from covey.wording.backups import last_backup_text
+from covey.wording.known_copies import copy_notes, data_owners
 from covey.wording.standbys import fault_text, lag_text
 
 from ..page import Html, Visit
@@ -23,7 +26,7 @@ from .states import TONES, Standing, by_name
 
 
 class ShownCopy(NamedTuple):
-    """A volume on one node. `slots` return to it. Its size is None until its node has been measured."""
+    """A volume on one node, or on none. `slots` return to it. Its size is None until its node has been measured."""
 
     location: VolumeLocation
     node: str
@@ -42,21 +45,12 @@ class ShownStandby(NamedTuple):
 
 async def volumes(visit: Visit) -> Html:
     """List what the managers know, which includes nodes that are down. Nodes are asked only for `sizes`."""
-    if any(each.feature_level < VOLUME_LOCATIONS.level for each in visit.tables.cluster.values()):
+    if _lacks(visit, VOLUME_LOCATIONS):
         raise refusal(VOLUME_LOCATIONS._replace(name="this page", instead="use `covey volume ls`"))
     locations = await visit.client().list_volume_locations(node_id=visit.query.get("node", ""))
-    if visit.query.get("sizes") and not visit.memory.get("measured"):
-        visit.memory["measured"], ids = True, {each.node_id for each in locations}
-        nodes = [node for node in visit.tables.node.values() if node.id in ids]
-        await visit.readings.measure_disks(visit.client, nodes, visit.now_ns)
-    disks = visit.readings.disks
-    sizes = {
-        (id, each.name): each.bytes
-        for id, disk in disks.items()
-        for each in (disk.usage.measured_volumes if disk.usage else ())
-        if each.bytes >= 0
-    }
-    copies = (_shown(visit, each, sizes.get((each.node_id, each.name))) for each in locations)
+    sizes = await _sizes(visit, locations)
+    left, unread_copies = await _only_copies_left(visit, locations)
+    copies = (*(_shown(visit, each, sizes.get((each.node_id, each.name))) for each in locations), *left)
     found = [c for c in copies if visit.wants(c.location.name, c.node, c.standing.word, *c.slots)]
     found.sort(
         key=lambda each: (by_name(each.location.name), copy_state(each.location) in OLD, by_name(each.node))
@@ -78,11 +72,66 @@ async def volumes(visit: Visit) -> Html:
     return Html(
         "volumes.html",
         paged=visit.paged(ordered),
-        disks=disks,
+        disks=visit.readings.disks,
         backups=backups,
         standbys=standbys,
         unread=unread,
+        unread_copies=unread_copies,
     )
+
+
+async def volume(visit: Visit) -> Html:
+    """List all known copies of one volume, also if no node has it any more."""
+    if _lacks(visit, KNOWN_COPIES):
+        raise refusal(KNOWN_COPIES, older_managers(KNOWN_COPIES, visit.tables.node.values()))
+    name = visit.match["name"]
+    copies, unread = await _known_copies(visit, name)
+    return Html(
+        "volume.html",
+        name=name,
+        paged=visit.paged(copies),
+        owners=data_owners(copies),
+        notes=copy_notes,
+        unread=unread,
+    )
+
+
+def _lacks(visit: Visit, feature: Feature) -> bool:
+    return any(each.feature_level < feature.level for each in visit.tables.cluster.values())
+
+
+async def _sizes(visit: Visit, locations: Sequence[VolumeLocation]) -> dict[tuple[str, str], int]:
+    """Return the known sizes by node and name. If the reader asks for it, the nodes measure them once."""
+    if visit.query.get("sizes") and not visit.memory.get("measured"):
+        visit.memory["measured"], ids = True, {each.node_id for each in locations}
+        nodes = [node for node in visit.tables.node.values() if node.id in ids]
+        await visit.readings.measure_disks(visit.client, nodes, visit.now_ns)
+    return {
+        (id, each.name): each.bytes
+        for id, disk in visit.readings.disks.items()
+        for each in (disk.usage.measured_volumes if disk.usage else ())
+        if each.bytes >= 0
+    }
+
+
+async def _known_copies(visit: Visit, *names: str) -> tuple[Sequence[KnownCopy], str]:
+    """Return the copies of these volumes, or of all; or else why the leader has not told them."""
+    if not visit.status.has_quorum:
+        return (), "the managers have no quorum"
+    try:
+        return await visit.client().list_known_copies(names), ""
+    except Unavailable as error:
+        return (), str(error)
+
+
+async def _only_copies_left(visit: Visit, locations: Sequence[VolumeLocation]) -> tuple[list[ShownCopy], str]:
+    """Return a row for each volume that has copies but is on no node, or else why they are not known."""
+    if visit.query.get("node") or _lacks(visit, KNOWN_COPIES):
+        return [], ""
+    copies, unread = await _known_copies(visit)
+    names = {each.volume for each in copies} - {each.name for each in locations}
+    standing = Standing("idle", "Only copies are left")
+    return [ShownCopy(VolumeLocation(id=name, name=name), "", standing, (), None) for name in names], unread
 
 
 async def _standbys(visit: Visit) -> tuple[dict[str, ShownStandby], str]:

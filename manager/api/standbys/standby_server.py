@@ -1,13 +1,16 @@
-"""Answers the requests about standbys, and runs the loop of standbys while this manager leads."""
+"""Answers the requests about standbys and other copies, and runs the loop of standbys while this manager leads."""
 
 # shell: handles a request
 
 from collections.abc import AsyncIterator, Sequence
 
+from covey.derived.known_copies import KnownCopies
 from covey.errors import NotLeader
-from covey.model.standbys import StandbyStatus
+from covey.feature_level import KNOWN_COPIES
+from covey.model.standbys import StandbyStatus, standby_id
 from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
+from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
@@ -31,6 +34,7 @@ class StandbyServer:
         """List the methods that this class implements."""
         return [
             bind(ControlService.list_standbys, self._list),
+            bind(ControlService.list_known_copies, self._list_copies),
             bind(ControlService.transfer_standby, self._transfer),
         ]
 
@@ -61,6 +65,18 @@ class StandbyServer:
     ) -> AsyncIterator[pb.ListStandbysResponse]:
         for page in split_pages(self.leading_loop().statuses()):
             yield pb.ListStandbysResponse(standbys=[to_message(each, pb.StandbyStatus) for each in page])
+
+    async def _list_copies(
+        self, request: pb.ListKnownCopiesRequest, caller: Caller
+    ) -> AsyncIterator[pb.ListKnownCopiesResponse]:
+        standbys = self.leading_loop().statuses()
+        require(self._store, KNOWN_COPIES)
+        equal_at = {standby_id(each.source_node_id, each.volume): each.equal_at_ns for each in standbys}
+        known = KnownCopies(self._store, equal_at)
+        # The leader does its other work between two pages.
+        for names in split_pages(sorted(set(request.volumes)) or known.names()):
+            for page in split_pages([each for name in names for each in known.of_volume(name)]):
+                yield pb.ListKnownCopiesResponse(copies=[to_message(each, pb.KnownCopy) for each in page])
 
     async def _transfer(
         self, request: pb.TransferStandbyRequest, caller: Caller

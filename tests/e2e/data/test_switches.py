@@ -1,5 +1,6 @@
 """Switches to a standby on real Btrfs: a planned one loses nothing, and one after a loss no more than it has said."""
 
+import json
 import os
 import re
 import time
@@ -8,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from covey.wording.text import date
 from devcluster import cluster, nodes
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.commands import warm_covey
@@ -69,13 +71,22 @@ def test_a_service_goes_to_its_standby_by_a_move_and_after_a_loss(dev: DevCluste
     said = run(dev, "volume", "move", "rows", "--to", "w2")
     assert ("switching to the standby on w2" in said, "copying" in said) == (True, False)
     assert last_rows(until_writing(dev, "w2")) == ["w1"]
-    until_sent(dev)
+    until_sent(dev)  # the store has the time of this first pass, and only the leader that of the next
+    sent_at = date(min(each.equal_at_ns for each in until_sent(dev)))
+    copies = json.loads(dev.covey("volume", "inspect", "--format", "{{json .Copies}}", "rows"))
+    moments = {(each["Kind"], each["Place"]): each["Moment"] for each in copies}
+    assert moments["current", "w2"] == "now"
+    assert "unknown" != moments["standby", "w1"] >= sent_at
     assert "is not down" in run(dev, "service", "recover", "db", code=1)
 
     nodes.pause(dev.paths, "w2")
     written = rows(dev, "w2")
     nodes.power_loss(dev.paths, "w2")
     dev.until("the advice", lambda: "db (standby on w1)" in dev.covey("cluster", "status"))
+    (lost,) = json.loads(dev.covey("volume", "inspect", "rows"))
+    ways = {each["kind"]: (each["place"], each["obstacle"], each["command"]) for each in lost["copies"]}
+    assert ways["current"] == ("w2", "node w2 is down", "")
+    assert ways["standby"] == ("w1", "", "covey node recover w2")
     said = run(dev, "node", "recover", "w2")
     (moment,) = re.findall(r"gives up what was written after (.*) UTC", said)
     reported_s = datetime.fromisoformat(moment).replace(tzinfo=UTC).timestamp()

@@ -6,7 +6,7 @@ desired state as soon as it is assigned. Tasks of the image `broken` fail.
 
 import asyncio
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import Future
 from pathlib import Path
 from random import Random
@@ -83,8 +83,9 @@ def managers_line(
 class FakeCluster:
     """Runs in its own thread, like another process: `with FakeCluster(path) as cluster: ...`."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, more_bindings: Sequence[Binding] = ()) -> None:
         self.root = root
+        self._more_bindings = more_bindings
         self.host = f"unix://{root}/covey.sock"
         self.status = control_pb2.GetClusterStatusResponse(
             managers=[
@@ -155,6 +156,7 @@ class FakeCluster:
             *ClusterAuditServer(store, lambda: None, lambda: None, Random(4)).bindings(),
             *Notifications(store, "m1".ljust(25, "0"), lambda _now: (), lambda: (), self._ask).bindings(),
             bind(ControlService.get_cluster_status, self._status),
+            *self._more_bindings,
         ]
         servers = [
             await wire.serve_unix(self.root / "manager.sock", people),

@@ -1,4 +1,4 @@
-"""The page of volumes: their standbys."""
+"""The pages of volumes: their standbys and other copies."""
 
 import dataclasses
 import re
@@ -6,12 +6,15 @@ from collections.abc import Sequence
 from typing import Any, cast
 
 import pytest
+from msgspec.structs import replace
 
-from covey.errors import Unavailable
-from covey.feature_level import FEATURE_LEVEL
+from covey.derived.known_copies import KnownCopy
+from covey.errors import FailedPrecondition, Unavailable
+from covey.feature_level import FEATURE_LEVEL, KNOWN_COPIES
 from covey.model import objects as o
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import StandbyStatus
+from gateway.dashboard.page import Visit
 from gateway.dashboard.pages import volumes
 from gateway.read_model import StateTables
 from tests.unit.gateway.test_dashboard_pages import SECOND, html_of, visit_of
@@ -20,8 +23,8 @@ from tests.unit.gateway.test_dashboard_pages import SECOND, html_of, visit_of
 class Manager:
     """Knows the volume `data` on node `a`. With None for its standbys, the leader does not answer."""
 
-    def __init__(self, standbys: Sequence[StandbyStatus] | None) -> None:
-        self._standbys = standbys
+    def __init__(self, standbys: Sequence[StandbyStatus] | None, copies: Sequence[KnownCopy] = ()) -> None:
+        self._standbys, self._copies = standbys, copies
 
     async def list_volume_locations(self, node_id: str) -> list[o.VolumeLocation]:
         return [o.VolumeLocation(id=o.location_id("a", "data"), name="data", node_id="a", used=True)]
@@ -31,15 +34,24 @@ class Manager:
             raise Unavailable("there is no leader")
         return self._standbys
 
+    async def list_known_copies(self, volumes: Sequence[str]) -> Sequence[KnownCopy]:
+        await self.list_standbys()
+        return [each for each in self._copies if not volumes or each.volume in volumes]
 
-def page_with(standbys: Sequence[StandbyStatus] | None, standby_ns: int = SECOND) -> str:
+
+def visit_with(manager: Manager, standby_ns: int = 0, level: int = FEATURE_LEVEL, **query: str) -> Visit:
     tables = StateTables(
-        cluster={"c": o.Cluster(feature_level=FEATURE_LEVEL)},
+        cluster={"c": o.Cluster(feature_level=level)},
         node={id: o.Node(id, description=o.NodeDescription(hostname=f"host-{id}")) for id in "ab"},
         revision={"r": o.Revision(spec=ServiceSpec(standby_ns=standby_ns))},
     )
-    visit = dataclasses.replace(visit_of(tables), client=lambda: cast("Any", Manager(standbys)))
-    return html_of(volumes.volumes, visit)
+    return dataclasses.replace(
+        visit_of(tables, {"name": "data"}, **query), client=lambda: cast("Any", manager)
+    )
+
+
+def page_with(standbys: Sequence[StandbyStatus] | None, standby_ns: int = SECOND) -> str:
+    return html_of(volumes.volumes, visit_with(Manager(standbys), standby_ns))
 
 
 @pytest.mark.parametrize(
@@ -63,3 +75,48 @@ def test_a_copy_has_the_node_and_lag_of_its_standby(standby: StandbyStatus, show
 def test_the_volumes_are_listed_without_a_leader() -> None:
     assert all(each in page_with(None) for each in ("could not be read: there is no leader", "Has the data"))
     assert "tandby" not in page_with(None, standby_ns=0)
+
+
+LEFT = Manager((), [KnownCopy(volume="data"), KnownCopy(volume="gone"), KnownCopy(volume="gone")])
+
+
+@pytest.mark.parametrize(
+    ("visit", "names"),
+    [
+        (visit_with(LEFT), ["data", "gone"]),
+        (visit_with(LEFT, q="only copies"), ["gone"]),
+        (visit_with(LEFT, node="a"), ["data"]),
+        (visit_with(LEFT, level=KNOWN_COPIES.level - 1), ["data"]),
+    ],
+)
+def test_the_list_has_volumes_of_which_only_copies_are_left(visit: Visit, names: list[str]) -> None:
+    assert re.findall(r'href="volumes/(\w+)"', html_of(volumes.volumes, visit)) == names
+
+
+@pytest.mark.parametrize(
+    ("copy", "shown"),
+    [
+        (KnownCopy(kind="current", node_id="a", is_live=True), r'Current.*nodes/a.*<td>now<.*ok">Reachable'),
+        (
+            KnownCopy(at_ns=SECOND, obstacle="b is down"),
+            r"ago.*1970-01-01 00:00:01 UTC.*Out of reach.*b is down",
+        ),
+        (KnownCopy(before_ns=SECOND), r"<td>unknown.*before 1970-01-01 00:00:01 UTC"),
+        (KnownCopy(is_pinned=True, is_removed=True), r">pinned<.*>removed by a user<"),
+        (
+            KnownCopy(place="<i>", obstacle="<u>", command="a && <b>"),
+            r"&lt;i&gt;.*&lt;u&gt;.*a &amp;&amp; &lt;b&gt;",
+        ),
+    ],
+)
+def test_the_page_of_a_volume_describes_each_copy(copy: KnownCopy, shown: str) -> None:
+    manager = Manager((), [replace(copy, volume="data")])
+    assert re.search(shown, html_of(volumes.volume, visit_with(manager)), re.DOTALL)
+
+
+def test_copies_that_cannot_be_read_are_not_called_missing() -> None:
+    page = html_of(volumes.volume, visit_with(Manager(None)))
+    assert ("could not be read: there is no leader" in page, "No copy" in page) == (True, False)
+    assert "No copy" in html_of(volumes.volume, visit_with(Manager(())))
+    with pytest.raises(FailedPrecondition, match="once all managers run this release"):
+        html_of(volumes.volume, visit_with(LEFT, level=KNOWN_COPIES.level - 1))

@@ -47,6 +47,7 @@ def test_the_methods_of_viewers() -> None:
             "GetNode",
             "ListVolumeLocations",
             "ListStandbys",
+            "ListKnownCopies",
             "CallNode",
             "ListClusterImages",
             "ReadImageBlob",

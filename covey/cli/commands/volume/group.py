@@ -26,7 +26,6 @@ from covey.cli.options import (
     output_format,
 )
 from covey.cli.show.jsonable import json_array
-from covey.cli.show.pretty import pretty
 from covey.cli.show.templates import ListTemplate
 from covey.cli.undo import print_removal, undo_note
 from covey.client.backups import BackupClient
@@ -48,6 +47,8 @@ from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume
 from covey.wording import text
 from covey.wording import volumes as show
+
+from .inspection import print_volumes, read_known_copies
 
 F = TypeVar("F", bound=Callable[..., Any])
 PAIR = ParsedType("key=value", key_value)
@@ -235,7 +236,13 @@ def _wanted(item: NodeVolume, filters: Filters) -> bool:
     )
 
 
-@volume.command(epilog=example("covey volume inspect data", "covey volume inspect --node w1 --pretty data"))
+@volume.command(
+    epilog=example(
+        "covey volume inspect data",
+        "covey volume inspect --node w1 --pretty data",
+        "covey volume inspect --format '{{json .Copies}}' data",
+    )
+)
 @click.argument("names", nargs=-1, required=True, metavar="VOLUME...")
 @inspect_options
 @of_nodes
@@ -243,32 +250,35 @@ def _wanted(item: NodeVolume, filters: Filters) -> bool:
 def inspect(
     host: Host, names: Sequence[str], readable: bool, form: str | Template, nodes: Sequence[str]
 ) -> None:
-    """Show the details of volumes, on each node that has them."""
+    """Show the details of volumes, and all known copies of their data.
+
+    There is an entry for each node that has the volume. Its key `copies` (`.Copies` in templates) lists current and old
+    copies, standbys, entries of the trash, backups and dumps, the best first. Each has its place, the moment of its
+    files, whether it can be reached, and the command that brings it back. If only such copies are left of a volume, they
+    are shown, and the exit code is 1.
+    """
 
     async def work() -> None:
-        found = list[NodeVolume]()
         async with choose_nodes(host, nodes) as chosen:
+            cluster = ClusterClient(chosen.channel)
             copies = await chosen.copies()
-            volumes = await _with_standbys(ClusterClient(chosen.channel), copies.volumes)
-        answers = copies.answers
-        for name in dict.fromkeys(names):
-            of_name = [
-                each
-                for each in volumes
-                if each.name == name and not (each.unreachable and isinstance(form, Template))
-            ]
-            if not of_name:
-                _warn(answers)
-                raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
-            found += of_name
-        if isinstance(form, Template):
-            from covey import docker_json
-            from covey.cli.print_inspected import print_inspected
-
-            print_inspected(form, [docker_json.volume(each) for each in found])
-        else:
-            echo("\n\n".join(map(pretty, found)) if readable else json_array(list(found)))
-        _warn(answers)
+            volumes = await _with_standbys(cluster, copies.volumes)
+            known = await read_known_copies(cluster, names)
+        if isinstance(form, Template):  # programs would take those of silent nodes for usable
+            volumes = [each for each in volumes if not each.unreachable]
+        found = {name: [each for each in volumes if each.name == name] for name in names}
+        missing = [name for name, of_name in found.items() if not of_name]
+        unknown = [name for name in missing if not (known and known[name])]
+        if not unknown:
+            print_volumes(found, known, form, readable=readable)
+        _warn(copies.answers)
+        if unknown:
+            raise NotFound(f"there is no volume {unknown[0]}; `covey volume ls` lists all volumes")
+        if missing:
+            raise NotFound(
+                f"there is no volume {missing[0]} on {listed(nodes) if nodes else 'any node that answers'}; "
+                f"`covey volume inspect --pretty {missing[0]}` lists its copies, and how to bring them back"
+            )
 
     run(work)
 

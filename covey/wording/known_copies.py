@@ -1,0 +1,51 @@
+"""Describes the known copies of a volume: how old each is, and what else matters when one is chosen."""
+
+from collections.abc import Iterator, Sequence
+
+from covey.derived.known_copies import CopyKind, KnownCopy
+
+from . import text
+
+
+def data_owners(copies: Sequence[KnownCopy]) -> dict[str, str]:
+    """Name the nodes of the current copies by `owner_id`. Empty unless there are several, whose data is separate."""
+    owners = {each.id: each.place for each in copies if each.kind == CopyKind.CURRENT}
+    return owners if len(owners) > 1 else {}
+
+
+def copy_notes(copy: KnownCopy, owner: str | None) -> Iterator[str]:
+    """Say what is special about a copy. `owner` is from `data_owners`."""
+    if owner and copy.kind != CopyKind.CURRENT:
+        yield f"data of {owner}"
+    if copy.is_pinned:
+        yield "pinned"
+    if copy.is_removed:
+        yield "removed by a user"
+    if copy.is_doubtful:
+        yield "may lack writes"
+
+
+def moment_text(copy: KnownCopy, now_ns: int) -> str:
+    """Say of when the files of a copy are."""
+    if copy.is_live:
+        return "now"
+    if copy.at_ns:
+        return f"{_utc(copy.at_ns)} ({text.ago(copy.at_ns, now_ns)})"
+    return f"unknown, before {_utc(copy.before_ns)}" if copy.before_ns else "unknown"
+
+
+def _utc(at_ns: int) -> str:
+    return f"{(text.date(at_ns) or '')[:19].replace('T', ' ')} UTC"
+
+
+def copy_lines(copies: Sequence[KnownCopy], now_ns: int) -> Iterator[str]:
+    """Describe the copies of one volume. A command has a line of its own, so that it can be copied."""
+    owners = data_owners(copies)
+    for each in copies:
+        notes = ", ".join(copy_notes(each, owners.get(each.owner_id)))
+        where = f"{each.kind} {'on' if each.node_id else 'of'} {each.place}"
+        yield f"- {where} ({notes})" if notes else f"- {where}"
+        yield f"  Files of: {moment_text(each, now_ns)}"
+        yield f"  Reachable: no, {each.obstacle}" if each.obstacle else "  Reachable: yes"
+        if each.command:
+            yield f"  Bring back: {each.command}"
