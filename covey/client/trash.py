@@ -153,7 +153,9 @@ def _copy_warnings(item: TrashItem, name: str, before: Sequence[VolumeLocation])
     """Warn if a service could start on the wrong copy of a restored volume."""
     if item.cause in (OLD_COPY_CAUSE, UNSENT_CAUSE) and name == item.name:
         problem = f"volume {name} on {item.node} was an old copy, and a new service may now start on it"
-    elif any(e.node_id != item.node_id and copy_state(e) is CopyState.CURRENT for e in before):
+    elif any(
+        e.node_id != item.node_id and copy_state(e) in (CopyState.CURRENT, CopyState.MOVING) for e in before
+    ):
         problem = f"volume {name} also has data on another node, and a new service may start on that copy"
     else:
         return []

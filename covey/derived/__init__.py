@@ -11,7 +11,8 @@ The functions are pure, and are not part of the public API.
 * `stable_revision`: the revision by which a service works during a trial of canaries.
 * `copy_state`: the state of a copy of a volume, which decides whether tasks use it, and the table of transitions.
 * `known_copies`: all copies of a volume's data, on nodes and in backups, the best first.
-* `lost_data`: the backups of the data on a lost node, and the advice that leads to them.
+* `copy_advice`: how to get data back, from that list.
+* `lost_data`: the slots that have data on a lost node, and its backups.
 * `recovery_plan`: the steps of `covey node recover`, as the leader plans them.
 * `releases`: which releases of a stack a rollback undoes.
 * `database_servers`: whether a task is a database server, and on which files; `server_programs`: those that are known.

@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey import limits
+from covey.feature_level import TRASH_PINS
 from covey.model.node_troubles import DOWN
 from covey.model.objects import BackupSeries, Cluster, Node, Service, SpareCopy, VolumeLocation, location_id
 from covey.model.standbys import is_complete
@@ -21,6 +22,7 @@ from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.volume_doubts import NodeNames, copies_to_follow, is_gone
 from covey.model.volumes import is_folder
+from covey.version_gate import node_refusal
 
 
 class CopyKind(StrEnum):
@@ -35,6 +37,7 @@ class CopyKind(StrEnum):
 
 
 BACKUP_KINDS = (CopyKind.BACKUP, CopyKind.DUMP)
+UNDER_WAY = "it is not in the trash yet"
 
 
 class KnownCopy(Struct, frozen=True):
@@ -44,7 +47,7 @@ class KnownCopy(Struct, frozen=True):
     that is not after `before_ns`. `obstacle` says why it cannot be reached, and `command` brings it back.
 
     `owner_id` is the current copy whose data it has, if that is known. `is_removed`: the user has removed or replaced
-    that data. `is_doubtful`: it may lack writes from before its moment. `is_pinned`: it is in a trash, and does not expire.
+    that data. `is_doubtful`: it may lack writes from before its moment. `is_pinned`: it does not expire in its trash.
     """
 
     id: str = ""
@@ -76,7 +79,7 @@ class KnownCopy(Struct, frozen=True):
 
 def files_of(copy: VolumeLocation) -> str:
     """Return a text that changes when the files of a copy are replaced or given up. It begins with the copy's id."""
-    return f"{copy.id} {copy.created_ns} {copy.restored_ns} {copy.emptied_ns}"
+    return f"{copy.id} {copy.created_ns} {copy.restored_ns} {copy.emptied_ns} {copy.gone_back:d}"
 
 
 def down_at_ns(node: Node | None) -> int:
@@ -101,12 +104,12 @@ def is_out_of_reach(view: StoredObjects, copy: VolumeLocation) -> bool:
 class KnownCopies:
     """The list, for one state of the cluster. It reads only the store, and each kind of object once.
 
-    The store has the time of a standby only as of its last transition or pause. `equal_at` may have later ones, by the ids
-    of standbys.
+    The store has the time of a standby only as of its last transition or pause. `equal_at` may have later ones, by the
+    ids of standbys.
     """
 
     def __init__(self, view: StoredObjects, equal_at: Mapping[str, int] | None = None) -> None:
-        self._view, self._equal_at = view, equal_at or {}
+        self.view, self._equal_at = view, equal_at or {}
 
     def of_volume(self, name: str) -> list[KnownCopy]:
         """List all copies of the volumes with this name, the best first."""
@@ -122,7 +125,7 @@ class KnownCopies:
         return _best_first(found)
 
     def beside(self, copy: VolumeLocation) -> list[KnownCopy]:
-        """List the other copies of one copy's data, the best first. Those without an owner are of the only current copy."""
+        """List the other copies of one copy's data, the best first. That is all of them, if no other one is current."""
         found = self.of_volume(copy.name)
         others = {each.id for each in found if each.kind == CopyKind.CURRENT} - {copy.id}
         return _best_first(
@@ -145,7 +148,7 @@ class KnownCopies:
             return replace(
                 found,
                 kind=CopyKind.CURRENT,
-                at_ns=down_at_ns(self._view.get(Node, copy.node_id)) if is_whole else 0,
+                at_ns=down_at_ns(self.view.get(Node, copy.node_id)) if is_whole else 0,
                 command=use if copy.gone_back else "",
                 owner_id=copy.id,
                 is_live=is_whole and not found.obstacle,
@@ -155,7 +158,7 @@ class KnownCopies:
         owners = (each.id for each in current if any((e.service, e.slot) in left for e in each.claims))
         if copy.retirement is not None:
             found, use = (
-                replace(found, obstacle=found.obstacle or "it is on its way to the trash"),
+                replace(found, obstacle=found.obstacle or UNDER_WAY),
                 "covey trash ls",
             )
         return replace(
@@ -170,8 +173,8 @@ class KnownCopies:
     def _standby(self, row: VolumeLocation) -> KnownCopy:
         assert row.standby is not None, "it is a standby"
         source_id = location_id(row.standby.source_node_id, row.name)
-        source = self._view.get(VolumeLocation, source_id)
-        if source is not None and not is_out_of_reach(self._view, source):
+        source = self.view.get(VolumeLocation, source_id)
+        if source is not None and not is_out_of_reach(self.view, source):
             command = f"covey volume move {row.name} --to {self._names.typed(row.node_id)}"
         elif source is not None and source.claims and not self._node_obstacle(source.node_id):
             command = f"covey service recover {self.writer_of(source)}"
@@ -191,8 +194,14 @@ class KnownCopies:
             e.node_id != spare.node_id and not (e.lost or self._node_obstacle(e.node_id)) for e in current
         ):
             command += f" && covey volume use {spare.name} --node {self._names.typed(spare.node_id)}"
-        return replace(
+        found, node = (
             self._on_node(spare.id, spare.name, CopyKind.TRASH, spare.node_id),
+            self.view.get(Node, spare.node_id),
+        )
+        if spare.is_standby and node is not None and not found.obstacle:
+            found = replace(found, obstacle=node_refusal(TRASH_PINS, node) or UNDER_WAY)
+        return replace(
+            found,
             at_ns=spare.files_ns,
             before_ns=spare.removed_ns,
             command=command,
@@ -203,7 +212,7 @@ class KnownCopies:
 
     def _backup(self, name: str, series: BackupSeries, current: Sequence[VolumeLocation]) -> KnownCopy:
         lineages = series.source.lineage.split("+")
-        addresses = ("", *(each.backups.address for each in self._view.all(Cluster)))
+        addresses = ("", *(each.backups.address for each in self.view.all(Cluster)))
         return KnownCopy(
             series.id,
             name,
@@ -223,26 +232,26 @@ class KnownCopies:
         )
 
     def _node_obstacle(self, node_id: str) -> str:
-        node = self._view.get(Node, node_id)
+        node = self.view.get(Node, node_id)
         if node is not None and node.status.state is NodeState.READY:
             return ""
         return f"node {self._names.shown(node_id)} is down"
 
     def writer_of(self, copy: VolumeLocation) -> str:
         """Name a service that claims a copy: one that exists, if there is any."""
-        present = {each.name for each in self._view.all(Service) if not each.pending_delete}
+        present = {each.name for each in self.view.all(Service) if not each.pending_delete}
         return min((each.service for each in copy.claims), key=lambda name: name not in present)
 
     # --- what is read once ---
 
     @cached_property
     def _names(self) -> NodeNames:
-        return NodeNames(self._view.all(Node))
+        return NodeNames(self.view.all(Node))
 
     @cached_property
     def _locations(self) -> Mapping[str, Sequence[VolumeLocation]]:
         found = defaultdict[str, list[VolumeLocation]](list)
-        for each in self._view.all(VolumeLocation):
+        for each in self.view.all(VolumeLocation):
             if not is_folder(each.name):
                 found[each.name].append(each)
         return found
@@ -250,7 +259,7 @@ class KnownCopies:
     @cached_property
     def _spares(self) -> Mapping[str, Sequence[SpareCopy]]:
         found = defaultdict[str, list[SpareCopy]](list)
-        for each in self._view.all(SpareCopy):
+        for each in self.view.all(SpareCopy):
             found[each.name].append(each)
         return found
 
@@ -258,7 +267,7 @@ class KnownCopies:
     def _series(self) -> Mapping[str, Sequence[BackupSeries]]:
         """The series with a backup, by volume. A partial backup is no copy by itself, but a part of its dump."""
         found = defaultdict[str, list[BackupSeries]](list)
-        for each in self._view.all(BackupSeries):
+        for each in self.view.all(BackupSeries):
             if each.good_id and not each.is_partial:
                 for name in self._volumes_in(each):
                     found[name].append(each)

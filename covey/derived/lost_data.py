@@ -5,11 +5,10 @@ from collections.abc import Iterator, Sequence
 
 from covey.feature_level import NODE_RECOVERY, cluster_level
 from covey.model.backups import moment_text
-from covey.model.missing_data import REPLACE_MEMBER
 from covey.model.names import node_name
 from covey.model.objects import BackupSeries, Cluster, LostData, Node, Service, VolumeLocation, location_id
 from covey.model.specs import ServiceSpec
-from covey.model.standbys import is_complete, standby_id
+from covey.model.standbys import is_complete
 from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.volume_doubts import NodeNames
@@ -63,38 +62,46 @@ def last_standbys_on(view: StoredObjects, node_id: str) -> list[VolumeLocation]:
     rows = (e for e in view.all(VolumeLocation) if e.node_id == node_id and is_complete(e))
     ids = sorted(location_id(e.standby.source_node_id, e.name) for e in rows if e.standby)
     sources = filter(None, (view.get(VolumeLocation, id) for id in ids))
-    return [e for e in sources if (e.lost or _is_down(view, e.node_id)) and services_needing(view, e)]
+    return [
+        e
+        for e in sources
+        if (e.lost or e.gone_back or _is_down(view, e.node_id)) and services_needing(view, e)
+    ]
 
 
 def services_needing(view: StoredObjects, copy: VolumeLocation) -> list[str]:
     """Name the services that claim a copy, and have no restored backup in its place."""
     services = {each.name: each for each in view.all(Service) if not each.pending_delete}
-    claims = (each for each in copy.claims if each.service in services)
+    claims = (
+        e
+        for e in copy.claims
+        if e.service in services and not is_scaled_away(view, services[e.service], e.slot)
+    )
     return [e.service for e in claims if not is_restored(view, services[e.service], e.slot, copy)]
 
 
 def loss_of(view: StoredObjects, node: Node, slot: int, copies: Sequence[VolumeLocation]) -> LostData:
     """Describe those of a slot's copies on a node that have backups. Any service that mounts one may make them."""
     lineages = {each.lineage for each in copies} - {""}
-    candidates = view.all(BackupSeries) if lineages else ()
-    series = [each for each in candidates if not lineages.isdisjoint(each.source.lineage.split("+"))]
-    saved = {lineage for each in series for lineage in each.source.lineage.split("+")}
-    by_age = sorted(series, key=lambda each: each.good_at_ns)
-    newest = {(each.source.lineage, each.source.volume): each.good_at_ns for each in by_age}
+    addresses = ("", *(each.backups.address for each in view.all(Cluster)))
+    series = [
+        each
+        for each in (view.all(BackupSeries) if lineages else ())
+        if not lineages.isdisjoint(each.source.lineage.split("+"))
+        and (each.address in addresses or not each.has_ended)
+    ]
+    newest = dict[str, int]()  # by lineage
+    for each in series:
+        for lineage in lineages.intersection(each.source.lineage.split("+")):
+            newest[lineage] = max(newest.get(lineage, 0), 0 if each.is_partial else each.good_at_ns)
     return LostData(
         slot,
         node.id,
         node_name(node),
-        tuple(each.name for each in copies if each.lineage and each.lineage in saved),
+        tuple(each.name for each in copies if each.lineage in newest),
         tuple(sorted(each.id for each in series)),
         min(filter(None, newest.values()), default=0),
     )
-
-
-def standby_node(view: StoredObjects, copy: VolumeLocation) -> str:
-    """Name the node that has a complete standby of a copy; empty if none has."""
-    row = view.get(VolumeLocation, standby_id(copy.node_id, copy.name))
-    return NodeNames(view.all(Node)).shown(row.node_id) if row is not None and is_complete(row) else ""
 
 
 def recover_command(view: StoredObjects, node_id: str, service: str = "SERVICE") -> str:
@@ -102,27 +109,6 @@ def recover_command(view: StoredObjects, node_id: str, service: str = "SERVICE")
     if cluster_level(view.all(Cluster)) < NODE_RECOVERY.level:
         return f"covey backup restore {service}"
     return f"covey node recover {NodeNames(view.all(Node)).typed(node_id)}"
-
-
-def restore_advice(view: StoredObjects, spec: ServiceSpec, copy: VolumeLocation) -> str:
-    """Say how a service gets its data back if the node of a copy is lost; empty if it has neither standby nor backups.
-
-    The text may be stored in a task's status, so it has the time of the backup, not its age.
-    """
-    if standby := standby_node(view, copy):
-        return f"switch to the standby on {standby} ({recover_command(view, copy.node_id)})"
-    slot = next((each.slot for each in copy.claims if each.service == spec.name), 0)
-    loss = loss_of(view, Node(id=copy.node_id), slot, [copy])
-    if is_member(spec):
-        return shard_advice(spec.name, loss) + REPLACE_MEMBER
-    if not loss.series:
-        return ""
-    backup = (
-        f"the backup of {moment_text(loss.backup_at_ns)}"
-        if loss.backup_at_ns
-        else "a backup, if one was made"
-    )
-    return f"restore {backup} ({recover_command(view, copy.node_id, spec.name)})"
 
 
 def shard_advice(service: str, loss: LostData) -> str:
@@ -135,9 +121,10 @@ def shard_advice(service: str, loss: LostData) -> str:
     )
 
 
-def open_losses(service: Service) -> list[LostData]:
+def open_losses(view: StoredObjects, service: Service) -> list[LostData]:
     """List the losses of a service that have a good backup, that nobody has accepted, and that no restore is at."""
-    losses = (each for each in service.lost_data if str(each.slot) not in service.unloaded)
+    slots = (each for each in service.lost_data if not is_scaled_away(view, service, each.slot))
+    losses = (each for each in slots if str(each.slot) not in service.unloaded)
     return [each for each in losses if each.volumes and each.backup_at_ns and not each.is_accepted]
 
 

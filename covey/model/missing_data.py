@@ -113,8 +113,10 @@ def waiting_text(
     return f"{begin} volume {volume} is on node {node} ({obstacle}); hint: {hint}"
 
 
-def lost_text(service: str, missing: MissingData, wait_ns: int, *, has_standby: bool = False) -> str:
-    """Say that a task waits for a volume whose files have vanished from its node, and the ways out."""
+def lost_text(
+    service: str, missing: MissingData, wait_ns: int, others: str = "", *, has_standby: bool = False
+) -> str:
+    """Say that a task waits for a volume whose files have vanished from its node. `others` are the `ways_back`."""
     volume, node = missing.volume, missing.node_name
     restore = f"restore a backup (covey volume restore --node {node} {volume} FILE)"
     if has_standby:
@@ -122,7 +124,7 @@ def lost_text(service: str, missing: MissingData, wait_ns: int, *, has_standby: 
     return (
         f"{_waits(wait_ns)} the files of volume {volume} have vanished from node {node}, or their directory "
         "was replaced (covey volume ls shows which); hint: if you have copied them there, accept them (covey "
-        f"volume use {volume} --node {node}); otherwise mount their disk, or {restore}, "
+        f"volume use {volume} --node {node}); otherwise mount their disk, or {others or restore}, "
         f"or start empty (covey service start --empty {service})"
     )
 

@@ -29,8 +29,7 @@ _SERIES_BEGUN_NS = 60 * 10**9  # ample time for the leader to create the series 
 
 def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the series that are overdue, or whose expired backups cannot be removed. Report a missing destination once."""
-    all_series = list(facts.view.all(BackupSeries))
-    if all_series and not facts.cluster.backups.secret_id:
+    if facts.series and not facts.cluster.backups.secret_id:
         yield ClusterProblem(
             "backup-destination",
             ProblemKind.BACKUP_OVERDUE,
@@ -40,7 +39,7 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             "set a destination: covey backup destination SECRET",
         )
         return
-    for series in all_series:
+    for series in facts.series:
         # The lines after an error's first quote the output of a command, which may contain the user's data. They go
         # into the problem's `detail`, which notifications leave out.
         error, _, said = (series.error or series.schedule.error).partition("\n")
@@ -73,7 +72,7 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
 def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the series that are damaged, have shrunk, leave something out, or cannot be checked."""
     since_ns = facts.now_ns - limits.problem_event_shown_s * 10**9
-    for series in facts.view.all(BackupSeries):
+    for series in facts.series:
         what, name = source_text(series.source), series.id
         problem = partial(ClusterProblem, severity=ProblemSeverity.WARNING, service=series.source.service)
         # Damage is critical until a new backup has been made. After that it is a warning, while the finding is recent.
@@ -133,7 +132,7 @@ def without_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """
     if not facts.cluster.backups.secret_id:
         return
-    saved = {each.source.service for each in facts.view.all(BackupSeries)}
+    saved = {each.source.service for each in facts.series}
     for service in facts.view.all(Service):
         if service.name in saved or service.unloaded or service.pending_delete:
             continue

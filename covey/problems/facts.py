@@ -5,7 +5,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Protocol
 
-from covey.model.objects import AuditSummary, Cluster, ClusterImage, Node, Revision, Task
+from covey.derived.known_copies import KnownCopies
+from covey.model.objects import AuditSummary, BackupSeries, Cluster, ClusterImage, Node, Revision, Task
 from covey.model.problem import ClusterProblem
 from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
@@ -54,6 +55,16 @@ class ProblemFacts:
         """The nodes that are down, by id."""
         down = NodeState.DOWN  # enum lookups are slow
         return {node.id: node for node in self.nodes if node.status.state is down}
+
+    @cached_property
+    def copies(self) -> KnownCopies:
+        """The known copies of all volumes."""
+        return KnownCopies(self.view)
+
+    @cached_property
+    def series(self) -> list[BackupSeries]:
+        """The series that get new backups."""
+        return [each for each in self.view.all(BackupSeries) if not each.has_ended]
 
     def revision(self, id: str) -> Revision:
         """Return a revision that a service names."""

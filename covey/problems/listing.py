@@ -10,6 +10,7 @@ from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 
 from . import (
     backups,
+    copies,
     managers,
     nodes,
     notifications,
@@ -48,6 +49,9 @@ FINDERS: tuple[Finder, ...] = (
     services.of_services,
     service_data.left_backups,  # after them, since it replaces that problem
     service_data.left_mounts,
+    copies.gone_back,
+    copies.left_pins,
+    copies.pins_on_full_disks,
     service_data.split_files,
     routes.failing,
     routes.certificates,

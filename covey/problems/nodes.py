@@ -1,23 +1,23 @@
 """The problems of nodes."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from covey import limits
+from covey.derived.copy_advice import survivors, way_back
+from covey.derived.known_copies import BACKUP_KINDS, CopyKind
 from covey.derived.lost_data import (
     data_on,
     is_member,
     is_restored,
     last_standbys_on,
-    loss_of,
     recover_command,
-    standby_node,
 )
 from covey.derived.stable_revision import stable_revision
 from covey.model.conditions import LEADER_UNREACHABLE, excluding, in_effect
 from covey.model.names import listed, node_name
 from covey.model.node_troubles import DOWN, trouble_name
-from covey.model.objects import AuditSummary, Node
+from covey.model.objects import AuditSummary, Node, VolumeLocation
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age, duration_text
 from covey.model.reasons import NodeReason
@@ -67,22 +67,31 @@ def _if_lost(facts: ProblemFacts, node: Node, word: str) -> str:
     for service, slot, copies in data_on(facts.view, node.id):
         if not (copies := [each for each in copies if not is_restored(facts.view, service, slot, each)]):
             continue
-        loss = loss_of(facts.view, node, slot, copies)
-        if standbys := [name for each in copies if (name := standby_node(facts.view, each))]:
-            backups[service.name] = f"{'partial ' * (len(standbys) < len(copies))}standby on {standbys[0]}"
-        elif is_member(stable_revision(facts.view, service).spec):
-            backups[service.name] = "a member, to be replaced"
-        elif loss.backup_at_ns:
-            part = "partial " * (len(loss.volumes) < len(copies))
-            backups[service.name] = f"{part}backup from {age((facts.now_ns - loss.backup_at_ns) / 1e9)} ago"
-        else:
-            backups[service.name] = "no known backup"
+        is_replaceable = is_member(stable_revision(facts.view, service).spec)
+        backups[service.name] = _best_copy(facts, copies, is_replaceable=is_replaceable)
     if not backups:
         return f"If it is lost for good, `covey node rm {word}` removes it"
     return (
         f"It has the data of {listed([f'{name} ({text})' for name, text in backups.items()])}. If it is lost for good, "
         f"run `{recover_command(facts.view, node.id)}`, and only then `covey node rm {word}`"
     )
+
+
+def _best_copy(facts: ProblemFacts, copies: Sequence[VolumeLocation], *, is_replaceable: bool) -> str:
+    """Say in a few words what else there is of the data of one slot. Of several volumes, it is the oldest best copy."""
+    others = filter(None, (survivors(facts.copies, each) for each in copies))
+    best = [min(found, key=lambda each: bool(each.obstacle)) for found in others]
+    if is_replaceable and all(each.kind != CopyKind.STANDBY for each in best):
+        return "a member, to be replaced"
+    if not best:
+        return "no known backup"
+    copy = min(best, key=lambda each: each.latest_ns)
+    part = "partial " if len(best) < len(copies) else ""
+    if copy.kind == CopyKind.STANDBY:
+        return f"{part}standby on {copy.place}"
+    if copy.kind in BACKUP_KINDS and copy.owner_id:
+        return f"{part}backup from {age((facts.now_ns - copy.at_ns) / 1e9)} ago"
+    return f"its best copy needs a step of its own: {way_back(copy)}"
 
 
 def mass_silence(facts: ProblemFacts) -> Iterator[ClusterProblem]:

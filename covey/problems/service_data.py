@@ -60,7 +60,7 @@ def left_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
 def left_backups(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the services that went on without their data on a lost node, although it has a backup."""
     for service in facts.view.all(Service):
-        if service.lost_data and not service.pending_delete and (losses := open_losses(service)):
+        if service.lost_data and not service.pending_delete and (losses := open_losses(facts.view, service)):
             name, loss = service.name, losses[0]
             back = f"if you can start {loss.node_name} again, its copy is newer; else " * (
                 loss.node_id in facts.down

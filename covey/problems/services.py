@@ -105,7 +105,7 @@ class ServiceCheck:
             ProblemSeverity.WARNING,
             f"{self._name}: update rolled back",
             f"an update failed, so {self._name} went back to revision {current.restores}"
-            + (", which has no backups" if has_lost_backups else "")
+            + (", which makes no backups" if has_lost_backups else "")
             + (left and f"; {left}"),
             f"`covey service history {self._name}` shows what the update changed",
             began_at_ns=status.started_at_ns,

@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
+from covey.derived.copy_advice import ways_back
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, VolumeLocation, location_id
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
@@ -25,6 +26,8 @@ def of_standbys(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     for copy in troubled:
         assert copy.standby is not None, "it is a standby"
         source = facts.view.get(VolumeLocation, location_id(copy.standby.source_node_id, copy.name))
+        if source is not None and source.gone_back:
+            continue  # that is its problem
         if names := sorted(present.intersection(each.service for each in (source.claims if source else ()))):
             by_service[names[0]].append(copy)
     for service, copies in by_service.items():
@@ -36,7 +39,9 @@ def _remedy(facts: ProblemFacts, copy: VolumeLocation) -> str:
     source, keeper = (facts.view.get(Node, id) for id in (copy.standby.source_node_id, copy.node_id))
     if source is not None and source.status.state is NodeState.DOWN:
         if not copy.standby.equal_at_ns:
-            return f"start {node_name(source)}; if it is lost, look in `covey trash ls` for the copy from before a switch"
+            lost = facts.view.get(VolumeLocation, location_id(source.id, copy.name))
+            others = lost and ways_back(facts.copies, lost)
+            return f"start {node_name(source)}; if it is lost, {others or 'no other copy is known'}"
     elif keeper is not None and keeper.status.state is NodeState.DOWN:
         return f"start {node_name(keeper)}; if it is lost, another node gets the standby once it is removed"
     return "`covey volume ls` shows its state"

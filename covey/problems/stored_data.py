@@ -4,8 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from covey import limits
+from covey.derived.copy_advice import ways_back
 from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
-from covey.derived.lost_data import standby_node
 from covey.model.image_copies import available_holders, copies_needed, shortage_words
 from covey.model.names import node_name
 from covey.model.objects import Node, VolumeLocation
@@ -41,12 +41,9 @@ def emptied_volumes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             node = node_name(facts.view.get(Node, copy.node_id) or Node(id=copy.node_id))
             service = copy.claims[0].service if copy.claims else ""
             cause = f"the files of volume {copy.name} have vanished from node {node}"
-            remedy = (
-                "check that the node's disk is mounted, or restore a backup: `covey backup ls` lists them"
-            )
+            others = ways_back(facts.copies, copy) or "restore a backup: `covey backup ls` lists them"
+            remedy = f"check that the node's disk is mounted, or {others}"
             if copy.lost:
-                if service and standby_node(facts.view, copy):
-                    remedy = f"mount their disk, or switch to the standby: `covey service recover {service}`"
                 title = f"Volume {copy.name} is missing or was replaced"
                 cause += ", or their directory was replaced, so new tasks wait for them"
                 remedy = (

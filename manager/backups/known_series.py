@@ -1,14 +1,53 @@
-"""Compares what the destination lists with what the store knows of its series. Pure."""
+"""Keeps the series that have ended, and compares what the destination lists with what the store knows. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.backups.selection import is_meant
+from covey.derived.copy_advice import ways_among
+from covey.derived.known_copies import KnownCopies
+from covey.errors import NotFound
 from covey.model.backups import SeriesEntry, awaits_whole_backup
-from covey.model.objects import BackupSeries
-from manager.store.view import View
+from covey.model.objects import BackupSeries, ScheduleState, VolumeLocation
+from manager.store.draft import Draft
+from manager.store.view import BY_SERVICE, View
 from manager.volumes.awaited_backups import awaited_backups
+from manager.volumes.spares import can_store
+
+
+def end_series(draft: Draft, series: BackupSeries) -> None:
+    """Keep only what the list of copies needs of a series that gets no new backups. Without a backup, that is nothing."""
+    if not (series.good_id and (series.source.volume or series.volumes) and can_store(draft)):
+        draft.delete(BackupSeries, series.id)
+    elif not series.has_ended:
+        idle = replace(series, schedule=ScheduleState(), owed_ns=0, ends_by_ns=0, failures=0, error="")
+        draft.put(replace(idle, has_ended=True, finished=series.attempts, wanted=0))
+
+
+def forget_oldest_series(draft: Draft) -> None:
+    """Bound the number of ended series. Those of removed data go first. The destination still lists them all."""
+    ended = [each for each in draft.all(BackupSeries) if each.has_ended]
+    if len(ended) > limits.ended_series_max:
+        ended.sort(key=lambda each: (each.is_removed, -each.good_at_ns))
+        for each in ended[limits.ended_series_max :]:
+            draft.delete(BackupSeries, each.id)
+
+
+@contextmanager
+def naming_other_copies(view: View, names: Sequence[str]) -> Iterator[None]:
+    """If the block finds no backups of these services or slots, add to its error what their volumes have instead."""
+    try:
+        yield
+    except NotFound as error:
+        known, services = KnownCopies(view), {name.partition(".")[0] for name in names}
+        claimed = (each for name in sorted(services) for each in view.find(VolumeLocation, BY_SERVICE, name))
+        ways = (
+            f"for volume {each.name}, {text}" for each in claimed if (text := ways_among(known.beside(each)))
+        )
+        raise NotFound("; ".join((str(error), *ways))) from None
 
 
 def lost_backup(known: BackupSeries, listed: SeriesEntry) -> str:
@@ -31,7 +70,7 @@ def with_losses(view: View, listed: Sequence[SeriesEntry], names: Sequence[str])
     and marked, if one of the `names` means it.
     """
     found = {each.name: each for each in listed}
-    for known in view.all(BackupSeries):
+    for known in (each for each in view.all(BackupSeries) if not each.has_ended):
         series = found.get(known.id, SeriesEntry(known.id, known.source))
         if known.id in found:
             found[known.id] = replace(series, unreadable=series.unreadable or lost_backup(known, series))

@@ -44,13 +44,16 @@ from manager.store.lookup import find_cluster, get_cluster
 from manager.store.view import BY_NAME, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 from manager.volumes.copies import with_lineage
+from manager.volumes.standbys import needs_check
 
 from .destination import check_not_paused, destination_secret
+from .known_series import end_series, forget_oldest_series
 from .sources import (
     BackupItem,
     cluster_items,
     generation_of,
     has_data,
+    is_doubtful,
     items_of,
     services_with_backups,
     slots_of,
@@ -58,6 +61,7 @@ from .sources import (
 
 _LINEAGE_CHARS = 12
 _CHECK_RETRY_MS = 3_600_000
+_UNCHECKED_MS = 30_000  # a backup waits so long for the check of its source's stamps, and then fails
 
 
 class BackupAttempt(NamedTuple):
@@ -88,6 +92,7 @@ class BackupPlanner:
     def __init__(self, rng: Random) -> None:
         self._rng = rng
         self._retry_at_ms = dict[str, int]()
+        self._unchecked_since_ms = dict[str, int]()  # of the due series whose copies await their check
         # When checks began, by series and its `restore_error`. So damage that a restore meets is checked without delay.
         self._checked_at_ms = dict[tuple[str, str], int]()
         self._items: Mapping[str, BackupItem] = {}
@@ -108,31 +113,38 @@ class BackupPlanner:
             items |= _update_service_series(draft, cluster, service, spec, self._rng, now_ns)
         for series in list(draft.all(BackupSeries)):
             if series.id not in items and not _is_being_loaded(draft, series):
-                draft.delete(BackupSeries, series.id)
+                end_series(draft, series)
             elif series.ends_by_ns and cluster.is_paused:  # the attempt was running when the state was saved
                 draft.put(replace(series, ends_by_ns=0))
             elif series.ends_by_ns and series.id not in busy:
                 # Its attempt was cancelled, or begun by an earlier leader.
                 draft.put(_interrupted(series))
+        forget_oldest_series(draft)
         self._retry_at_ms = {
             name: at for name, at in self._retry_at_ms.items() if name in items and at > now_ms
         }
         self._items = items
         may_begin = cluster.backups.secret_id and not cluster.is_paused
-        return self._begin_due(draft, items, busy, now_ns) if may_begin else []
+        return self._begin_due(draft, items, busy, now_ms, now_ns) if may_begin else []
 
     def _begin_due(
         self,
         draft: Draft,
         items: Mapping[str, BackupItem],
         busy: Mapping[str, BackupItem | None],
+        now_ms: int,
         now_ns: int,
     ) -> list[BackupAttempt]:
         running, begun = [each for each in busy.values() if each is not None], list[BackupAttempt]()
         taken = {items[name].source for name in busy if name in items}
         free = (each for each in draft.all(BackupSeries) if each.id in items and each.id not in busy)
-        for series in sorted(filter(self._is_due, free), key=_urgency):
+        due = sorted(filter(self._is_due, free), key=_urgency)
+        unchecked = (e.id for e in due if any(needs_check(draft, copy) for copy in items[e.id].slot.copies))
+        self._unchecked_since_ms = {id: self._unchecked_since_ms.get(id, now_ms) for id in unchecked}
+        for series in due:
             item = items[series.id]
+            if now_ms - self._unchecked_since_ms.get(series.id, now_ms - _UNCHECKED_MS) < _UNCHECKED_MS:
+                continue
             # A dump and the volumes beside it are never saved at the same time. The dump goes first (`_urgency`), so
             # that the backups of the volumes have all the files that its rows refer to.
             if not _has_room(item, running) or not taken.isdisjoint((item.dump, *item.beside)):
@@ -205,7 +217,7 @@ def _is_being_loaded(view: View, series: BackupSeries) -> bool:
     """
     services = view.find(Service, BY_NAME, series.source.service)
     waits = any(series.source.place in each.unloaded and not each.pending_delete for each in services)
-    return waits and not _is_wanted(series)
+    return waits and not (_is_wanted(series) or series.has_ended)
 
 
 def may_check(cluster: Cluster) -> bool:
@@ -260,6 +272,8 @@ def _update_series(
         assert spec.backup is not None, "it has backups"
         before = draft.get(BackupSeries, name)
         series = replace(before or _new_series(draft, name, item.source), node_id=item.node_id)
+        volumes = () if item.source.volume else tuple(each.name for each in item.copies)
+        series = replace(series, volumes=volumes, has_ended=False, is_removed=False)
         # Release 0.4.0 could store fewer attempts than have finished.
         series = replace(series, attempts=max(series.attempts, series.finished))
         if series.address not in ("", cluster.backups.address):  # the good backups are at another destination
@@ -287,7 +301,7 @@ def _new_series(view: View, name: str, source: BackupSource) -> BackupSeries:
     """
     if source.service and not source.volume:
         for old in view.all(BackupSeries):
-            if replace(old.source, lineage=source.lineage) == source:
+            if replace(old.source, lineage=source.lineage) == source and not old.has_ended:
                 new = BackupSeries(name, source=source, schedule=old.schedule, owed_ns=old.owed_ns)
                 return replace(new, failures=old.failures, error=old.error if old.failures else "")
     return BackupSeries(name, source=source)
@@ -335,6 +349,10 @@ def _obstacle(view: View, item: BackupItem) -> str:
         return too_old
     if moving := next((each for each in item.slot.copies if each.move), None):
         return f"volume {moving.name} is being moved; a backup has to wait for that"
+    if older := next((each for each in item.slot.copies if each.gone_back), None):
+        return f"volume {older.name} has older files than before, so its backups pause; see `covey cluster status`"
+    if unchecked := next((each for each in item.slot.copies if needs_check(view, each)), None):
+        return f"volume {unchecked.name} has not been compared with its standby since its node was away; see its log"
     if doubted := next((each for each in item.slot.copies if _is_in_doubt(view, each)), None):
         return f"volume {doubted.name} may be an old copy since the cluster was restored; see `covey cluster status`"
     if not item.source.volume and (task is None or not _can_dump(task) or task.node_id != node.id):
@@ -378,6 +396,7 @@ def record_success(
     """Record a whole backup. Due times that have passed during the attempt are skipped, as those of jobs are."""
     if (series := _current_series(draft, attempt)) is not None:
         good = replace(series, address=address, good_id=made.id, good_at_ns=made.at_ns)
+        good = replace(good, is_partial=made.partial, is_doubtful=is_doubtful(draft, attempt.item))
         if (text := "\n".join(made.warnings)) != (series.warnings or BackupFinding()).text:
             good = replace(good, warnings=BackupFinding(made.at_ns, text) if text else None)
         draft.put(replace(good, owed_ns=0, failures=0, shrinking=shrinking or series.shrinking))

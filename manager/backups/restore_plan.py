@@ -519,6 +519,7 @@ def _continue_series(draft: Draft, entry: SeriesEntry) -> None:
     series = draft.get(BackupSeries, entry.name) or BackupSeries(entry.name, source=entry.source)
     if entry.backups and not series.good_id and entry.name == series_name(cluster.id, entry.source):
         newest = entry.backups[-1]
+        series = replace(series, is_partial=newest.partial)
         draft.put(
             replace(series, address=cluster.backups.address, good_id=newest.id, good_at_ns=newest.at_ns)
         )

@@ -5,24 +5,35 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from covey.derived.copy_state import OLD, copy_state
+from covey.derived.lost_data import is_scaled_away
 from covey.derived.slot_key import is_global_place, slot_number
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import BACKUPS
-from covey.model.backups import slot_name
+from covey.model.backups import series_name, slot_name
 from covey.model.missing_data import awaited_data, awaits_lost_data
 from covey.model.names import listed, node_name
-from covey.model.objects import AwaitedBackup, BackupSource, Node, Revision, Service, Task, VolumeLocation
+from covey.model.objects import (
+    AwaitedBackup,
+    BackupSeries,
+    BackupSource,
+    Node,
+    Revision,
+    Service,
+    Task,
+    VolumeLocation,
+)
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from manager.scheduler.feasibility import fits_once_stopped
 from manager.scheduler.sidecars import owner_service, sidecar_services, sidecars_of
 from manager.scheduler.task_group import read_group
-from manager.store.lookup import find_service
+from manager.store.lookup import find_service, get_cluster
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
+from manager.volumes.spares import current_copies
 
-from .sources import SlotCopies, slots_of
+from .sources import SlotCopies, database_volumes, slots_of
 
 
 class NoEmptyNode(FailedPrecondition):
@@ -110,11 +121,35 @@ class RestoreTarget(NamedTuple):
 
 
 def own_target(view: View, source: BackupSource) -> RestoreTarget:
-    """Return the slot that a series is of."""
+    """Return the slot that a series is of or, if that service is gone, the slot that has its data now."""
     service = next(iter(view.find(Service, BY_NAME, source.service)), None)
+    if service is None and not is_global_place(source.place) and (heir := _heir(view, source)) is not None:
+        return target_at(view, heir[0].name, heir[0], str(heir[1]))
     if service and stable_revision(view, service).spec.mode.kind.everywhere != is_global_place(source.place):
         service = None  # one is global and the other is not, so this is another service with the same name
     return target_at(view, source.service, service, source.place)
+
+
+def _heir(view: View, source: BackupSource) -> tuple[Service, int] | None:
+    """Find the slot that has or had the data of a series, as after the renaming of its service.
+
+    Of several, a dump goes to a database, and else the one with the same number is first.
+    """
+    name, lineages = series_name(get_cluster(view).id, source), source.lineage.split("+")
+    known = view.get(BackupSeries, name) or BackupSeries()
+    copies = [each for volume in known.volumes or [source.volume] for each in current_copies(view, volume)]
+    copies = [each for each in copies if each.lineage and each.lineage in lineages] or copies
+    claims = (claim for each in copies for claim in each.claims)
+    slots = [(each, claim.slot) for claim in claims for each in view.find(Service, BY_NAME, claim.service)]
+    losing = (each for each in view.all(Service) if each.lost_data and not each.pending_delete)
+    slots = [(each, loss.slot) for each in losing for loss in each.lost_data if name in loss.series] or slots
+
+    def rank(slot: tuple[Service, int]) -> tuple[bool, bool, str, int]:
+        service, number = slot
+        is_unfit = not source.volume and not database_volumes(view, service, number)
+        return is_unfit, str(number) != source.place, service.name, number
+
+    return min((each for each in slots if not is_scaled_away(view, *each)), key=rank, default=None)
 
 
 def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:

@@ -6,6 +6,7 @@ from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from covey.backups.dumped_files import ALL_FILES, dumped_files, dumped_mounts, saved_mounts
+from covey.derived.database_servers import database_server
 from covey.derived.serving import is_healthy, serves
 from covey.derived.slot_key import slot_number
 from covey.derived.stable_revision import stable_revision
@@ -236,6 +237,30 @@ def was_replaced(view: View, item: BackupItem, generation: str) -> bool:
     now = filter(None, (view.get(VolumeLocation, each.id) for each in item.copies))
     was_emptied = {each.emptied_ns for each in now} - {each.emptied_ns for each in item.copies}
     return bool(was_emptied) or generation_of(view, item) != generation
+
+
+def is_doubtful(view: View, item: BackupItem) -> bool:
+    """Tell whether a backup that has just been made may lack earlier writes, and so outranks no standby.
+
+    That is so for the files of a database that runs, whichever service saves them, and for a copy that has gone back.
+    """
+    now = [view.get(VolumeLocation, each.id) or each for each in item.copies]
+    if any(each.gone_back for each in now):
+        return True
+    if not item.source.volume or item.without:
+        return False
+    for claim in (claim for each in now for claim in each.claims):
+        for service in view.find(Service, BY_NAME, claim.service):
+            if not service.stopped and item.source.volume in database_volumes(view, service, claim.slot):
+                return True
+    return False
+
+
+def database_volumes(view: View, service: Service, slot: int) -> set[str]:
+    """Name the volumes that hold the files of a slot's database server; none if it is no server."""
+    spec = stable_revision(view, service).spec
+    server = database_server(spec, view.find(Task, BY_SERVICE, service.id))
+    return {volume_name(each, spec, Task(slot=slot), Node()) for each in (server.mounts if server else ())}
 
 
 def cluster_items(view: View, cluster: Cluster) -> list[BackupItem]:

@@ -11,6 +11,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup, choose_backups
+from covey.derived.copy_advice import ways_among
+from covey.derived.known_copies import KnownCopies, down_at_ns, is_out_of_reach
 from covey.derived.lost_data import data_on, is_member, is_restored, loss_of, services_needing, shard_advice
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
 from covey.derived.stable_revision import stable_revision
@@ -18,15 +20,14 @@ from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
 from covey.model.backups import SeriesEntry, moment_text
 from covey.model.missing_data import REPLACE_MEMBER, awaited_data, left_data
 from covey.model.names import listed
-from covey.model.node_troubles import DOWN
 from covey.model.objects import BackupSeries, LostData, MissingData, Node, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import DataState, NodeRole, NodeState
 from covey.model.volume_doubts import NodeNames
 from covey.model.volumes import is_folder
 from manager.backups.restore_plan import NodeHasData, RestorePlan, plan_restore
-from manager.backups.restore_target import NoEmptyNode
-from manager.backups.sources import has_data
+from manager.backups.restore_target import NoEmptyNode, own_target
+from manager.backups.sources import has_data, mounts_on
 from manager.orchestrator.dependency_graph import dependencies_first
 from manager.store.draft import Draft
 from manager.store.lookup import find_node, find_service, name_of_service
@@ -35,6 +36,14 @@ from manager.volumes import copies
 from manager.volumes.inventory import mounted_volumes
 from manager.volumes.rejoined_hosts import rejoined_text
 
+from .recovery_choice import (
+    PlannedRestore,
+    newest_series,
+    others_of,
+    restore_warnings,
+    switch_warnings,
+    volumes_from_backups,
+)
 from .volumes.moves import foresee_move
 from .volumes.switch_plan import plan_switches
 
@@ -77,9 +86,7 @@ class LostNode(NamedTuple):
     @property
     def down_at_ns(self) -> int:
         """When the node was marked as down; 0 if it is up or removed."""
-        if self.node is None or self.node.status.state is not NodeState.DOWN:
-            return 0
-        return self.node.troubles_began_ns.get(DOWN, self.node.meta.updated_at_ns)
+        return down_at_ns(self.node)
 
 
 def find_lost_node(view: View, text: str) -> LostNode:
@@ -116,10 +123,16 @@ def find_lost_service(view: View, text: str) -> LostNode:
     service = _writer_for(view, service)
     claimed = {
         each.node_id: each
-        for each in sorted(view.find(VolumeLocation, BY_SERVICE, service.name), key=lambda e: e.lost)
+        for each in sorted(
+            view.find(VolumeLocation, BY_SERVICE, service.name), key=lambda e: e.lost or e.gone_back
+        )
     }
     nodes = [find_node(view, id) for id in claimed]
-    lacking = {e.id for e in nodes if e.status.state is NodeState.DOWN or claimed[e.id].lost}
+    lacking = {
+        e.id
+        for e in nodes
+        if e.status.state is NodeState.DOWN or claimed[e.id].lost or claimed[e.id].gone_back
+    }
     ids = sorted(lacking or {each.node_id for each in service.lost_data if each.volumes})
     if len(ids) > 1:
         raise FailedPrecondition(
@@ -168,7 +181,10 @@ def wanted_series(view: View, lost: LostNode, switches: Sequence[RecoverySwitch]
         slot
         for slot in lost_slots(view, lost)
         if not slot.waiting
-        or any(equal_at.get(each.name, 0) <= slot.loss.backup_at_ns for each in slot.waiting)
+        or any(
+            equal_at.get(each.name, 0) <= loss_of(view, Node(), 0, [each]).backup_at_ns
+            for each in slot.waiting
+        )
     )
     return sorted({name for each in slots for name in each.loss.series})
 
@@ -200,7 +216,7 @@ def plan_recovery(
     switches: Sequence[RecoverySwitch] = (),
     unreadable: str = "",
 ) -> RecoveryPlan:
-    """Plan those `switches` that no backups are newer than, and then the restores.
+    """Plan the `switches`, without the volumes whose backups are newer, and then the restores.
 
     Only the services `replaced` may lose present files by them. `unreadable` says why the destination has not answered.
     """
@@ -209,12 +225,7 @@ def plan_recovery(
             f"--replace: there is no service {listed(unknown)}; `covey service ls` lists them"
         )
     restores = _plan_restores(view, lost, all_series, replaced)
-    saved = {
-        name: step.backup_at_ns for slot, step in restores if not step.skipped for name in slot.loss.volumes
-    }
-    switches = [
-        e for e in switches if not 0 < e.move.equal_at_ns < min(saved.get(name, 0) for name in e.move.volumes)
-    ]
+    switches = _without_newer_backups(view, lost, switches, [each for _, each in restores])
     if switches:
         after = Draft(view)
         for each in (each for each in switches if not each.skipped):
@@ -223,17 +234,20 @@ def plan_recovery(
         restores = [
             each for each in _plan_restores(after, lost, all_series, replaced) if each[0].name not in held
         ]
-    steps = [
-        replace(step, skipped=f"cannot read its backups: {unreadable}", is_note=False)
-        if unreadable and slot.loss.series
-        else step
-        for slot, step in restores
-    ]
+    known, steps = KnownCopies(view), list[RecoveryStep]()
+    switches = [replace(each, warnings=(*each.warnings, *switch_warnings(known, each))) for each in switches]
+    for slot, restore in restores:
+        step = replace(restore.step, warnings=tuple(restore_warnings(known, slot.loss.node_id, restore)))
+        if unreadable and slot.loss.series:
+            step = replace(step, skipped=f"cannot read its backups: {unreadable}", is_note=False, warnings=())
+        steps.append(step)
     named = {*(each.slot for each in steps), *(slot for each in switches for slot in each.slots)}
-    providers = {name: step.slot for slot, step in restores if not step.skipped for name in slot.loss.volumes}
+    providers = {
+        name: e.step.slot for slot, e in restores if not e.step.skipped for name in slot.loss.volumes
+    }
     notes = [
         e
-        for e in (*_unplaced(view, lost, providers), *_notes(view, lost))
+        for e in (*_unplaced(view, lost, providers), *_notes(view, lost, known))
         if e.slot not in named and lost.service in ("", e.service)
     ]
     is_manager = lost.node is not None and NodeRole.MANAGER in (lost.node.role, lost.node.spec.role)
@@ -242,9 +256,23 @@ def plan_recovery(
     )
 
 
+def _without_newer_backups(
+    view: View, lost: LostNode, switches: Sequence[RecoverySwitch], restores: Sequence[PlannedRestore]
+) -> Sequence[RecoverySwitch]:
+    """Plan the switches again without the volumes that get their backups. Their tasks wait for those, too."""
+    restored = {name for each in switches for name in volumes_from_backups(view, each, restores)}
+    if lost.node is None or not restored:
+        return switches
+    equal_at = {name: each.move.equal_at_ns for each in switches for name in each.move.volumes}
+    sources = (copies.get_or_new(view, lost.node.id, name) for name in equal_at.keys() - restored)
+    needed = {each.name for each in sources if is_out_of_reach(view, each)}
+    found = plan_switches(view, lost.node.id, equal_at, restored)
+    return [each for each in found if not needed.isdisjoint(each.move.volumes)]
+
+
 def _plan_restores(
     view: View, lost: LostNode, all_series: Sequence[SeriesEntry], replaced: Collection[str]
-) -> list[tuple[LostSlot, RecoveryStep]]:
+) -> list[tuple[LostSlot, PlannedRestore]]:
     """Plan the step of each slot, in the order of dependencies."""
     slots = lost_slots(view, lost)
     planner = _Planner(Draft(view), lost, {each.name: each for each in all_series}, replaced)
@@ -257,7 +285,10 @@ def _plan_restores(
     }
     mains_first = sorted((each.spec for each in slots), key=lambda each: bool(each.task.network_of))
     order = [each.name for each in dependencies_first(mains_first)]
-    return [(each, steps[each.name]) for each in sorted(slots, key=lambda each: order.index(each.spec.name))]
+    return [
+        (each, PlannedRestore(steps[each.name], planner.volumes.get(each.name, ())))
+        for each in sorted(slots, key=lambda each: order.index(each.spec.name))
+    ]
 
 
 def _unplaced(view: View, lost: LostNode, providers: Mapping[str, str]) -> Iterator[RecoveryStep]:
@@ -274,10 +305,10 @@ def _unplaced(view: View, lost: LostNode, providers: Mapping[str, str]) -> Itera
             yield RecoveryStep(name, str(task.slot), skipped=text, is_note=bool(provider))
 
 
-def _notes(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
+def _notes(view: View, lost: LostNode, known: KnownCopies) -> Iterator[RecoveryStep]:
     """Name what had data on the node, but does not wait for it, and that no restore brings back by itself."""
     for series in sorted(view.all(BackupSeries), key=lambda each: each.id):
-        if series.source.place in lost.ids and series.good_id:
+        if series.source.place in lost.ids and series.good_id and not series.has_ended:
             text = (
                 "a global service has other data on each node; to give a new node this backup: "
                 f"covey backup restore --node NODE {series.id}"
@@ -295,7 +326,13 @@ def _notes(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
         ):
             service = view.get(Service, task.service_id)
             if service and not any(each.slot == task.slot for each in service.lost_data):
-                text = f"it has started without its data in {left.volume}, and has no backup to restore"
+                others = ways_among(others_of(known, left.node_id, left.volume))
+                way = (
+                    f"; to get that back, stop it and {others}"
+                    if others
+                    else ", and has no backup to restore"
+                )
+                text = f"it has started without its data in {left.volume}{way}"
                 yield RecoveryStep(service.name, str(task.slot), skipped=text, is_note=True)
 
 
@@ -308,14 +345,28 @@ class _Planner:
         self._draft, self._lost, self._series, self._replaced = draft, lost, series, replaced
         self._names = NodeNames(draft.all(Node))
         self._providers = dict[str, RecoveryStep]()  # by volume: the step that has its backup
+        self._known = KnownCopies(draft.base)
+        self._own = dict[str, list[SeriesEntry]]()
+        self.volumes = dict[str, Sequence[str]]()  # by slot: those that its step brings back
 
     def own_series(self, slot: LostSlot) -> list[SeriesEntry]:
-        """List the series that a slot has made of its lost data, and that have or had backups."""
-        found = filter(None, map(self._series.get, slot.loss.series))
-        own = (
-            e for e in found if (e.source.service, e.source.place) == (slot.service.name, str(slot.loss.slot))
-        )
-        return [each for each in own if each.backups or each.unreadable]
+        """List the newest series of a slot's lost data that have or had backups: its own, or its predecessor's."""
+        if slot.name not in self._own:
+            found = filter(None, map(self._series.get, slot.loss.series))
+            own = [each for each in found if (each.backups or each.unreadable) and self._is_for(slot, each)]
+            self._own[slot.name] = newest_series(self._draft.base, own)
+        return self._own[slot.name]
+
+    def _is_for(self, slot: LostSlot, series: SeriesEntry) -> bool:
+        """A slot still claims the volumes that it no longer mounts, and their series have ended."""
+        view, source, place = self._draft.base, series.source, str(slot.loss.slot)
+        node = view.get(Node, slot.loss.node_id) or Node(id=slot.loss.node_id)
+        known = view.get(BackupSeries, series.name) or BackupSeries()
+        saved = set(known.volumes or [source.volume]) if known.has_ended and slot.waiting else set[str]()
+        if not saved.issubset(mounts_on(slot.spec, place, node)):
+            return False
+        target = own_target(view, source)
+        return (target.name, target.slot.place) == (slot.service.name, place)
 
     def has_dump(self, slot: LostSlot) -> bool:
         """Tell whether a dump is among them."""
@@ -349,6 +400,7 @@ class _Planner:
         except Refused as error:
             step = replace(step, skipped=f"`covey backup restore {slot.name}` is refused: {error}")
         saved = slot.loss.volumes if self.has_dump(slot) else [each.source.volume for each in series]
+        self.volumes[slot.name] = saved
         self._providers = dict.fromkeys(saved, step) | self._providers
         return replace(step, is_note=bool(step.skipped) and slot.loss.is_accepted)
 
@@ -389,6 +441,9 @@ class _Planner:
             others = sorted({self._providers[each].slot for each in names if each in self._providers})
             return replace(step, skipped=f"its data comes back with that of {listed(others)}", is_note=True)
         text = f"volume {listed(lacking)} has no backup"
+        if slot.waiting and (ways := self._other_copies(slot, lacking)):
+            text = f"it has no standby or backup that this command can take; {ways}; else: {slot.start_empty}"
+            return replace(step, skipped=text, is_note=self._is_idle(slot))
         if slot.loss.backup_at_ns and not slot.waiting:
             text = (
                 f"the destination lacks its backup of {moment_text(slot.loss.backup_at_ns)}; check `covey backup "
@@ -396,15 +451,27 @@ class _Planner:
             )
             return replace(step, skipped=text, is_note=slot.loss.is_accepted)
         if not slot.waiting:
-            return replace(step, skipped=f"it has gone on without its data, and {text}", is_note=True)
+            ways = self._other_copies(slot, lacking)
+            return replace(step, skipped=f"it has gone on without its data; {ways or text}", is_note=True)
         archive = f"covey volume restore --node NODE {lacking[0]} FILE"
-        is_idle = slot.spec.mode.kind.job or not slot.spec.mode.replicas
-        if is_idle and not any(map(awaited_data, self._draft.find(Task, BY_SERVICE, slot.service.id))):
+        if self._is_idle(slot):
             text += f", and no task needs it now; if you have an archive of it: {archive}"
             return replace(step, skipped=text, is_note=True)
         return replace(
             step, skipped=f"{text}; if you have an archive of it: {archive}; else: {slot.start_empty}"
         )
+
+    def _other_copies(self, slot: LostSlot, names: Sequence[str]) -> str:
+        """Say how to bring back each of these volumes by hand; empty if none has another copy."""
+        ways = {name: ways_among(others_of(self._known, slot.loss.node_id, name)) for name in names}
+        texts = (
+            f"for volume {name}, {way}" if way else f"volume {name} has no copy" for name, way in ways.items()
+        )
+        return "; ".join(texts) if any(ways.values()) else ""
+
+    def _is_idle(self, slot: LostSlot) -> bool:
+        is_idle = slot.spec.mode.kind.job or not slot.spec.mode.replicas
+        return is_idle and not any(map(awaited_data, self._draft.find(Task, BY_SERVICE, slot.service.id)))
 
     def _restore(self, slot: LostSlot, step: RecoveryStep, chosen: Sequence[ChosenBackup]) -> RecoveryStep:
         """Give a step its node, and decide whether it may replace the files there."""
@@ -443,7 +510,9 @@ class _Planner:
         """Return the ready node that has, or will get, one of a slot's volumes; empty if there is none."""
         planned = (self._providers.get(each.name) for each in slot.waiting)
         ids = (*(e.node_id for e in planned if e and not e.skipped), *(e.restored_on for e in slot.waiting))
-        claimed = self._draft.find(VolumeLocation, BY_SLOT, (slot.service.name, slot.loss.slot))
+        sharing = ((claim.service, claim.slot) for each in slot.waiting for claim in each.claims)
+        keys = dict.fromkeys(((slot.service.name, slot.loss.slot), *sharing))
+        claimed = [each for key in keys for each in self._draft.find(VolumeLocation, BY_SLOT, key)]
         ids += tuple(each.node_id for each in claimed if slot.waiting and each.node_id not in self._lost.ids)
         nodes = filter(None, (self._draft.get(Node, id) for id in ids))
         return next((each.id for each in nodes if each.status.state is NodeState.READY), "")

@@ -65,6 +65,7 @@ def write_volumes(draft: Draft, writes: Sequence[WriteVolumes], now_ns: int = 0)
             report.volumes,
             report.unreadable,
             truncated=report.truncated,
+            trash=report.trash,
             most=room,
             now_ns=now_ns,
         )

@@ -132,7 +132,7 @@ def _certificate_families(certificates: Sequence[RouteCertificate]) -> Iterator[
 
 
 def _backup_families(all_series: Iterable[BackupSeries]) -> Iterator[MetricFamily]:
-    labelled = {(each.source.service, each.id): each for each in all_series}
+    labelled = {(each.source.service, each.id): each for each in all_series if not each.has_ended}
     yield gauge(
         "covey_backup_last_success_timestamp_seconds",
         "When the last successful backup of a series started; 0 if it has none yet.",

@@ -20,7 +20,8 @@ While a volume is moved, the tasks that mount it are stopped. Their replacements
 
 from msgspec.structs import replace
 
-from covey.derived.lost_data import restore_advice
+from covey.derived.copy_advice import restore_advice, ways_back
+from covey.derived.known_copies import KnownCopies
 from covey.model.missing_data import (
     awaited_data,
     awaits_lost_data,
@@ -48,7 +49,7 @@ from manager.volumes.copies import get_or_new
 from manager.volumes.inventory import lost_volumes
 from manager.volumes.rejoined_hosts import rejoined_text
 from manager.volumes.sharing import VolumeSharing
-from manager.volumes.standbys import binds_for_ever, has_standby
+from manager.volumes.standbys import binds_for_ever
 
 from .service_context import ServiceContext
 from .slots import Slot
@@ -118,7 +119,7 @@ def _wait_for_lost(ctx: ServiceContext, slot: Slot, task: Task) -> bool:
         slot.put(ctx.plan.set_desired(task, TaskState.SHUTDOWN, why))
         return True
     wait_ns = _wait_ns(ctx, task, missing)
-    text = lost_text(ctx.service.name, missing, wait_ns, has_standby=has_standby(ctx.plan.draft, lost[0]))
+    text = lost_text(ctx.service.name, missing, wait_ns, ways_back(KnownCopies(ctx.plan.draft), lost[0]))
     if (task.missing_data, task.status.err) != (missing, text):
         slot.put(ctx.plan.put(with_error(replace(task, missing_data=missing), text, waiting_reason(wait_ns))))
     return True

@@ -51,7 +51,7 @@ def _claim(ctx: ServiceContext, task: Task, node_id: str) -> None:
     if ctx.is_job and any(each.superseded for each in volumes.locations(task, node)):
         return  # the data has moved to another node since this run began
     before = volumes.claimed(task)
-    claims.claim(ctx.plan.draft, volumes, task, node)
+    claims.claim(ctx.plan.draft, volumes, task, node, ctx.plan.now_ns)
     ctx.plan.objects_left -= sum(each not in before for each in volumes.claimed(task))
     for location in volumes.claimed(task):
         # Agents do not report folders, so a folder counts as used once a task may have written to it.

@@ -26,7 +26,7 @@ from copy import copy as shallow_copy
 
 from msgspec.structs import replace
 
-from covey.derived.lost_data import restore_advice
+from covey.derived.copy_advice import restore_advice
 from covey.model.missing_data import doubt_text, waiting_reason, waiting_text
 from covey.model.names import listed
 from covey.model.objects import Task, VolumeLocation
@@ -36,6 +36,7 @@ from covey.model.states import Availability, DataState, NodeState
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.volumes import claims
+from manager.volumes.copies import get_or_new
 from manager.volumes.rejoined_hosts import rejoined_text
 from manager.volumes.service_volumes import SlotData
 from manager.volumes.sharing import placed
@@ -143,7 +144,9 @@ class DataPlacer:
                     filter(None, (remedy, "allow separate copies (--volume-sharing separate)"))
                 )
             remedy = rejoined_text(self._draft, self._group.service.name, missing) or remedy
+            claims.inherit(self._draft, self._volumes, task, data)
             is_up = self._volumes.node_of(copy).status.state is NodeState.READY
+            copy = get_or_new(self._draft, copy.node_id, copy.name)
             advice = "" if is_up else restore_advice(self._draft, self._volumes.spec, copy)
             text = waiting_text(
                 self._group.service.name, missing, obstacle, remedy, wait_ns, node_is_up=is_up, if_lost=advice
@@ -375,7 +378,7 @@ class DataPlacer:
         return choice.nodes, describe_choice(group, choice.feasible, len(self._nodes.nodes))
 
     def _assign(self, task: Task, data: SlotData, info: NodeInfo, why: str) -> None:
-        missing = claims.assign(self._draft, self._volumes, task, info.node, data)
+        missing = claims.assign(self._draft, self._volumes, task, info.node, data, self._writer.now_ns)
         assigned = replace(task, missing_data=missing, awaited_move=False)
         self._writer.assign((assigned,), (info,), self._group, why)
         self._writer.left -= len(self._volumes.names(task, info.node))

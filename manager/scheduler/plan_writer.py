@@ -34,7 +34,7 @@ class PlanWriter:
         self._awaits = bool(awaited_backups(draft))
         self._status = TaskStatus(TaskState.ASSIGNED, "assigned to a node", "", now_ns)
         self._node_set = node_set
-        self._now_ns = now_ns
+        self.now_ns = now_ns
         self.left = objects_max
 
     def assign(self, tasks: Sequence[Task], infos: Sequence[NodeInfo], group: TaskGroup, why: str) -> None:
@@ -48,11 +48,11 @@ class PlanWriter:
             node_id, timeline = info.node.id, task.timeline
             generic = info.pick_generic(demand.generic) if demand.generic else ()
             if self._has_timelines and timeline.reached_ms:
-                timeline = planned_timeline(task, why, self._now_ns)
+                timeline = planned_timeline(task, why, self.now_ns)
             elif self._has_timelines:
                 created_at_ns = task.meta.created_at_ns
                 if created_at_ns not in new_timelines:
-                    new_timelines[created_at_ns] = planned_timeline(task, why, self._now_ns)
+                    new_timelines[created_at_ns] = planned_timeline(task, why, self.now_ns)
                 timeline = new_timelines[created_at_ns]
             status = with_reason(task, self._status)
             placed = replace(task, node_id=node_id, status=status, generic=generic, timeline=timeline)
@@ -94,7 +94,7 @@ class PlanWriter:
             missing = task.missing_data  # it has been released, and stays so
         # The reason is not compared: a cluster with older managers does not store it.
         if (task.status.err, task.missing_data) != (text, missing):
-            status = replace(task.status, err=text, reason=reason, at_ns=self._now_ns)
+            status = replace(task.status, err=text, reason=reason, at_ns=self.now_ns)
             awaited_move = reason is TaskReason.AWAITS_MOVE or has_awaited_move(task)
             self._draft.put(replace(task, status=status, missing_data=missing, awaited_move=awaited_move))
             self.left -= 1

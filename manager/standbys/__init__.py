@@ -1,4 +1,4 @@
-"""Plans the standby copies of volumes ([ADR 71](../../docs/adr/0071-standby-copies.md)). `manager.api.standbys` fills them.
+"""Plans the standby copies of volumes ([ADR 71](../../docs/adr/0071-standby-copies.md)), which `manager.api` fills.
 
 * `sets`: which volumes are snapshotted together, and why their sending may have to pause.
 * `planner`: chooses the node of each set, and stores what has changed.
@@ -8,4 +8,5 @@
 Invariants:
 
 * A standby keeps its node while its source cannot send, unless that node is removed.
+* A complete standby that ends, or gets another node, becomes a `SpareCopy`. It stays until its successor is complete.
 """

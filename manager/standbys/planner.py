@@ -7,18 +7,19 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.copy_state import has_local_data
 from covey.model.names import node_name
-from covey.model.objects import Node
+from covey.model.objects import Node, SpareCopy, VolumeLocation
 from covey.model.standbys import StandbyStatus, is_complete
 from manager.control.volumes.users import Room
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
-from manager.store.view import View
-from manager.volumes import copies
+from manager.store.view import BY_VOLUME, View
+from manager.volumes import copies, spares
+from manager.volumes.claims import release_outdated
 from manager.volumes.standbys import all_standbys, standby_of
 
 from .progress import ProgressTable
 from .restarts import begin_restart, continue_restart, restart_obstacle
-from .sets import StandbySet, find_sets, is_ready, node_fault, source_fault
+from .sets import StandbySet, data_fault, find_sets, is_ready, node_fault, source_fault
 
 CHECK_PERIOD_MS = (
     limits.volume_move_lease_ms // 4
@@ -34,6 +35,7 @@ class StandbyPlanner:
         self._sets: tuple[int, Sequence[StandbySet]] = -1, ()
         self._down_since_ms = dict[str, int]()
         self._check_at_ms = 0
+        self._pinned_at = -1  # the index of a state in which all pins were right
         self._checked: tuple[int, list[str]] = -1, []  # the index, and the nodes that were given up
         self._nodes: Room | None = None  # for one plan
         self._reserved = list[StandbySet]()  # the sets of one source, which would all switch together
@@ -73,17 +75,29 @@ class StandbyPlanner:
         }
         for copy in stored:
             if copy.id not in wanted:
+                self._set_aside(draft, copy, now_ns)
                 copies.delete(draft, copy)
         for each in sets:
             continue_restart(draft, each, renews=renews)
             if any(source.move for source in each.sources):
                 for row in filter(None, (standby_of(draft, source) for source in each.sources)):
                     self.progress.of(row, now_ns).note_pause()
-            elif self._place(draft, each, given_up, checks=checks):
+            elif self._place(draft, each, given_up, now_ns, checks=checks):
                 self._update(draft, each, now_ns, checks=checks)
         self._nodes, self._reserved = None, []
+        _end_checks(draft)
+        _return_former_standbys(draft)
+        if draft.index != self._pinned_at or draft.changes():
+            release_outdated(draft)
+            spares.update_pins(draft)
+            self._pinned_at = -1 if draft.changes() else draft.index  # the transaction may be refused
 
-    def _place(self, draft: Draft, each: StandbySet, given_up: Sequence[str], *, checks: bool) -> bool:
+    def _set_aside(self, draft: Draft, row: VolumeLocation, now_ns: int) -> None:
+        spares.set_aside(draft, row, self.progress.of(row, now_ns).equal_at_ns or 0)
+
+    def _place(
+        self, draft: Draft, each: StandbySet, given_up: Sequence[str], now_ns: int, *, checks: bool
+    ) -> bool:
         """Give all standbys of a set one node, if possible. Returns whether they had it before."""
         rows = [copies.get_or_new_standby(draft, source.node_id, source.name) for source in each.sources]
         node_id = max(
@@ -99,6 +113,7 @@ class StandbyPlanner:
             node_id = chosen or node_id
         changed = [row for row in rows if row.node_id != node_id or not node_id]
         for row in changed:
+            self._set_aside(draft, row, now_ns)
             draft.put(copies.standby_placed(row, node_id, "" if node_id else fault))
         for source in each.sources if changed else ():
             draft.require(source)  # no move has begun meanwhile
@@ -154,7 +169,10 @@ class StandbyPlanner:
                 else:
                     begin_restart(draft, source)
                     stored = replace(stored, has_restarted=True)
-            draft.put(copies.with_standby(row, progress.state(stored, each.interval_ns, pause, now_ns)))
+            state = progress.state(
+                stored, each.interval_ns, pause, now_ns, has_stamps=spares.can_store(draft)
+            )
+            draft.put(copies.with_standby(row, state))
 
     def _lack_of_room(self, view: View, each: StandbySet, node_id: str) -> str:
         room, node = self._room(view, each), view.get(Node, node_id)
@@ -165,6 +183,25 @@ class StandbyPlanner:
         return obstacle
 
 
+def _end_checks(draft: Draft) -> None:
+    """A source that is down may return with an old disk."""
+    for row in all_standbys(draft):
+        if row.standby and row.standby.checked_boot_id and not is_ready(draft, row.standby.source_node_id):
+            draft.put(copies.with_standby(row, replace(row.standby, checked_boot_id="")))
+
+
+def _return_former_standbys(draft: Draft) -> None:
+    """Make a former standby the standby again if its source fails, or its node is chosen, before another is complete."""
+    for spare in spares.former_standbys(draft):
+        if (source := draft.get(VolumeLocation, spare.source_id)) is None or not source.claims:
+            continue
+        row = copies.get_or_new_standby(draft, source.node_id, source.name)
+        if not is_complete(row) and (row.node_id == spare.node_id or data_fault(draft, source)):
+            draft.delete(SpareCopy, spare.id)
+            draft.put(copies.standby_returned(row, spare))
+            draft.require(source)
+
+
 def pause_of(view: View, each: StandbySet) -> str:
     """Say why no pass of a set can be made now; empty if one can."""
     if fault := next(filter(None, (source_fault(view, source) for source in each.sources)), ""):
@@ -172,7 +209,14 @@ def pause_of(view: View, each: StandbySet) -> str:
     nodes = {row.node_id if (row := standby_of(view, source)) else "" for source in each.sources}
     if len(nodes) > 1 or not (node_id := nodes.pop()):
         return "no node has been chosen for it"
-    return node_fault(view, node_id) or _standby_conflict(view, each, node_id)
+    former = (spare for name in each.names for spare in view.find(SpareCopy, BY_VOLUME, name))
+    is_taken = any(spare.is_standby and spare.node_id == node_id for spare in former)
+    taken = (
+        f"node {name_of_node(view, node_id)} has yet to put a former standby into its trash"
+        if is_taken
+        else ""
+    )
+    return node_fault(view, node_id) or _standby_conflict(view, each, node_id) or taken
 
 
 def _volume_conflict(view: View, each: StandbySet, node_id: str) -> str:

@@ -18,11 +18,15 @@ FAULT_KEPT_MS = 60_000  # errors may differ each time, and each new text costs a
 
 @dataclass(slots=True)
 class StandbyProgress:
-    """One standby on one node. `equal_at_ns` is None until this leader has read that node's disk."""
+    """One standby on one node. `equal_at_ns` is None until this leader has read that node's disk.
+
+    `sent_ns` is the highest stamp that this leader has seen the source send.
+    """
 
     watched_since_ns: int
     snapshot_id: str = ""
     equal_at_ns: int | None = None
+    sent_ns: int = 0
     due_ms: int = 0
     failures: int = 0
     error: str = ""
@@ -50,8 +54,13 @@ class StandbyProgress:
         """No pass can be made for a known reason. The next is due as soon as that has ended."""
         self.due_ms, self.failures, self.error, self.needs_restart = 0, 0, "", False
 
-    def state(self, stored: Standby, interval_ns: int, pause: str, now_ns: int) -> Standby:
-        """Return what is to be stored. It equals `stored` for as long as all passes succeed."""
+    def state(
+        self, stored: Standby, interval_ns: int, pause: str, now_ns: int, *, has_stamps: bool = True
+    ) -> Standby:
+        """Return what is to be stored. It equals `stored` for as long as all passes succeed.
+
+        `has_stamps`: all managers can read them.
+        """
         equal_at_ns = stored.equal_at_ns if self.equal_at_ns is None else self.equal_at_ns
         is_known = self.equal_at_ns is not None and equal_at_ns > 0
         lag_ns = now_ns - (equal_at_ns if is_known else self.watched_since_ns)
@@ -60,8 +69,11 @@ class StandbyProgress:
         state = replace(stored, is_late=is_late, fault=(pause or self.error) if is_shown else "")
         if self.lack_of_room is not None:
             state = replace(state, no_room=self.lack_of_room or self.image_error)
-        if state != stored or bool(equal_at_ns) != bool(stored.equal_at_ns):
-            state = replace(state, equal_at_ns=equal_at_ns)
+        is_first = bool(equal_at_ns) != bool(stored.equal_at_ns) or (
+            has_stamps and self.sent_ns and not stored.sent_ns
+        )
+        if state != stored or is_first or pause:  # during a pause, the list of copies needs the exact time
+            state = replace(state, equal_at_ns=equal_at_ns, sent_ns=max(stored.sent_ns, self.sent_ns))
         return replace(state, has_restarted=False) if self.due_ms and not self.failures else state
 
     def status(

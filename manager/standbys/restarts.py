@@ -49,7 +49,7 @@ def restart_obstacle(view: View, each: StandbySet, source: VolumeLocation, *, ha
 
 def begin_restart(draft: Draft, source: VolumeLocation) -> None:
     """Have the tasks stop."""
-    draft.put(copies.with_move(source, VolumeMove("standby", source.node_id)))
+    draft.put(copies.made_source(source, VolumeMove("standby", source.node_id)))
 
 
 def continue_restart(draft: Draft, each: StandbySet, *, renews: bool) -> None:
@@ -57,8 +57,7 @@ def continue_restart(draft: Draft, each: StandbySet, *, renews: bool) -> None:
     marked = list(filter(is_restarting, each.sources))
     waits = any(task.may_run for source in marked for task in mounting_tasks(draft, source))
     for source in marked:
-        assert source.move is not None, "it is marked"
         if not waits or node_fault(draft, source.node_id):
-            draft.put(copies.with_move(source, None))
+            draft.put(copies.move_cancelled(source))
         elif renews:
-            draft.put(copies.with_move(source, replace(source.move, renewals=source.move.renewals + 1)))
+            draft.put(copies.move_renewed(source))

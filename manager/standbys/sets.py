@@ -19,7 +19,7 @@ from manager.control.volumes.users import BoundSlot, bound_slots
 from manager.scheduler.sidecars import sidecar_services
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_NAME, BY_SERVICE, BY_STANDBY, BY_VOLUME, View
-from manager.volumes.standbys import all_standbys, standby_of
+from manager.volumes.standbys import all_standbys, needs_check, standby_of
 
 
 class StandbySet(NamedTuple):
@@ -88,7 +88,11 @@ def _endangered(view: View) -> Iterator[VolumeLocation]:
     for row in filter(is_complete, all_standbys(view)):
         assert row.standby is not None, "it is a standby"
         copy = view.get(VolumeLocation, location_id(row.standby.source_node_id, row.name))
-        if copy is not None and copy.claims and (copy.move or _data_fault(view, copy)):
+        if (
+            copy is not None
+            and copy.claims
+            and (copy.move or data_fault(view, copy) or needs_check(view, copy))
+        ):
             yield copy
 
 
@@ -165,13 +169,16 @@ def node_fault(view: View, node_id: str) -> str:
 
 def source_fault(view: View, source: VolumeLocation) -> str:
     """Say why a copy must not be sent now: its standby may be the better one. Empty if it may."""
-    return _data_fault(view, source) or node_fault(view, source.node_id)
+    return data_fault(view, source) or node_fault(view, source.node_id)
 
 
-def _data_fault(view: View, source: VolumeLocation) -> str:
+def data_fault(view: View, source: VolumeLocation) -> str:
+    """Say why a copy may not have the newest files, or cannot be reached; empty if it has and can."""
     name = source.name
     if not is_ready(view, source.node_id):
         return node_fault(view, source.node_id)
+    if source.gone_back:
+        return f"volume {name} has older files than before; see `covey cluster status`"
     if source.lost or not (source.used and source.reported):
         return f"the files of volume {name} have vanished"
     if source.unfinished_restore or source.awaits_dump:

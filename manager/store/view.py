@@ -71,6 +71,7 @@ BY_ROUTED = Index("routed")  # True finds the revisions that have routes
 BY_BACKUP = Index("backup")  # True finds the revisions that have backups
 BY_STANDBY = Index("standby")  # True finds the standbys of volumes, and the revisions that ask for one
 BY_RETIRED = Index("retired")  # True finds the old copies that a switch to a standby has left
+BY_RESTORED = Index("restored")  # True finds the claimed copies of which another node has a restored backup
 BY_ROUTE = Index("route")  # the host names of routes
 BY_ADDRESS = Index("address")  # the fixed ones: (the id of a network, a number)
 BY_PORT = Index("port")  # the published numbers, with those of health ports; 0 is not among them
@@ -135,6 +136,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_NODE: lambda location: () if location.standby else (location.node_id,),
         BY_STANDBY: lambda location: (True,) if location.standby else (),
         BY_RETIRED: lambda location: (True,) if location.retirement else (),
+        BY_RESTORED: lambda location: (True,) if location.restored_on and location.claims else (),
         BY_SERVICE: lambda location: {claim.service for claim in location.claims},  # by its name
         BY_UNFINISHED: lambda location: (True,) if location.unfinished_restore else (),
         BY_LEAVER: lambda location: location.left_by,

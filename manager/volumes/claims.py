@@ -1,10 +1,11 @@
 """Makes, moves and drops the claims of slots to volumes."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from msgspec.structs import replace
 
-from covey.derived.lost_data import data_on, is_restored
+from covey.derived.known_copies import down_at_ns, is_out_of_reach
+from covey.derived.lost_data import data_on, is_restored, is_scaled_away
 from covey.derived.slot_key import slot_number
 from covey.model.constraint import parse_all
 from covey.model.objects import (
@@ -23,17 +24,18 @@ from covey.model.states import DataState, NodeState, SilenceState, TaskState
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import is_folder, volume_name
 from manager.store.draft import Draft
-from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_SLOT, BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_NODE, BY_RESTORED, BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
 from . import copies
 from .cluster_restore import note_heard, settle
 from .lost_data import note_loss
 from .service_volumes import ServiceVolumes, SlotData
+from .spares import current_copies, forget_spares, keep_survivors
 from .standbys import drop_standbys_on
 
 
 def assign(
-    draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, data: SlotData
+    draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, data: SlotData, now_ns: int
 ) -> MissingData | None:
     """Claim a task's volumes on the node that the scheduler has chosen, and mark the copies that it leaves behind.
 
@@ -64,7 +66,7 @@ def assign(
             # `left_by` causes a note to users (`data_notes`). Folders get none, as no command could clear it.
             draft.put(copies.with_left_by(present, volumes.service.name))
     _note_losses(draft, volumes, task, node)
-    claim(draft, volumes, task, node)
+    claim(draft, volumes, task, node, now_ns)
     note_mounts(draft, volumes.service, task, volumes)
     for location in volumes.locations(task, node):
         begins_copy = location.name in found_elsewhere and not _has_data_or_other_claims(location, volumes)
@@ -139,13 +141,14 @@ def _end_doubts(
     return missing
 
 
-def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None:
+def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, now_ns: int) -> None:
     """Claim the volumes that a task writes to on a node, and release its slot's claims to copies on other nodes."""
     for location in volumes.claimed(task):
         if location.node_id != node.id and (own := volumes.claim_of(location, task)) is not None:
             replicas = _replicas_that_follow(volumes, location, own, node)
-            rest = [each for each in location.claims if each not in replicas]
-            draft.put(vacated(draft, location, (own, *replicas, *_jobs_that_follow(draft, rest, own))))
+            rest = [e for e in location.claims if e == own or not (e in replicas or _is_idle(draft, e))]
+            leaving = (own, *replicas, *_jobs_that_follow(draft, rest, own))
+            draft.put(vacate(draft, location, (*leaving, *idle_claims(draft, location, leaving)), now_ns))
             volumes.forget()
     for name, writes in volumes.names(task, node).items():
         known = draft.get(VolumeLocation, location_id(node.id, name))
@@ -196,9 +199,55 @@ def _is_of_job(view: View, claim: VolumeClaim) -> bool:
     return claim.slot == 0 or any(each is not None and each.spec.mode.kind.job for each in revisions)
 
 
-def vacated(view: View, location: VolumeLocation, leaving: Iterable[VolumeClaim]) -> VolumeLocation:
-    """Return a copy with the claims `leaving` released. It is superseded if no claim is left."""
-    return copies.vacated(location, tuple(leaving), of_present_services(view, location.former_claims))
+def _is_idle(view: View, claim: VolumeClaim) -> bool:
+    """Tell whether the service of a claim was removed, or has shrunk below its slot."""
+    return all(is_scaled_away(view, each, claim.slot) for each in view.find(Service, BY_NAME, claim.service))
+
+
+def idle_claims(view: View, location: VolumeLocation, leaving: Collection[VolumeClaim]) -> list[VolumeClaim]:
+    """List the claims that stay after `leaving`, if all are idle. Such claims do not keep an outdated copy current."""
+    rest = [each for each in location.claims if each not in leaving]
+    return rest if all(_is_idle(view, each) for each in rest) else []
+
+
+def inherit(draft: Draft, volumes: ServiceVolumes, task: Task, data: SlotData) -> None:
+    """Give a waiting slot the copies on a lost node that only idle slots claim, as after the renaming of its service.
+
+    It would claim them if the node were up. Without that, no recovery would know whose data they are.
+    """
+    writes = {} if volumes.borrows else volumes.names(task)
+    for copy in (found[0] for found in data.copies if len(found) == 1):
+        node = volumes.node_of(copy)
+        is_orphan = copy.used and idle_claims(draft, copy, ()) and not (copy.unconfirmed or copy.from_backup)
+        if is_orphan and writes.get(copy.name) and down_at_ns(node) and not volumes.binding_claim(copy, task):
+            made = VolumeClaim(
+                volumes.service.name, task.slot, satisfied(volumes.spec.task.placement.constraints, node)
+            )
+            draft.put(copies.claimed(copy, made.service, (*of_present_services(draft, copy.claims), made)))
+            volumes.forget()
+
+
+def release_outdated(draft: Draft) -> None:
+    """Supersede the copies that only idle slots claim, and whose other slots have gone on with a restored backup."""
+    for copy in draft.find(VolumeLocation, BY_RESTORED, True):
+        there = copies.get_or_new(draft, copy.restored_on, copy.name)
+        is_its_data = copy.former_claims or copy.lineage == there.lineage != ""
+        has_gone_on = is_its_data and there.claims and not (copy.move or copy.unconfirmed)
+        if has_gone_on and (idle := idle_claims(draft, copy, ())):
+            draft.put(vacate(draft, copy, idle, 0))
+
+
+def vacate(
+    draft: Draft, location: VolumeLocation, leaving: Iterable[VolumeClaim], now_ns: int
+) -> VolumeLocation:
+    """Return a copy with the claims `leaving` released, for the caller to put. It is superseded if no claim is left."""
+    at_ns = down_at_ns(draft.get(Node, location.node_id)) or now_ns
+    after = copies.vacated(
+        location, tuple(leaving), of_present_services(draft, location.former_claims), at_ns
+    )
+    if after.superseded and location.used and is_out_of_reach(draft, location):
+        keep_survivors(draft, location)
+    return after
 
 
 def claim_restored(draft: Draft, awaited: AwaitedBackup, target: VolumeLocation) -> None:
@@ -214,7 +263,7 @@ def claim_restored(draft: Draft, awaited: AwaitedBackup, target: VolumeLocation)
             leaving = [each for each in old.claims if (each.service, each.slot) == (own.service, own.slot)]
             sharing = [each for each in old.claims if leaving and each.service != own.service]
             coming += sharing
-            left = vacated(draft, old, (*leaving, *sharing)) if leaving else old
+            left = vacate(draft, old, (*leaving, *sharing), 0) if leaving else old
             # `target` has the data of this slot only. Other slots must not take it for a restored backup of their
             # copies.
             draft.put(copies.with_restored_on(left, "") if left.restored_on == node.id else left)
@@ -302,6 +351,7 @@ def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
     """
     note_heard(draft, node_id)
     drop_standbys_on(draft, node_id)
+    forget_spares(draft, node_id)
     node = draft.get(Node, node_id) or Node(id=node_id)
     for service, slot, claimed in list(data_on(draft, node_id)):
         note_loss(draft, service.id, slot, node, claimed)
@@ -309,6 +359,8 @@ def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
             claim_before_start(draft, VolumeClaim(service.name, slot), each.restored_on, each.name)
     locations = list(draft.find(VolumeLocation, BY_NODE, node_id))
     for location in locations:
+        if location.used and location in current_copies(draft, location.name):
+            keep_survivors(draft, location)
         copies.delete(draft, location)
         missing = MissingData(location.name, node_id, name, DataState.RELEASED)
         for task in (each for each in _last_tasks(draft, location) if _mounts(draft, each, location)):

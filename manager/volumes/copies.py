@@ -12,6 +12,7 @@ from covey.derived.copy_state import CopyEvent, copy_state, is_transition
 from covey.model.assignments import ReportedVolume
 from covey.model.objects import (
     Retirement,
+    SpareCopy,
     Standby,
     UnfinishedRestore,
     VolumeClaim,
@@ -59,7 +60,8 @@ def was_emptied(copy: VolumeLocation, volume: ReportedVolume) -> bool:
 
 def was_restored(copy: VolumeLocation, volume: ReportedVolume) -> bool:
     """Tell whether a report shows that a backup was restored into a copy. A move sets `restored_ns`, too."""
-    return volume.restored_ns not in (0, copy.restored_ns) and not (copy.move or volume.shared)
+    is_old_disk = volume.created_ns == copy.created_ns != 0 and volume.restored_ns < copy.restored_ns
+    return volume.restored_ns not in (0, copy.restored_ns) and not (copy.move or volume.shared or is_old_disk)
 
 
 def reported(copy: VolumeLocation, volume: ReportedVolume) -> VolumeLocation:
@@ -72,6 +74,7 @@ def reported(copy: VolumeLocation, volume: ReportedVolume) -> VolumeLocation:
         used=volume.used or (copy.used and not is_emptied),
         shared=volume.shared,
         lost=volume.lost,
+        gone_back=copy.gone_back and not is_emptied,
         copied_from=volume.copied_from,
         created_ns=volume.created_ns,
         restored_ns=volume.restored_ns,
@@ -92,6 +95,8 @@ def reported(copy: VolumeLocation, volume: ReportedVolume) -> VolumeLocation:
         restored_on="",
         awaits_dump=False,
         retirement=None,
+        left_ns=0,
+        gone_back=False,
         generation=max(volume.restored_ns, copy.generation + 1),
         lineage=copy.former_lineage if undoes_load else copy.lineage,
         unfinished_restore=mark and replace(mark, undo=mark.pending_undo, pending_undo=""),
@@ -105,7 +110,17 @@ def unreported(copy: VolumeLocation, now_ns: int) -> VolumeLocation:
     after = replace(
         copy, reported=False, used=False, lost=False, lineage="", emptied_ns=emptied_ns, copied_from=""
     )
-    return _checked("report", copy, after)
+    return _checked("report", copy, replace(after, gone_back=False))
+
+
+def found_gone_back(copy: VolumeLocation) -> VolumeLocation:
+    """The node has older files than before, or none, although nobody has asked for that."""
+    return _checked("go-back", copy, replace(copy, gone_back=True))
+
+
+def missed(copy: VolumeLocation) -> VolumeLocation:
+    """A report lacks the volume, but its record stays."""
+    return _checked(None, copy, replace(copy, reported=False))
 
 
 def written(copy: VolumeLocation) -> VolumeLocation:
@@ -142,6 +157,7 @@ def _with_writer(copy: VolumeLocation, service: str) -> VolumeLocation:
         borrowed=False,
         unconfirmed=is_gone(copy),
         retirement=None,
+        left_ns=0,
         former_claims=tuple(each for each in copy.former_claims if each.service != service),
         left_by=tuple(each for each in copy.left_by if each != service),
     )
@@ -158,9 +174,12 @@ def dropped(copy: VolumeLocation, claim: VolumeClaim | None) -> VolumeLocation:
 
 
 def vacated(
-    copy: VolumeLocation, leaving: Collection[VolumeClaim], former: Iterable[VolumeClaim]
+    copy: VolumeLocation, leaving: Collection[VolumeClaim], former: Iterable[VolumeClaim], at_ns: int = 0
 ) -> VolumeLocation:
-    """The slots `leaving` go to another copy; `former` are those that did so earlier. The last one supersedes it."""
+    """The slots `leaving` go to another copy; `former` are those that did so earlier. The last one supersedes it.
+
+    Until `at_ns`, its files were the newest.
+    """
     rest = tuple(each for each in copy.claims if each not in leaving)
     # A superseded copy loses its lineage. If a task ever falls back to this old data, its backups then begin a new
     # series, and retention does not delete the backups of the newer data in their favour.
@@ -168,6 +187,8 @@ def vacated(
     after = replace(
         copy, claims=rest, superseded=not rest, former_claims=(*former, *leaving), lineage=lineage
     )
+    if not rest:
+        after = replace(after, left_ns=0 if copy.lost or copy.gone_back else at_ns)
     if is_gone(copy) and not rest:  # without claims, `unconfirmed` would mean that it may have newer files
         after = replace(after, unconfirmed=False, used=False)
     return _checked("leave", copy, after)
@@ -183,6 +204,7 @@ def chosen(copy: VolumeLocation, coming: Collection[VolumeClaim]) -> VolumeLocat
         after = _with_writer(after, claim.service)
     left_by = tuple(each for each in after.left_by if any(c.service == each for c in after.former_claims))
     after = replace(after, superseded=False, leftover=False, borrowed=False, unconfirmed=False)
+    after = replace(after, gone_back=False, left_ns=0, lineage="" if copy.gone_back else copy.lineage)
     return _checked(
         "use",
         copy,
@@ -203,11 +225,31 @@ def superseded(copy: VolumeLocation) -> VolumeLocation:
 # --- moves ---
 
 
+def made_source(copy: VolumeLocation, move: VolumeMove) -> VolumeLocation:
+    """A move from the copy's node begins."""
+    return _checked("begin-move", copy, replace(copy, move=move))
+
+
 def made_target(copy: VolumeLocation, move: VolumeMove) -> VolumeLocation:
     """A move to the copy's node begins. Until it is complete, the copy is a leftover."""
-    return _checked(
-        "begin-move", copy, replace(copy, move=move, superseded=True, leftover=True, retirement=None)
-    )
+    return _checked("begin-move", copy, replace(copy, move=move, superseded=True, leftover=True))
+
+
+def move_renewed(copy: VolumeLocation) -> VolumeLocation:
+    """The lease of its move begins again."""
+    assert copy.move is not None, "it is marked"
+    return _checked(None, copy, replace(copy, move=replace(copy.move, renewals=copy.move.renewals + 1)))
+
+
+def move_cancelled(copy: VolumeLocation) -> VolumeLocation:
+    """Its move ends, and no copy has changed its place."""
+    return _checked("cancel-move", copy, replace(copy, move=None))
+
+
+def moved_from(source: VolumeLocation, former: Iterable[VolumeClaim], at_ns: int) -> VolumeLocation:
+    """A move is complete: all slots have left its source."""
+    left = vacated(replace(source, move=None), source.claims, former, at_ns)
+    return _checked("end-move", source, replace(left, restored_on=""))
 
 
 def moved_to(
@@ -227,6 +269,9 @@ def moved_to(
         restored_on="",
         move=None,
         moved_by=move_id,
+        retirement=None,
+        left_ns=0,
+        gone_back=False,
         lineage=source.lineage,
         generation=max(source.restored_ns, source.generation),
     )
@@ -245,14 +290,23 @@ def get_or_new_standby(view: View, source_node_id: str, name: str) -> VolumeLoca
 def standby_placed(copy: VolumeLocation, node_id: str, fault: str = "") -> VolumeLocation:
     """A standby begins anew on a node, or has none because of `fault`."""
     assert copy.standby is not None, "it is a standby"
-    return replace(copy, node_id=node_id, standby=Standby(copy.standby.source_node_id, fault=fault))
+    old = copy.standby
+    state = Standby(old.source_node_id, fault=fault, sent_ns=old.sent_ns, checked_boot_id=old.checked_boot_id)
+    return replace(copy, node_id=node_id, standby=state)
+
+
+def standby_returned(copy: VolumeLocation, former: SpareCopy) -> VolumeLocation:
+    """A former standby takes the place of its incomplete successor."""
+    placed = standby_placed(copy, former.node_id)
+    assert placed.standby is not None, "it is a standby"
+    return with_standby(placed, replace(placed.standby, equal_at_ns=former.files_ns))
 
 
 def standby_taken_over(copy: VolumeLocation, old: VolumeLocation) -> VolumeLocation:
     """The source of the standby `old` was moved to a third node. Its snapshot stays until that node has sent one."""
     assert copy.standby is not None, "it is a standby"
     assert old.standby is not None, "it is a standby"
-    state = replace(old.standby, source_node_id=copy.standby.source_node_id)
+    state = replace(old.standby, source_node_id=copy.standby.source_node_id, sent_ns=0, checked_boot_id="")
     return replace(copy, node_id=old.node_id, standby=state)
 
 
@@ -261,9 +315,9 @@ def with_standby(copy: VolumeLocation, standby: Standby) -> VolumeLocation:
     return _checked(None, copy, replace(copy, standby=standby))
 
 
-def with_retirement(copy: VolumeLocation, retirement: Retirement | None) -> VolumeLocation:
-    """The files of an old copy are to go to the trash, or have gone there."""
-    return replace(copy, retirement=retirement)
+def retired(copy: VolumeLocation, retirement: Retirement) -> VolumeLocation:
+    """The files of an old copy are to go to the trash."""
+    return _checked("retire", copy, replace(copy, retirement=retirement))
 
 
 # --- after a restore of the cluster ---
@@ -303,11 +357,6 @@ def with_left_by(copy: VolumeLocation, service: str) -> VolumeLocation:
 def with_restored_on(copy: VolumeLocation, node_id: str) -> VolumeLocation:
     """A backup of the copy was restored on that node. Empty: no such backup counts any more."""
     return replace(copy, restored_on=node_id)
-
-
-def with_move(copy: VolumeLocation, move: VolumeMove | None) -> VolumeLocation:
-    """The copy is part of a move, or of none any more."""
-    return replace(copy, move=move)
 
 
 def with_from_backup(copy: VolumeLocation, *, from_backup: bool) -> VolumeLocation:

@@ -52,7 +52,7 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
     unloaded = [unloaded_text(service.name)] if service.unloaded else []
     if unfinished := unfinished_for_service(view, service):
         unloaded = [unfinished_text(view, service.name, unfinished)]
-    losses = [left_backup_text(view, service, each) for each in open_losses(service)]
+    losses = [left_backup_text(view, service, each) for each in open_losses(view, service)]
     return _first_few([*unloaded, *doubts, *_sentences(service, texts), *earlier, *losses])
 
 

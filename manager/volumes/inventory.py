@@ -9,6 +9,7 @@ A report may also be older than a move or a restore. So these wait until their o
 
 import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from itertools import chain
 
 from msgspec.structs import replace
 
@@ -20,7 +21,7 @@ from covey.feature_level import (
     VOLUME_LOCATIONS,
     cluster_level,
 )
-from covey.model.assignments import ReportedVolume
+from covey.model.assignments import ReportedVolume, TrashReport
 from covey.model.objects import Cluster, Node, Revision, Task, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
 from covey.model.timeline import Stage
@@ -30,11 +31,12 @@ from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_NODE, BY_VOLUME, View
 
-from . import copies
+from . import copies, spares
 from .awaited_backups import note_returned
 from .cluster_restore import compare_report, mark_gone, note_heard
 from .lost_data import note_node_returned
 from .rejoined_hosts import earlier_records, was_old_copy
+from .standbys import has_standby
 
 
 def write_inventory(
@@ -44,6 +46,7 @@ def write_inventory(
     unreadable: Collection[str] = (),
     *,
     truncated: bool = False,
+    trash: TrashReport | None = None,
     most: int = sys.maxsize,
     now_ns: int = 0,
 ) -> int:
@@ -64,9 +67,10 @@ def write_inventory(
         volumes = (replace(each, copied_from="") for each in volumes)
     if cluster_level(draft.all(Cluster)) < VOLUME_CREATION_TIMES.level:
         volumes = (replace(each, created_ns=0) for each in volumes)
-    written = 0
-    for count in _write_changes(
-        draft, node, {v.name: v for v in volumes}, set(unreadable), truncated, now_ns
+    written, trash = 0, trash if spares.can_store(draft) else None
+    for count in chain(
+        () if trash is None else spares.record_trash(draft, node_id, trash, now_ns),
+        _write_changes(draft, node, {v.name: v for v in volumes}, set(unreadable), truncated, trash, now_ns),
     ):
         written += count
         if written >= most:
@@ -80,6 +84,7 @@ def _write_changes(
     reported: Mapping[str, ReportedVolume],
     unreadable: set[str],
     truncated: bool,
+    trash: TrashReport | None,
     now_ns: int,
 ) -> Iterator[int]:
     """Write one volume after the other, and yield how many locations each has changed."""
@@ -105,7 +110,10 @@ def _write_changes(
             continue  # the report may have left it out, and these marks must not be lost
         if is_gone(location) or ((location.used or location.unfinished_restore) and not location.reported):
             continue  # it stays until the doubt is settled, or the report may be older than the volume
-        if location.name not in expected and not location.move:
+        if not truncated and _note_end(draft, location, trash):
+            spares.note_gone_back(draft, copies.missed(location))
+            yield 1
+        elif location.name not in expected and not location.move:
             copies.delete(draft, location)
             yield 1 + _note_restore(draft, location.name, was_on=node.id, now_on="")
         elif location.reported:
@@ -113,8 +121,26 @@ def _write_changes(
             yield 1
     for name, volume in reported.items():
         if name not in known or not _agrees(known[name], volume):
-            yield _write_volume(draft, copies.get_or_new(draft, node.id, name), volume)
+            yield _write_volume(draft, copies.get_or_new(draft, node.id, name), volume, trash)
     note_heard(draft, node.id)
+
+
+def _note_end(draft: Draft, copy: VolumeLocation, trash: TrashReport | None) -> bool:
+    """Take note that the files of a copy are no longer on its node. Returns whether that has gone back in time.
+
+    It has if they had a standby, and nobody has removed them: the node has an old disk, from before their creation.
+    """
+    if copy.move or not (copy.used and copy.reported) or copy not in spares.current_copies(draft, copy.name):
+        return False
+    if copy.lost or copy.gone_back:
+        spares.keep_survivors(draft, copy)
+    elif spares.was_removed(copy, trash):
+        spares.note_removed(draft, copy)
+    elif has_standby(draft, copy):
+        return True
+    else:
+        spares.keep_survivors(draft, copy)
+    return False
 
 
 def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
@@ -124,8 +150,22 @@ def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
     return known.reported and same and known.used >= volume.used and not copies.was_emptied(known, volume)
 
 
-def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -> int:
+def _write_volume(
+    draft: Draft, known: VolumeLocation, volume: ReportedVolume, trash: TrashReport | None
+) -> int:
     """Store the report of one volume, and return how many locations were written."""
+    is_replaced = copies.was_restored(known, volume) or copies.was_emptied(known, volume)
+    if is_replaced and (known.lost or known.gone_back) and not (known.superseded or known.move):
+        spares.keep_survivors(draft, known)
+    elif (
+        known.created_ns not in (0, volume.created_ns)
+        and trash is not None
+        and not (is_replaced or known.lost)
+    ):
+        if _note_end(draft, known, trash):
+            known = copies.found_gone_back(known)
+        elif known.reported and spares.was_removed(known, trash) and not known.move:
+            known = copies.with_lineage(known, "")
     location = copies.reported(known, volume)
     if (
         volume.used

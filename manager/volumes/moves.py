@@ -20,7 +20,7 @@ def call_off(draft: Draft, location: VolumeLocation) -> None:
     if location.leftover and not location.reported:
         copies.delete(draft, location)
     else:
-        draft.put(copies.with_move(location, None))
+        draft.put(copies.move_cancelled(location))
 
 
 class MoveLeases:

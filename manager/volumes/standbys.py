@@ -4,7 +4,8 @@ A standby is a location with an id of its own, because its node keeps it apart f
 `BY_STANDBY` has it, so nothing that looks for a volume's copies or a node's volumes can take it for one.
 """
 
-from covey.model.objects import Retirement, VolumeLocation
+from covey.feature_level import KNOWN_COPIES
+from covey.model.objects import Node, Retirement, VolumeLocation
 from covey.model.standbys import is_complete, standby_id
 from manager.store.draft import Draft
 from manager.store.view import BY_STANDBY, View
@@ -31,6 +32,20 @@ def binds_for_ever(view: View, source: VolumeLocation) -> bool:
     return standby is not None and bool(standby.node_id)
 
 
+def boot_of(node: Node) -> str:
+    """Return what `Standby.checked_boot_id` has for a node's present boot."""
+    return node.description.boot_id or node.id
+
+
+def needs_check(view: View, source: VolumeLocation) -> bool:
+    """Tell whether a copy may have gone back in time unnoticed: its node was down or has booted since the last check."""
+    row, node = standby_of(view, source), view.get(Node, source.node_id)
+    if row is None or row.standby is None or node is None or source.lost or source.gone_back:
+        return False
+    is_able = node.description.takes_snapshots and node.description.feature_level >= KNOWN_COPIES.level
+    return is_able and row.standby.sent_ns > 0 and row.standby.checked_boot_id != boot_of(node)
+
+
 def all_standbys(view: View) -> list[VolumeLocation]:
     """List the standbys of all volumes."""
     return list(view.find(VolumeLocation, BY_STANDBY, True))
@@ -50,7 +65,7 @@ def follow_move(
     A switch passes a `retirement` for `source`, which is superseded in the draft.
     """
     if retirement is not None and (left := draft.get(VolumeLocation, source.id)) is not None:
-        draft.put(copies.with_retirement(left, retirement))
+        draft.put(copies.retired(left, retirement))
     old = standby_of(draft, source)
     if old is None:
         return

@@ -16,6 +16,7 @@ from covey.backups.selection import ChosenBackup, choose_backups, choose_removal
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.feature_level import BACKUPS, NODE_RECOVERY, RESTORE_INTO
 from covey.ids import new_id
+from covey.io.waiting import Poll
 from covey.model.backups import IMAGES, SeriesEntry, series_name
 from covey.model.objects import BackupSeries, StoredFile
 from covey.model.quantity import counted
@@ -37,7 +38,7 @@ from manager.backups.destination import (
     secret_data,
     set_destination,
 )
-from manager.backups.known_series import with_losses, without_earlier_series
+from manager.backups.known_series import naming_other_copies, with_losses, without_earlier_series
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
 from manager.control.files.changes import check_unused, update_file
@@ -50,6 +51,7 @@ from manager.control.node_recovery import (
     wanted_series,
 )
 from manager.control.paging import split_pages
+from manager.control.volumes.switch_plan import awaits_retirement
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, find_service, get_cluster
 from manager.store.store import Store
@@ -60,6 +62,8 @@ from .cluster_series import ClusterSeries
 from .destination_access import DestinationAccess
 from .refusals import checked_refusal
 from .restorer import Restorer
+
+_RETIRED_POLL_S, _RETIRED_WAIT_S = 0.1, 15.0  # for a node that has just returned to trash its old copy
 
 
 class SeriesServer:
@@ -103,7 +107,11 @@ class SeriesServer:
         self, request: pb.ListBackupSeriesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListBackupSeriesResponse]:
         for page in split_pages(
-            [to_message(each, objects_pb2.BackupSeries) for each in self._store.all(BackupSeries)]
+            [
+                to_message(each, objects_pb2.BackupSeries)
+                for each in self._store.all(BackupSeries)
+                if not each.has_ended
+            ]
         ):
             yield pb.ListBackupSeriesResponse(series=page)
 
@@ -219,10 +227,11 @@ class SeriesServer:
         if request.into:
             require(self._store, RESTORE_INTO)
         catalog, names = self._access.catalog(), list(request.names)
-        found = with_losses(self._store, await catalog.listed(names, beside=True), names)
-        if catalog.damage:
-            yield pb.BackupProgress(warning=catalog.damage)
-        chosen = choose_backups(without_earlier_series(self._store, found, names), names)
+        with naming_other_copies(self._store, names):
+            found = with_losses(self._store, await catalog.listed(names, beside=True), names)
+            if catalog.damage:
+                yield pb.BackupProgress(warning=catalog.damage)
+            chosen = choose_backups(without_earlier_series(self._store, found, names), names)
         if not chosen[0].series.source.service:
             async with aclosing(self._restore_own(chosen[0], request)) as own_steps:
                 async for step in own_steps:
@@ -261,7 +270,11 @@ class SeriesServer:
                 return find_lost_service(self._store, request.service)
             return find_lost_node(self._store, request.node)
 
-        equal_at = await self._read_standbys([each.move for each in lost_switches(self._store, find(), {})])
+        moves = [each.move for each in lost_switches(self._store, find(), {})]
+        poll = Poll(_RETIRED_POLL_S, _RETIRED_WAIT_S)
+        while any(awaits_retirement(self._store, each) for each in moves) and await poll.again():
+            pass  # after that time, the plan skips the switch and says why
+        equal_at = await self._read_standbys(moves)
         switches = lost_switches(self._store, find(), equal_at)
         try:
             found, unreadable = await self._lost_series(wanted_series(self._store, find(), switches)), ""

@@ -3,31 +3,50 @@
 # shell: calls nodes, and commits
 
 import logging
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple, Protocol
 
+from msgspec.structs import replace
+
+from covey.derived.known_copies import files_of, is_out_of_reach
 from covey.errors import CoveyError, FailedPrecondition, NotFound
+from covey.feature_level import TRASH_PINS
 from covey.model.cluster_images import image_reference
-from covey.model.objects import Node, VolumeLocation, location_id
+from covey.model.objects import Node, SpareCopy, VolumeLocation, location_id
 from covey.model.specs import ContainerSpec
 from covey.model.standbys import is_complete
 from covey.statemachine.backoff import doubled
 from covey.v1 import specs_pb2
 from covey.v1.images_pb2 import PullImage
 from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.standbys_pb2 import TakeSnapshot
+from covey.version_gate import node_refusal
 from covey.wire.codec import to_message
 from manager.control.volumes.users import mounting_tasks
 from manager.standbys.planner import StandbyPlanner, pause_of
 from manager.standbys.progress import RETRY_MS, RETRY_MS_MAX
-from manager.standbys.sets import StandbySet, node_fault
+from manager.standbys.sets import StandbySet, is_ready, node_fault
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster, name_of_node
 from manager.store.view import BY_RETIRED, View
-from manager.volumes import copies
-from manager.volumes.standbys import all_standbys, standby_of
+from manager.volumes import copies, spares
+from manager.volumes.standbys import all_standbys, boot_of, needs_check, standby_of
 
-from .passes import Nodes, Pass, demote, make_pass, read_held, read_standbys, remove_standbys
+from .passes import (
+    GoneBack,
+    Nodes,
+    Pass,
+    demote,
+    make_pass,
+    move_to_trash,
+    read_held,
+    read_standbys,
+    remove_standbys,
+    set_pins,
+    take_snapshot,
+)
 
 PULL_RETRY_MS_MAX = 3_600_000  # registries limit the number of pulls
 EARLY_MS = 500  # the loop wakes once a second, so a pass may begin so much before its time
@@ -93,10 +112,15 @@ class Chores:
         view, now_ms = self._leader.view, self._leader.now_ms()
         self._retries = {key: e for key, e in self._retries.items() if now_ms < e[1] + RETRY_MS_MAX}
         yield from self._demotions(view)
+        yield from self._trash_chores(view)
         yield from self._cleanups(view)
         for each in self.planner.sets(view):
             if (job := self._job(each)) is None:
                 continue
+            if any(needs_check(view, source) for source in each.sources):
+                yield from self._retried(
+                    job.source_node_id, each.names, "check", partial(self._check, each, job)
+                )
             if not (pause_of(view, each) or any(source.move for source in each.sources)):
                 if min(progress.due_ms for progress in job.progress.values()) <= now_ms + EARLY_MS:
                     yield Chore(each.names, partial(self._pass_or_note, each, job), job)
@@ -115,9 +139,8 @@ class Chores:
 
     def _job(self, each: StandbySet) -> Pass | None:
         """Describe a pass for those volumes of a set whose standbys are on one node."""
-        rows = [
-            row for source in each.sources if (row := standby_of(self._leader.view, source)) and row.node_id
-        ]
+        rows = [row for source in each.sources if (row := standby_of(self._leader.view, source))]
+        rows.sort(key=lambda row: not row.node_id)
         by_name = {row.name: row for row in rows if row.node_id == rows[0].node_id}
         progress = {
             name: self.planner.progress.of(row, self._leader.now_ns()) for name, row in by_name.items()
@@ -131,7 +154,12 @@ class Chores:
     def find(self, source_node_id: str, name: str) -> tuple[StandbySet, Pass]:
         """Return the set of a volume, and its pass."""
         for each in self.planner.sets(self._leader.view):
-            if each.source_node_id == source_node_id and name in each.names and (job := self._job(each)):
+            if (
+                each.source_node_id == source_node_id
+                and name in each.names
+                and (job := self._job(each))
+                and job.node_id
+            ):
                 return each, job
         raise NotFound(
             f"volume {name} of node {name_of_node(self._leader.view, source_node_id)} has no standby"
@@ -157,6 +185,8 @@ class Chores:
         except CoveyError as error:
             for progress in job.progress.values():
                 progress.note_failure(str(error), self._leader.now_ms())
+            if isinstance(error, GoneBack):
+                await self._leader.update(partial(_note_gone_back, each, error.names))
             raise
         for progress in job.progress.values():
             progress.note_success(begun_ms + each.interval_ns // 10**6)
@@ -164,10 +194,32 @@ class Chores:
         self._missing = {key: e for key, e in self._missing.items() if e.rows.keys().isdisjoint(job.rows)}
         self._missing |= {(job.node_id, image): job for image in missing}
 
+    async def _check(self, each: StandbySet, job: Pass) -> None:
+        """Compare the stamps of a source that was away with what it has sent, even if no pass can be made."""
+        view = self._leader.view
+        if (node := view.get(Node, job.source_node_id)) is None:
+            return
+        if job.node_id and not node_fault(view, job.node_id):
+            try:
+                await read_standbys(self._nodes, job)
+            except CoveyError as error:  # the stored stamps have to do
+                log.warning("cannot read the standby of %s: %s", ", ".join(each.names), error)
+        try:
+            await take_snapshot(self._nodes, job, TakeSnapshot(only_check=True))
+        except GoneBack as error:
+            await self._leader.update(partial(_note_gone_back, each, error.names))
+        else:
+            await self._leader.update(partial(_note_checked, job, node))
+
     # --- all else ---
 
     def _retried(
-        self, node_id: str, locks: Collection[str], what: str, run: Callable[[], Awaitable[object]]
+        self,
+        node_id: str,
+        locks: Collection[str],
+        what: str,
+        run: Callable[[], Awaitable[object]],
+        fault: Callable[[View, str], object] = node_fault,
     ) -> Iterator[Chore]:
         """Yield a chore for a node that is able, unless it has failed recently."""
         key, leader = f"{what} {' '.join(locks)} on {node_id}", self._leader
@@ -182,7 +234,7 @@ class Chores:
                 most_ms = PULL_RETRY_MS_MAX if what == "pull" else RETRY_MS_MAX
                 self._retries[key] = failures + 1, leader.now_ms() + doubled(RETRY_MS, most_ms, failures)
 
-        if at_ms <= leader.now_ms() and not node_fault(leader.view, node_id):
+        if at_ms <= leader.now_ms() and not fault(leader.view, node_id):
             yield Chore(locks, attempt)
 
     def _pulls(self, each: StandbySet, job: Pass) -> Iterator[Chore]:
@@ -225,8 +277,36 @@ class Chores:
 
         await self._leader.barrier()
         if self._leader.view.get(VolumeLocation, copy.id) == copy:
-            await demote(self._nodes, copy)
+            view = self._leader.view
+            may_be_last = any(is_out_of_reach(view, each) for each in spares.current_copies(view, copy.name))
+            await demote(self._nodes, copy, pin=may_be_last)
             await self._leader.update(forget)
+
+    def _trash_chores(self, view: View) -> Iterator[Chore]:
+        """Send former standbys to the trash once they are not needed as such, and have nodes set and clear pins."""
+        unmarked = defaultdict[str, list[SpareCopy]](list)
+        for each in view.all(SpareCopy):
+            if each.is_standby and _may_go_to_trash(view, each):
+                yield from self._retried(
+                    each.node_id, [each.name], "trash", partial(self._move_to_trash, each)
+                )
+            elif not each.is_standby and each.is_pinned != bool(each.pinned_for):
+                unmarked[each.node_id].append(each)
+        for id, entries in unmarked.items():
+            mark = partial(set_pins, self._nodes, id, entries)
+            yield from self._retried(id, [f"the trash of {id}"], "pin", mark, fault=_is_down)
+
+    async def _move_to_trash(self, former: SpareCopy) -> None:
+        def forget(draft: Draft) -> None:
+            if draft.get(SpareCopy, former.id) == former:
+                draft.delete(SpareCopy, former.id)
+
+        await self._leader.barrier()
+        view = self._leader.view
+        if view.get(SpareCopy, former.id) == former and _may_go_to_trash(view, former):
+            await self._demote_unused(former.node_id, former.name)
+            if not await move_to_trash(self._nodes, former):
+                await self._leader.update(forget)
 
     def _cleanups(self, view: View) -> Iterator[Chore]:
         """Remove the snapshots that no standby accounts for. In a restored cluster, they may be all that is left."""
@@ -258,13 +338,41 @@ class Chores:
         await self._leader.barrier()
         view = self._leader.view
         if name not in _expected_names(view).get(node_id, ()):
-            copy = copies.get_or_new(view, node_id, name)
-            if _is_unused(copy) and any(
-                each.promoted for each in await read_held(self._nodes, node_id, [name])
-            ):
-                await demote(self._nodes, copy)
+            await self._demote_unused(node_id, name)
             await remove_standbys(self._nodes, node_id, [name])
             self._strays.get(node_id, set()).discard(name)
+
+    async def _demote_unused(self, node_id: str, name: str) -> None:
+        """Remove what a cancelled switch has made from a standby, while its node can still tell."""
+        copy = copies.get_or_new(self._leader.view, node_id, name)
+        if _is_unused(copy) and any(each.promoted for each in await read_held(self._nodes, node_id, [name])):
+            await demote(self._nodes, copy)
+
+
+def _is_down(view: View, node_id: str) -> bool:
+    return not is_ready(view, node_id)
+
+
+def _may_go_to_trash(view: View, former: SpareCopy) -> bool:
+    """A node that knows no pins keeps a standby that needs one until it is upgraded."""
+    node = view.get(Node, former.node_id)
+    if node is None or get_cluster(view).unheard_nodes or spares.awaits_successor(view, former):
+        return False
+    return not (former.pinned_for and node_refusal(TRASH_PINS, node))
+
+
+def _note_gone_back(each: StandbySet, names: Collection[str], draft: Draft) -> None:
+    """Store what a check has found, unless a user has replaced those files meanwhile."""
+    for checked in (source for source in each.sources if source.name in names):
+        source = draft.get(VolumeLocation, checked.id)
+        if source is not None and files_of(source) == files_of(checked) and not source.superseded:
+            spares.note_gone_back(draft, source, was_checked=not needs_check(draft, source))
+
+
+def _note_checked(job: Pass, node: Node, draft: Draft) -> None:
+    for row in filter(None, (draft.get(VolumeLocation, each.id) for each in job.rows.values())):
+        assert row.standby is not None, "it is a standby"
+        draft.put(copies.with_standby(row, replace(row.standby, checked_boot_id=boot_of(node))))
 
 
 def _is_unused(copy: VolumeLocation) -> bool:
@@ -273,10 +381,12 @@ def _is_unused(copy: VolumeLocation) -> bool:
 
 
 def _expected_names(view: View) -> dict[str, Sequence[str]]:
-    """Name, for each node, the volumes of which it is the source or has the standby."""
+    """Name, for each node, the volumes of which it is the source, or has the standby or a former one."""
     found = dict[str, Sequence[str]]()
     for row in all_standbys(view):
         assert row.standby is not None, "it is a standby"
         for id in (row.node_id, row.standby.source_node_id):
             found[id] = [*found.get(id, ()), row.name]
+    for former in spares.former_standbys(view):
+        found[former.node_id] = [*found.get(former.node_id, ()), former.name]
     return found

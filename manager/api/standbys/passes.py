@@ -2,14 +2,16 @@
 
 # shell: calls nodes
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
-from covey.errors import Corrupt, FailedPrecondition
-from covey.model.objects import VolumeLocation
+from covey.errors import Corrupt, FailedPrecondition, Unavailable
+from covey.model.names import listed
+from covey.model.objects import SpareCopy, VolumeLocation
 from covey.model.standbys import is_complete
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+from covey.v1.trash_pb2 import PinTrash
 from manager.standbys.progress import StandbyProgress
 
 
@@ -39,10 +41,41 @@ async def read_standbys(nodes: Nodes, job: Pass) -> pb.StandbyList:
     """Learn what the standby's node has. A snapshot that is older than the stored standby is of other data."""
     read = pb.ReadStandbys(names=job.rows, images=job.images)
     held = (await nodes.call(NodeCallRequest(node_id=job.node_id, read_standbys=read))).standbys
+    _require_names((each.name for each in held.standbys), job)
     for each in held.standbys:
+        progress = job.progress[each.name]
         if is_complete(job.rows[each.name]):
-            job.progress[each.name].note_held(each.snapshot_id, each.equal_at_ns)
+            progress.note_held(each.snapshot_id, each.equal_at_ns)
+            if each.source_node_id == job.source_node_id:
+                progress.sent_ns = max(progress.sent_ns, each.stamp_ns)
     return held
+
+
+def _require_names(names: Iterable[str], job: Pass) -> None:
+    """Refuse an answer that is about other volumes than those of a pass."""
+    if sorted(names) != sorted(job.rows):
+        raise Unavailable(f"a node's answer is not about volume {listed(sorted(job.rows))}; see its log")
+
+
+class GoneBack(FailedPrecondition):
+    """The source of a pass has older files in these volumes than it has sent before."""
+
+    def __init__(self, names: Sequence[str]) -> None:
+        super().__init__(f"volume {listed(names)} has older files than before; see `covey cluster status`")
+        self.names = names
+
+
+async def take_snapshot(nodes: Nodes, job: Pass, request: pb.TakeSnapshot) -> pb.TakenSnapshot:
+    """Call the source of a pass, with the stamps that it must have reached. Raises `GoneBack`."""
+    for name, row in job.rows.items():
+        request.names.append(name)
+        request.sent_ns[name] = max(job.progress[name].sent_ns, row.standby.sent_ns if row.standby else 0)
+    taken = (
+        await nodes.call(NodeCallRequest(node_id=job.source_node_id, take_snapshot=request))
+    ).taken_snapshot
+    if names := sorted(job.rows.keys() & set(taken.gone_back)):
+        raise GoneBack(names)
+    return taken
 
 
 async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Sequence[str]:
@@ -52,14 +85,16 @@ async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Seq
         await remove_standbys(nodes, job.node_id, foreign)
         held = await read_standbys(nodes, job)
     equal_at_ns = clock_ns()  # before the snapshot, so that no lag is understated
-    take = pb.TakeSnapshot(names=job.rows, standbys=held.standbys)
-    taken = (await nodes.call(NodeCallRequest(node_id=job.source_node_id, take_snapshot=take))).taken_snapshot
+    taken = await take_snapshot(nodes, job, pb.TakeSnapshot(standbys=held.standbys))
     for name, progress in job.progress.items():
         progress.needs_restart = name in taken.needs_restart
     if taken.needs_restart:
         raise FailedPrecondition(f"all tasks that use volume {taken.needs_restart[0]} must restart once")
-    for volume in () if taken.unchanged else taken.volumes:
-        await _send(nodes, job, volume)
+    if not taken.unchanged:
+        _require_names((each.name for each in taken.volumes), job)
+        for volume in taken.volumes:
+            await _send(nodes, job, volume)
+            job.progress[volume.name].sent_ns = volume.stamp_ns
     commit = pb.CommitStandbys(
         snapshot_id=taken.id,
         expected={each.name: each.snapshot_id for each in held.standbys},
@@ -73,7 +108,7 @@ async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Seq
     if not taken.unchanged:
         release = pb.ReleaseSnapshots(names=job.rows, keep_id=taken.id)
         await nodes.call(NodeCallRequest(node_id=job.source_node_id, release_snapshots=release))
-    return held.missing_images
+    return [each for each in job.images if each in held.missing_images]
 
 
 def _is_foreign(held: pb.HeldStandby, job: Pass) -> bool:
@@ -109,8 +144,29 @@ async def remove_standbys(nodes: Nodes, node_id: str, names: Sequence[str]) -> N
     )
 
 
-async def demote(nodes: Nodes, copy: VolumeLocation) -> None:
+async def move_to_trash(nodes: Nodes, former: SpareCopy) -> bool:
+    """Have a node put a former standby into its trash. Returns whether the trash has it."""
+    request = pb.RemoveStandbys(
+        names=[former.name], keep=True, entry_id=former.entry_id, pin=bool(former.pinned_for)
+    )
+    answer = await nodes.call(NodeCallRequest(node_id=former.node_id, remove_standbys=request))
+    return any(each.id == former.entry_id for each in answer.removed.trashed)
+
+
+async def set_pins(nodes: Nodes, node_id: str, entries: Sequence[SpareCopy]) -> None:
+    """Have a node give these entries of its trash the marks that the store wants."""
+    pin, unpin = ([e.entry_id for e in entries if bool(e.pinned_for) is wanted] for wanted in (True, False))
+    await nodes.call(NodeCallRequest(node_id=node_id, pin_trash=PinTrash(pin=pin, unpin=unpin)))
+
+
+async def demote(nodes: Nodes, copy: VolumeLocation, *, pin: bool = False) -> None:
     """Have a node remove the old copy that a switch has left, or the new one of a switch that was cancelled."""
     unsent = copy.retirement is not None and copy.retirement.unsent_since_ns > 0
-    request = pb.DemoteVolume(name=copy.name, unsent=unsent, only_promoted=copy.retirement is None)
+    request = pb.DemoteVolume(
+        name=copy.name,
+        unsent=unsent,
+        only_promoted=copy.retirement is None,
+        files_ns=copy.left_ns,
+        pin=pin and not unsent,
+    )
     await nodes.call(NodeCallRequest(node_id=copy.node_id, demote_volume=request))

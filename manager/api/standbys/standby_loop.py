@@ -9,10 +9,11 @@ from collections.abc import AsyncGenerator, Callable, Collection
 from contextlib import asynccontextmanager
 
 from covey.errors import Refused, Unavailable
-from covey.io import clock
+from covey.io import call_errors, clock
 from covey.io.waiting import Broadcast, aligned_s, within
 from covey.model.standbys import StandbyStatus
 from manager.api.node_calls import NodeCallServer
+from manager.standbys.progress import RETRY_MS_MAX
 from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.store.view import View
@@ -83,7 +84,11 @@ class StandbyLoop:
 
     @staticmethod
     async def _run(chore: Chore) -> None:
-        await chore.run()
+        try:
+            await chore.run()
+        except Exception as error:  # noqa: BLE001  whatever a node has answered, only this chore fails
+            call_errors.report(f"the standby of {', '.join(chore.locks)}", error)
+            await asyncio.sleep(RETRY_MS_MAX / 1000)
 
     def _unlock(self, locks: Collection[str]) -> None:
         self._locked.difference_update(locks)

@@ -6,6 +6,7 @@ files will each slot have at each path, and are they the ones that it has now? I
 * `check`: finds the services that a draft concerns, and turns their risks into warnings or a refusal.
 * `slot_files`: slots that will have other, older or no files. `manager.volumes.held_files` says what they have now.
 * `old_copies`: slots that have no data at a path yet, and will get an old copy there.
+* `better_copies`: volumes that begin empty although their data has a copy, and removed nodes that have the best one.
 * `copied_folders`: slots that get a current copy of their folder, which is no risk.
 * `data_directories`: databases that will look for their files in another directory.
 * `forecast`: which slots a service will have, and which node and files each will get.

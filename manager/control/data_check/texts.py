@@ -3,8 +3,12 @@
 import shlex
 from collections.abc import Collection, Sequence
 
+from msgspec.structs import replace
+
+from covey.derived.copy_advice import copy_name, restore_advice, way_back, ways_among
 from covey.derived.database_servers import OWN_VOLUMES
-from covey.derived.lost_data import loss_of, restore_advice
+from covey.derived.known_copies import UNDER_WAY, KnownCopy
+from covey.derived.lost_data import loss_of
 from covey.derived.stable_revision import stable_revision
 from covey.model.backups import moment_text
 from covey.model.names import listed
@@ -137,6 +141,33 @@ def old_copy(view: View, service: str, path: str, volume: str, node_id: str) -> 
         f"a task of {service} will have older files at {path}, because node {names.shown(node_id)} has an old "
         f"copy of volume {volume}; keep the service off that node, or first remove the old copy (covey volume rm "
         f"--node {names.typed(node_id)} {volume})"
+    )
+
+
+def empty_beside_copies(service: str, path: str, volume: str, better: Sequence[KnownCopy]) -> str:
+    """Say that a service begins a volume of which other copies are known."""
+    return (
+        f"service {service} will have the empty volume {volume} at {path}, although its earlier data has a copy; to keep "
+        f"that data, first {ways_among(better)}"
+    )
+
+
+def standby_left(view: View, copy: VolumeLocation, service: str, left: Sequence[KnownCopy]) -> str:
+    """Say what becomes of the standby of a volume whose node is removed, and which no running slot needs."""
+    names = NodeNames(view.all(Node))
+    soon = [replace(each, obstacle="") if each.obstacle == UNDER_WAY else each for each in left]
+    return (
+        f"node {names.shown(copy.node_id)} has volume {copy.name} of service {service}, which was removed or scaled "
+        "down, and would start empty. The standby of that volume goes to the trash with the node's removal; to bring "
+        f"the data back afterwards, {ways_among(soon) or 'see `covey trash ls`'}"
+    )
+
+
+def last_copy_leaves(volume: str, best: KnownCopy) -> str:
+    """Say that a node which is removed has the best surviving copy of a volume."""
+    return (
+        f"{copy_name(best)} may have the newest data of volume {volume}, and leaves the cluster with its node; to keep "
+        f"that data, first {way_back(best)}"
     )
 
 

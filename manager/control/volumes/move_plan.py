@@ -5,8 +5,9 @@ from functools import partial
 from typing import NamedTuple
 
 from covey import limits
-from covey.derived.copy_state import OLD, CopyState, copy_state
-from covey.derived.lost_data import recover_command
+from covey.derived.copy_advice import gone_back_words, ways_back
+from covey.derived.copy_state import INCOMPLETE, OLD, copy_state
+from covey.derived.known_copies import KnownCopies
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import VOLUME_MOVES
 from covey.model.names import listed, node_name
@@ -23,6 +24,7 @@ from covey.version_gate import node_refusal
 from manager.orchestrator.slots import is_live
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_NAME, BY_SERVICE, BY_SLOT, BY_VOLUME, View
+from manager.volumes.copies import get_or_new
 from manager.volumes.standbys import has_standby, standby_of
 
 from .users import BoundSlot, MountingTask, Room, bound_slots, mounting_tasks
@@ -280,11 +282,8 @@ def _check_sources(view: View, bundle: VolumeBundle) -> None:
         if doubted := copies_in_doubt(copies_to_follow(copies), copies):
             raise FailedPrecondition(choice_text(doubted, view.all(Node)))
         if node.status.state is not NodeState.READY:
-            instead = (
-                f"switch to its standby: {recover_command(view, node.id)}"
-                if has_standby(view, source)
-                else f"restore a backup elsewhere: covey volume restore --node NODE {name}"
-            )
+            archive = f"restore a backup elsewhere: covey volume restore --node NODE {name}"
+            instead = ways_back(KnownCopies(view), source) or archive
             raise FailedPrecondition(
                 f"volume {name} is on node {node_name(node)}, which is {node.status.state.name.lower()}; start it "
                 f"again, or {instead}"
@@ -302,15 +301,30 @@ def _check_sources(view: View, bundle: VolumeBundle) -> None:
 
 
 def _check_files(view: View, source: VolumeLocation, node: Node) -> None:
+    check_not_gone_back(view, source)
     if source.lost and source.claims and has_standby(view, source):
         raise FailedPrecondition(
             f"the files of volume {source.name} have vanished from node {node_name(node)}; mount their disk, or "
-            f"switch to the standby: covey service recover {source.claims[0].service}"
+            f"{ways_back(KnownCopies(view), source)}"
         )
     if not source.reported:
         raise FailedPrecondition(
             f"node {node_name(node)} has not created volume {source.name} yet; try again once its task has started"
         )
+
+
+def check_not_gone_back(view: View, source: VolumeLocation) -> None:
+    """Refuse to move files that are older than their standby."""
+    if source.gone_back:
+        raise FailedPrecondition("; ".join(gone_back_words(KnownCopies(view), source)))
+
+
+def check_retired(view: View, move: PlannedMove) -> None:
+    """Refuse a target that still has the old copy of a switch. That may have unsent writes."""
+    for name in move.volumes:
+        if get_or_new(view, move.to_node_id, name).retirement:
+            node = name_of_node(view, move.to_node_id)
+            raise FailedPrecondition(f"node {node} still has the old copy of {name}; run the command again")
 
 
 def check_not_moving(view: View, name: str) -> None:
@@ -372,7 +386,7 @@ def name_conflict(view: View, bundle: VolumeBundle, target: Node) -> str:
             return f"node {node} has a volume {name} already, which is used by {listed(users)}; choose another node"
         # Tasks of global services make no claims, so only their history tells that they have written to a leftover.
         state, has_global = copy_state(there), any(each.revision.spec.mode.kind.everywhere for each in tasks)
-        if there.shared or (there.used and (state is not CopyState.LEFTOVER or has_global)):
+        if there.shared or (there.used and (state not in INCOMPLETE or has_global)):
             remove = f"remove it if you do not need its files: covey volume rm --force --node {node} {name}"
             return (
                 f"node {node} has a volume {name} already{', an old copy' if state in OLD else ''}; {remove}"

@@ -11,9 +11,8 @@ A *switch* is a move whose files come from their standbys (`manager.api.standbys
 not asked, and nothing waits for the tasks on a node that is down.
 """
 
-from msgspec.structs import replace
-
 from covey import limits
+from covey.derived.known_copies import down_at_ns
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Retirement, VolumeLocation, VolumeMove, location_id
@@ -23,11 +22,12 @@ from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_VOLUME, View
 from manager.volumes import copies
-from manager.volumes.claims import accepted_on, vacated
+from manager.volumes.claims import accepted_on, of_present_services
 from manager.volumes.moves import call_off
-from manager.volumes.standbys import follow_move
+from manager.volumes.spares import pin_survivors
+from manager.volumes.standbys import follow_move, needs_check
 
-from .move_plan import plan_moves
+from .move_plan import check_not_gone_back, check_retired, plan_moves
 from .switch_plan import check_lost, check_switch
 from .users import mounting_tasks
 
@@ -44,11 +44,15 @@ def begin_move(draft: Draft, move: PlannedMove) -> None:
         check_switch(draft, move)
     else:
         _check_plan(draft, move)
+    check_retired(draft, move)
     _mark(draft, move)
 
 
 def foresee_move(draft: Draft, move: PlannedMove) -> None:
     """Write what a planned move will have changed, to a draft that is never committed."""
+    for name in move.volumes:
+        if (old := copies.get_or_new(draft, move.to_node_id, name)).retirement:
+            copies.delete(draft, old)  # the move waits until that is in the trash
     _mark(draft, move)
     for name in move.volumes:
         _switch(draft, move, copies.get_or_new(draft, move.to_node_id, name))
@@ -59,7 +63,7 @@ def _mark(draft: Draft, move: PlannedMove) -> None:
     for name in move.volumes:
         source = draft.get(VolumeLocation, location_id(move.from_node_id, name))
         assert source is not None, "it was planned"
-        draft.put(copies.with_move(source, mark))
+        draft.put(copies.made_source(source, mark))
         draft.put(copies.made_target(copies.get_or_new(draft, move.to_node_id, name), mark))
 
 
@@ -72,9 +76,6 @@ def _check_plan(view: View, move: PlannedMove) -> None:
         raise FailedPrecondition(
             f"node {node} no longer has the standby of {listed(gone)}; run the command again"
         )
-    for name in move.volumes:
-        if copies.get_or_new(view, move.to_node_id, name).retirement:
-            raise FailedPrecondition(f"node {node} still has the old copy of {name}; run the command again")
 
 
 def renew_move(draft: Draft, move: PlannedMove) -> str:
@@ -84,12 +85,11 @@ def renew_move(draft: Draft, move: PlannedMove) -> str:
     """
     waits_for = what_waits(draft, move)
     for location in _marked_locations(draft, move):
-        assert location.move is not None, "it is marked"
-        draft.put(copies.with_move(location, replace(location.move, renewals=location.move.renewals + 1)))
+        draft.put(copies.move_renewed(location))
     return waits_for
 
 
-def end_move(draft: Draft, move: PlannedMove, *, verified: bool) -> bool:
+def end_move(draft: Draft, move: PlannedMove, *, verified: bool, now_ns: int = 0) -> bool:
     """Complete a move whose copies are verified, or else call it off. Tells whether it is complete."""
     targets = [draft.get(VolumeLocation, location_id(move.to_node_id, name)) for name in move.volumes]
     if move.id and any(each is not None and each.moved_by == move.id for each in targets):
@@ -102,17 +102,20 @@ def end_move(draft: Draft, move: PlannedMove, *, verified: bool) -> bool:
         raise FailedPrecondition(f"the move still waits for {waits_for}; run the command again")
     for target in targets:
         assert target is not None, "it is marked"
-        _switch(draft, move, target)
+        _switch(draft, move, target, now_ns)
     return True
 
 
-def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation) -> None:
+def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation, now_ns: int = 0) -> None:
     """Make the target of a move the current copy. It gets the claims of the source, which becomes superseded."""
     source = draft.get(VolumeLocation, location_id(move.from_node_id, target.name))
     node = draft.get(Node, target.node_id)
     assert source is not None, "it is marked"
     assert node is not None, "it is ready"
-    draft.put(copies.with_restored_on(copies.with_move(vacated(draft, source, source.claims), None), ""))
+    if move.equal_at_ns:
+        pin_survivors(draft, source, is_final=True)
+    former = of_present_services(draft, source.former_claims)
+    draft.put(copies.moved_from(source, former, down_at_ns(draft.get(Node, source.node_id)) or now_ns))
     claims = (accepted_on(draft, claim, node) for claim in source.claims)
     draft.put(copies.moved_to(target, source, claims, move.id))
     if target.name in move.standby_volumes:
@@ -159,6 +162,12 @@ def what_waits(view: View, move: PlannedMove, *, to_end: bool = False) -> str:
     tasks = (task for each in marked for task in mounting_tasks(view, each) if task.may_run)
     if running := sorted({e.name for e in tasks if not (is_down and e.task.node_id == move.from_node_id)}):
         return f"{listed(running)} to stop"
+    for source in () if move.equal_at_ns else (each for each in marked if each.node_id == move.from_node_id):
+        check_not_gone_back(view, source)
+        if needs_check(view, source):
+            return (
+                f"node {name_of_node(view, source.node_id)} to compare volume {source.name} with its standby"
+            )
     awaited = (
         each
         for each in marked

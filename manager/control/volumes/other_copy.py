@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from random import Random
 from typing import NamedTuple
 
-from covey.derived.copy_state import CopyState, copy_state
+from covey.derived.copy_state import INCOMPLETE, CopyState, copy_state
 from covey.derived.slot_key import is_global_place, slot_number
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
@@ -28,10 +28,11 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_SLOT, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups, end_waits
-from manager.volumes.claims import accepted_on, claim_restored, vacated
+from manager.volumes.claims import accepted_on, claim_restored, idle_claims, vacate
 from manager.volumes.cluster_restore import settle
 from manager.volumes.copies import chosen, superseded, with_restored_on
 from manager.volumes.rejoined_hosts import earlier_records
+from manager.volumes.spares import keep_survivors
 
 from .move_plan import check_not_moving, check_stoppable, no_such_volume
 from .users import BoundSlot, Room, bound_slots
@@ -63,7 +64,7 @@ def use_volume(
     todo = [(target.id, _choose_slots(draft, target, from_node_id))]
     while todo:
         id, slots = todo.pop(0)
-        switched, sources = _move_claims(draft, id, slots, node)
+        switched, sources = _move_claims(draft, id, slots, node, now_ns)
         left |= {each.id: each for each in sources}
         targets.append(id)
         for key in sorted(switched & before.keys()):
@@ -133,7 +134,7 @@ def _check_target(view: View, target: VolumeLocation) -> None:
             f"the standby of volume {name} has taken the place of the copy on node {node}, whose files go to its "
             "trash once it is up; restore them from there: see `covey trash ls`"
         )
-    if state is CopyState.LEFTOVER:
+    if state in INCOMPLETE:
         raise FailedPrecondition(
             f"volume {name} on node {node} is left over from a cancelled move; move it again: "
             f"covey volume move {name} --to {node}"
@@ -187,7 +188,7 @@ def _choose_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[
 
 
 def _move_claims(
-    draft: Draft, target_id: str, slots: set[SlotName], node: Node
+    draft: Draft, target_id: str, slots: set[SlotName], node: Node, now_ns: int
 ) -> tuple[set[SlotName], list[VolumeLocation]]:
     """Move the claims of `slots` to the target, with the claims of other services that have to follow them.
 
@@ -202,7 +203,10 @@ def _move_claims(
         stays = any(claim.service in services and _slot_name(claim) not in slots for claim in source.claims)
         leaving = [claim for claim in source.claims if _slot_name(claim) in slots or not stays]
         coming |= {_slot_name(claim): claim for claim in leaving}
-        draft.put(with_restored_on(vacated(draft, source, leaving), ""))
+        idle = idle_claims(draft, source, leaving)
+        draft.put(with_restored_on(vacate(draft, source, (*leaving, *idle), now_ns), ""))
+    if target.gone_back and not target.superseded:  # the user goes on with the older files
+        keep_survivors(draft, target)
     for claim in target.claims:
         coming.pop(_slot_name(claim), None)
     draft.put(chosen(target, [accepted_on(draft, claim, node) for claim in coming.values()]))
@@ -220,11 +224,7 @@ def _other_volumes(view: View, slot: BoundSlot, node: Node) -> list[str]:
             continue
         there = view.get(VolumeLocation, location_id(node.id, source.name))
         name, to = source.name, node_name(node)
-        if (
-            there is None
-            or copy_state(there) is CopyState.LEFTOVER
-            or not (there.used or there.former_claims)
-        ):
+        if there is None or copy_state(there) in INCOMPLETE or not (there.used or there.former_claims):
             raise FailedPrecondition(
                 f"{slot.name} also needs volume {name}, and node {to} has no copy of it; make one: covey volume backup "
                 f"--node {name_of_node(view, source.node_id)} {name} | covey volume restore --node {to} {name}"

@@ -1,15 +1,16 @@
 """Plans the switches to standbys after a loss: which volumes go together, or why they cannot. Nothing is written."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from covey.derived.lost_data import is_scaled_away, loss_of, services_needing
+from covey.derived.copy_advice import ways_among
+from covey.derived.known_copies import CopyKind, KnownCopies
+from covey.derived.lost_data import is_scaled_away, services_needing
 from covey.derived.recovery_plan import RecoverySwitch
 from covey.errors import FailedPrecondition
-from covey.model.backups import moment_text
 from covey.model.names import listed, node_name
-from covey.model.objects import BackupSeries, Node, VolumeLocation, location_id
+from covey.model.objects import Node, VolumeLocation, location_id
 from covey.model.standbys import is_complete
 from covey.model.states import NodeState
 from covey.model.volume_doubts import NodeNames
@@ -22,6 +23,7 @@ from manager.volumes.standbys import standby_of
 from .move_plan import (
     VolumeBundle,
     check_not_moving,
+    check_retired,
     check_stoppable,
     find_bundles,
     left_folders,
@@ -30,21 +32,24 @@ from .move_plan import (
 from .users import Room, bound_slots
 
 
-def plan_switches(view: View, node_id: str, equal_at: Mapping[str, int]) -> list[RecoverySwitch]:
+def plan_switches(
+    view: View, node_id: str, equal_at: Mapping[str, int], without: Collection[str] = ()
+) -> list[RecoverySwitch]:
     """Plan a switch for each set of a lost node's volumes that has complete standbys. The moves have no ids yet.
 
     `equal_at` has what the standbys' disks say, by the volumes' names. Without an entry, the switch is skipped: the
-    stored time may be days earlier.
+    stored time may be days earlier. The volumes `without` are left out, as their backups are newer.
     """
     room, found = Room(view), list[RecoverySwitch]()
-    for bundle in _standby_bundles(view, node_id):
+    for bundle in _standby_bundles(view, node_id, without):
         rows = [row for each in bundle.sources if (row := standby_of(view, each))]
         target = find_node(view, rows[0].node_id)
         at_ns = min(equal_at.get(row.name, 0) for row in rows)
         move = replace(bundle.planned(view, target), equal_at_ns=at_ns)
         present = [e for e in bundle.slots if not is_scaled_away(view, e.group.service, e.number)]
-        slots = tuple(sorted(each.name for each in present or bundle.slots))
-        warnings = tuple(_left_out(bundle, move))
+        removed = {f"{claim.service}.{claim.slot}" for each in bundle.sources for claim in each.claims}
+        slots = tuple(sorted([each.name for each in present or bundle.slots] or removed))
+        warnings = tuple(_left_out(bundle, move, without))
         switch = RecoverySwitch(move, slots, NodeNames(view.all(Node)).typed(target.id), "", warnings)
         try:
             if not at_ns:
@@ -61,40 +66,45 @@ def plan_switches(view: View, node_id: str, equal_at: Mapping[str, int]) -> list
     return found
 
 
-def _left_out(bundle: VolumeBundle, move: PlannedMove) -> Iterator[str]:
+def _left_out(bundle: VolumeBundle, move: PlannedMove, restored: Collection[str]) -> Iterator[str]:
     """Name the data of the slots that a switch does not bring back."""
     for slot in bundle.slots:
         if folders := left_folders(slot):
             yield f"{slot.name} also writes to {listed(folders)}, which no standby has"
         names = {each.name for some in slot.copies for each in some if not is_folder(each.name)}
         if others := sorted(names.difference(move.volumes)):
-            yield (
-                f"{slot.name} also uses volume {listed(others)}, which this standby lacks, so its volumes will be "
-                "from different moments"
+            why = (
+                "which gets its newer backup" if set(others) <= set(restored) else "which this standby lacks"
             )
+            yield f"{slot.name} also uses volume {listed(others)}, {why}, so its volumes will be from different moments"
 
 
 def _without_standby(view: View, bundle: VolumeBundle) -> str:
-    """Say how each volume's slots go on without it: by its newest backup, whichever service made that, or empty."""
-    steps = list[str]()
+    """Say how each volume's slots go on without it: by the best other copy, or empty."""
+    known, steps = KnownCopies(view), list[str]()
     for copy in bundle.sources:
-        series = filter(None, (view.get(BackupSeries, id) for id in loss_of(view, Node(), 0, [copy]).series))
-        if newest := max((e for e in series if e.good_id), key=lambda e: e.good_at_ns, default=None):
-            slot = f"{newest.source.service}.{newest.source.place}"
-            steps.append(
-                f"restore the backup of {moment_text(newest.good_at_ns)} (covey backup restore {slot})"
-            )
-        else:
-            writers = " ".join(dict.fromkeys(services_needing(view, copy)))
+        if others := ways_among([each for each in known.beside(copy) if each.kind != CopyKind.STANDBY]):
+            steps.append(others)
+        elif writers := " ".join(dict.fromkeys(services_needing(view, copy))):
             steps.append(
                 f"give up volume {copy.name}, which has no known backup (covey service start --empty {writers})"
             )
-    return ", and ".join(sorted(set(steps), reverse=True))  # the restores come first
+    return (
+        ", and ".join(sorted(set(steps), reverse=True)) or "no other copy is known"
+    )  # the restores come first
+
+
+def awaits_retirement(view: View, move: PlannedMove) -> bool:
+    """Tell whether the target of a switch is up, and about to put an old copy of its volumes into the trash."""
+    there = (view.get(VolumeLocation, location_id(move.to_node_id, name)) for name in move.volumes)
+    is_up = find_node(view, move.to_node_id).status.state is NodeState.READY
+    return is_up and any(each is not None and each.retirement is not None for each in there)
 
 
 def check_switch(view: View, move: PlannedMove) -> None:
     """Refuse a switch after a loss, unless all that was checked when it was planned is still true."""
-    for bundle in _standby_bundles(view, move.from_node_id):
+    others = {each.name for each in view.find(VolumeLocation, BY_NODE, move.from_node_id)} - set(move.volumes)
+    for bundle in _standby_bundles(view, move.from_node_id, others):
         now = bundle.planned(view, find_node(view, move.to_node_id))
         if set(now.volumes) == set(now.standby_volumes) == set(move.volumes) == set(move.standby_volumes):
             _check(view, bundle, move, Room(view))
@@ -110,7 +120,9 @@ def check_lost(view: View, move: PlannedMove) -> bool:
     if node.status.state is NodeState.DOWN:
         return True
     sources = (view.get(VolumeLocation, location_id(node.id, name)) for name in move.volumes)
-    if node.status.state is NodeState.READY and any(each is not None and each.lost for each in sources):
+    if node.status.state is NodeState.READY and any(
+        each is not None and (each.lost or each.gone_back) for each in sources
+    ):
         return False
     raise FailedPrecondition(
         f"node {node_name(node)} is not down, and its data is newer than the standby; to switch without a loss: "
@@ -118,15 +130,18 @@ def check_lost(view: View, move: PlannedMove) -> bool:
     )
 
 
-def _standby_bundles(view: View, node_id: str) -> list[VolumeBundle]:
-    """Group the claimed volumes of a node that have a usable standby. Their slots may need others, too."""
+def _standby_bundles(view: View, node_id: str, without: Collection[str]) -> list[VolumeBundle]:
+    """Group the claimed volumes of a node that have a usable standby. Their slots may need others, too.
+
+    Those of removed services have no slots.
+    """
     sources = [each for each in view.find(VolumeLocation, BY_NODE, node_id) if _standby_node(view, each)]
     found = list[VolumeBundle]()
     for bundle in find_bundles(view, sources, bound_slots(view) if sources else (), ""):
         target_id = _standby_node(view, bundle.sources[0])
-        kept = [each for each in bundle.sources if _standby_node(view, each) == target_id]
-        if slots := [slot for slot in bundle.slots if any(map(slot.follows, kept))]:
-            found.append(VolumeBundle(kept, slots))
+        kept = [e for e in bundle.sources if _standby_node(view, e) == target_id and e.name not in without]
+        if kept:
+            found.append(VolumeBundle(kept, [slot for slot in bundle.slots if any(map(slot.follows, kept))]))
     return found
 
 
@@ -143,5 +158,6 @@ def _check(view: View, bundle: VolumeBundle, move: PlannedMove, room: Room) -> N
         check_not_moving(view, source.name)
         if not is_down:
             check_stoppable(view, source)
+    check_retired(view, move)
     if obstacle := room.obstacle(bundle.slots, target) or name_conflict(view, bundle, target):
         raise FailedPrecondition(obstacle)

@@ -99,7 +99,9 @@ class VolumeServer:
 
     async def _end_move(self, request: pb.EndVolumeMoveRequest, caller: Caller) -> pb.EndVolumeMoveResponse:
         move = from_message(request.move, PlannedMove)
-        complete = await self._store.update(lambda draft: end_move(draft, move, verified=request.verified))
+        complete = await self._store.update(
+            lambda draft: end_move(draft, move, verified=request.verified, now_ns=time.time_ns())
+        )
         return pb.EndVolumeMoveResponse(complete=complete)
 
     async def _use(self, request: pb.UseVolumeRequest, caller: Caller) -> pb.UseVolumeResponse:

@@ -81,7 +81,7 @@ class BackupCluster(MovingCluster):
         return [(each.series.id, each.item.node_id) for each in begun]
 
     def series(self) -> list[BackupSeries]:
-        return list(self.tables.all(BackupSeries))
+        return [each for each in self.tables.all(BackupSeries) if not each.has_ended]
 
     def problems(self) -> list[str]:
         facts = ProblemFacts(StoreView(self.tables), self.now_ns())

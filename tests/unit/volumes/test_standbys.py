@@ -102,7 +102,7 @@ def test_passes_send_differences_and_commit_nothing_and_an_idle_volume_is_not_la
     cluster.add_row("new")
     cluster.keep(200)
     assert (node.standby_rows("data"), len(node.images)) == ({"new"}, 1)
-    assert (cluster.calls["whole"], cluster.calls["difference"], cluster.calls["take_snapshot"]) == (1, 1, 21)
+    assert (cluster.calls["whole"], cluster.calls["difference"], cluster.calls["take_snapshot"]) == (1, 1, 22)
     assert cluster.status().lag_ns <= INTERVAL_NS
     assert (cluster.tables.index, troubles(cluster)) == (index, [])
 
@@ -219,7 +219,7 @@ def test_a_node_of_an_earlier_release_needs_an_upgrade_and_not_another_disk() ->
     assert ["upgrade" in text and "node b needs Btrfs" not in text for text in troubles(cluster)] == [True]
 
 
-@pytest.mark.parametrize(("lost", "remedy"), [("c", "covey trash ls"), ("b", "once it is removed")])
+@pytest.mark.parametrize(("lost", "remedy"), [("c", "no other copy is known"), ("b", "once it is removed")])
 def test_a_loss_before_the_first_copy_is_complete_has_a_remedy(lost: str, remedy: str) -> None:
     cluster = StandbyCluster("bc")
     cluster.errors["whole"] = Unavailable("cut off")

@@ -328,7 +328,7 @@ def test_if_the_standby_is_lost_too_each_service_gets_a_step_that_works(cluster:
     cluster.equal_at.clear()
     bare, web = cluster.recover().switches
     assert bare.skipped.endswith("has no known backup (covey service start --empty bare)")
-    assert web.skipped.endswith("(covey backup restore web.1)")
+    assert web.skipped.endswith(f"(covey backup restore {cluster.series()[0].id})")
 
 
 def test_the_standby_of_a_lost_volume_is_removed_only_by_force(cluster: SwitchingCluster) -> None:

@@ -81,7 +81,7 @@ def recover(host: Host, name: str, replaced: tuple[str, ...], yes: bool, planned
 def confirm_plan(plan: RecoveryPlan, *, yes: bool, planned: bool) -> bool:
     """Show a plan, and ask on a terminal. Returns whether it is to be carried out."""
     echo(plan_text(plan, time.time_ns()))
-    print_warnings(switch_warnings(plan))
+    print_warnings([*switch_warnings(plan), *(text for each in plan.steps for text in each.warnings)])
     if planned:
         echo("This is only a plan; nothing was changed.")
         return False

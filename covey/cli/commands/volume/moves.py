@@ -21,7 +21,7 @@ from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.volume_moves import StandbyNotUpdated, VolumeMover
 from covey.client.volumes import NodeVolume, find_volumes, volume_from
-from covey.derived.copy_state import OLD, CopyState, copy_state
+from covey.derived.copy_state import INCOMPLETE, OLD, CopyState, copy_state
 from covey.errors import CoveyError, FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, location_id
@@ -64,7 +64,7 @@ async def read_disks(channel: Channel, nodes: Iterable[Node]) -> dict[str, Disk]
     for node, answer in found.answers:
         locations = await ClusterClient(channel).list_volume_locations(node_id=node.id)
         with_data = set(answer.volumes.used) - {
-            each.name for each in locations if copy_state(each) is CopyState.LEFTOVER
+            each.name for each in locations if copy_state(each) in INCOMPLETE
         }
         volumes = {each.name: volume_from(each, node) for each in answer.volumes.volumes}
         disks[node.id] = Disk(node, volumes, answer.volumes.free_bytes, with_data)

@@ -1,0 +1,114 @@
+"""Says how to get data back, from the list of its copies.
+
+The texts may be stored in a task's status, so they have the moments of copies, not their ages.
+"""
+
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from covey.model.backups import moment_text
+from covey.model.missing_data import REPLACE_MEMBER
+from covey.model.objects import Node, VolumeLocation
+from covey.model.specs import ServiceSpec
+from covey.model.states import NodeState
+from covey.model.stored_objects import StoredObjects
+from covey.model.volume_doubts import NodeNames
+
+from .known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
+from .lost_data import is_member, loss_of, recover_command, services_needing, shard_advice
+
+_WAYS_MAX = 3
+
+
+def copy_name(copy: KnownCopy) -> str:
+    """Name a copy by its place and its moment."""
+    moment = moment_text(copy.at_ns) if copy.at_ns else "an unknown moment"
+    if copy.kind in BACKUP_KINDS:
+        name = f"the backup of {moment}"
+    elif copy.kind == CopyKind.STANDBY:
+        name = f"the standby on {copy.place}"
+    elif copy.kind == CopyKind.TRASH:
+        name = f"the copy of {moment} in the trash of node {copy.place}"
+    else:
+        name = f"the copy of {moment} on node {copy.place}"
+    return f"{name}, whose data was removed or replaced" if copy.is_removed else name
+
+
+def way_back(copy: KnownCopy) -> str:
+    """Say how to go on with a copy."""
+    verb = {CopyKind.STANDBY: "switch to", CopyKind.OLD: "use"}.get(CopyKind(copy.kind), "restore")
+    text = f"{verb} {copy_name(copy)} ({copy.command})"
+    return f"{text} once it can be reached ({copy.obstacle})" if copy.obstacle else text
+
+
+def ways_among(copies: Sequence[KnownCopy]) -> str:
+    """Say how to go on with the best of these copies; empty if there are none.
+
+    It names them down to the first that can be reached. Pinned ones may have writes that all others lack, so they
+    are named in any case.
+    """
+    named = list[KnownCopy]()
+    for each in copies:
+        if all(other.obstacle for other in named) or (each.is_pinned and not each.is_removed):
+            named.append(each)
+    return ", or ".join(map(way_back, named[:_WAYS_MAX]))
+
+
+def survivors(known: KnownCopies, copy: VolumeLocation) -> list[KnownCopy]:
+    """List the other copies of data that is out of reach, the best first. One command takes its standby or backups."""
+    view, node = known.view, known.view.get(Node, copy.node_id)
+    services = services_needing(view, copy)
+    command, is_down = "", node is not None and node.status.state is NodeState.DOWN
+    if services and is_down:
+        command = recover_command(view, copy.node_id, services[0])
+    elif services and copy.lost:
+        command = f"covey service recover {services[0]}"
+    return [
+        replace(each, command=command)
+        if command and each.kind in BACKUP_KINDS and each.owner_id == copy.id and not each.obstacle
+        else each
+        for each in known.beside(copy)
+        if not (is_down and each.node_id == copy.node_id)  # that returns only together with the copy
+        and not (each.kind == CopyKind.OLD and each.node_id == copy.restored_on)
+    ]
+
+
+def ways_back(known: KnownCopies, copy: VolumeLocation) -> str:
+    """Say how to go on if a copy is lost; empty if there is no other."""
+    return ways_among(survivors(known, copy))
+
+
+def restore_advice(view: StoredObjects, spec: ServiceSpec, copy: VolumeLocation) -> str:
+    """Say how a service gets its data back if a copy is lost; empty if there is no other copy, and no backups."""
+    others = survivors(KnownCopies(view), copy)
+    slot = next((each.slot for each in copy.claims if each.service == spec.name), 0)
+    loss = loss_of(view, Node(id=copy.node_id), slot, [copy])
+    if is_member(spec) and all(each.kind != CopyKind.STANDBY for each in others):
+        return shard_advice(spec.name, loss) + REPLACE_MEMBER
+    if others or not loss.series:
+        return ways_among(others)
+    return f"restore a backup, if one was made ({recover_command(view, copy.node_id, spec.name)})"
+
+
+def newer_warnings(others: Iterable[KnownCopy], taken: str, at_ns: int) -> list[str]:
+    """Name the copies that may be newer than the one that a recovery has `taken`, which is of the moment `at_ns`."""
+    return [
+        f"volume {each.volume} has a copy that {'is' if each.at_ns else 'may be'} newer than {taken}"
+        f"{', but may be inconsistent' if each.is_doubtful else ''}; to go on with that instead, {way_back(each)}"
+        for each in others
+        if each.latest_ns > at_ns and not each.is_removed
+    ]
+
+
+def gone_back_words(known: KnownCopies, copy: VolumeLocation) -> tuple[str, str]:
+    """Say that a copy has gone back in time, and how to go on with either copy."""
+    names = NodeNames(known.view.all(Node))
+    cause = (
+        f"volume {copy.name} on node {names.shown(copy.node_id)} has older files than before, as after the return of an "
+        "old disk; it gets no new standby or backup until you choose a copy"
+    )
+    stay = f"keep its present files (covey volume use {copy.name} --node {names.typed(copy.node_id)})"
+    if not (newer := ways_back(known, copy)):
+        return cause, f"no other copy is known; mount the right disk if you have it, and {stay}"
+    return cause, f"{newer}, or {stay}; the other copy stays in the trash until you delete it"

@@ -1,0 +1,81 @@
+"""Finds the changes that pass over the best copy of a volume's data, or take it out of the cluster."""
+
+from collections.abc import Iterator, Sequence
+
+from covey.derived.known_copies import CopyKind, KnownCopies, KnownCopy, is_out_of_reach
+from covey.derived.lost_data import services_needing
+from covey.model.objects import BackupSeries, Node, Service, SpareCopy, VolumeLocation
+from covey.model.risks import Risk, RiskKind
+from covey.model.volumes import depends_on_node, local_mounts, volume_name
+from manager.store.draft import Draft
+from manager.store.view import BY_NODE, BY_VOLUME, View
+from manager.volumes.awaited_backups import awaited_backups
+from manager.volumes.held_files import SlotHistory
+from manager.volumes.spares import current_copies
+from manager.volumes.standbys import has_standby
+
+from . import texts
+from .forecast import Forecast
+
+
+def empty_start_risks(
+    before: View, after: View, service: Service, reported: Sequence[Risk]
+) -> Iterator[Risk]:
+    """Yield the volumes that a change has a service begin, although a trash or a backup has their data."""
+    forecast, earlier = Forecast(after, service), before.get(Service, service.id)
+    has_spares = any(not each.is_removed for each in after.all(SpareCopy))
+    if not has_spares and not any(each.has_ended and not each.is_removed for each in after.all(BackupSeries)):
+        return
+    if forecast.spec.mode.kind.everywhere or forecast.may_lose_node:
+        return
+    history, known = SlotHistory(before, service.name, earlier), KnownCopies(after)
+    told = {each.volume for each in awaited_backups(after)}
+    if earlier is not None and not earlier.stopped:
+        told.update(_volumes(Forecast(before, earlier), history))
+    for name, path in _volumes(forecast, history).items():
+        copies = after.find(VolumeLocation, BY_VOLUME, name)
+        is_new = not (current_copies(after, name) or any(each.shared for each in copies))
+        if not is_new or name in told or any(each.path == path for each in reported):
+            continue
+        if better := [each for each in known.of_volume(name) if not each.is_removed]:
+            text = texts.empty_beside_copies(service.name, path, name, better)
+            yield Risk(RiskKind.NO_FILES, service.name, (), path, text)
+
+
+def _volumes(forecast: Forecast, history: SlotHistory) -> dict[str, str]:
+    """Map the volumes that the slots of a service will have to their paths."""
+    mounts = [each for each in local_mounts(forecast.spec) if not depends_on_node(each)]
+    tasks = [forecast.task(slot) for slot in forecast.all_slots(history)] if mounts else []
+    return {
+        volume_name(mount, forecast.spec, task, Node()): mount.target for task in tasks for mount in mounts
+    }
+
+
+def removed_node_risks(draft: Draft) -> Iterator[Risk]:
+    """Yield what the removal of a node does to data that no service's own risk covers."""
+    changes = draft.changes()
+    for node in (each.before for each in changes if isinstance(each.before, Node) and each.after is None):
+        before, after = KnownCopies(draft.base), KnownCopies(draft)
+        for copy in draft.base.find(VolumeLocation, BY_NODE, node.id):
+            is_idle = copy.claims and not (copy.restored_on or services_needing(draft.base, copy))
+            if is_idle and has_standby(draft.base, copy):
+                left = [each for each in after.of_volume(copy.name) if each.kind != CopyKind.CURRENT]
+                text = texts.standby_left(draft.base, copy, before.writer_of(copy), left)
+                yield Risk(RiskKind.NO_FILES, "", (), "", text)
+        for name, best in _last_copies(before, node.id).items():
+            yield Risk(RiskKind.OLDER_FILES, "", (), "", texts.last_copy_leaves(name, best))
+
+
+def _last_copies(known: KnownCopies, node_id: str) -> dict[str, KnownCopy]:
+    """Find the copies on a node that are the best of data which is out of reach, or that are pinned for such data."""
+    view, found = known.view, dict[str, KnownCopy]()
+    for copy in view.all(VolumeLocation):
+        if copy.claims and copy.used and copy.node_id != node_id and is_out_of_reach(view, copy):
+            best = next((each for each in known.beside(copy) if not each.is_removed), None)
+            if best is not None and best.node_id == node_id and not copy.restored_on:
+                found[copy.name] = best
+    for spare in (each for each in view.all(SpareCopy) if each.node_id == node_id and each.pinned_for):
+        found.setdefault(
+            spare.name, next(each for each in known.of_volume(spare.name) if each.id == spare.id)
+        )
+    return found

@@ -1,0 +1,110 @@
+"""Chooses between standbys and backups for a recovery, and names the copies that are newer than its choice. Pure."""
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import NamedTuple
+
+from covey.derived.copy_advice import newer_warnings, survivors
+from covey.derived.known_copies import CopyKind, KnownCopies, KnownCopy
+from covey.derived.recovery_plan import RecoveryStep, RecoverySwitch
+from covey.model.backups import SeriesEntry
+from covey.model.objects import BackupSeries, Service, VolumeLocation, location_id
+from covey.model.standbys import standby_id
+from manager.backups.sources import database_volumes
+from manager.store.view import BY_NAME, View
+
+
+class PlannedRestore(NamedTuple):
+    """A step, and the volumes that get their data by it."""
+
+    step: RecoveryStep
+    volumes: Collection[str]
+
+
+def newest_series(view: View, series: Sequence[SeriesEntry]) -> list[SeriesEntry]:
+    """Select what one restore takes of a slot's series. Some may have ended, or be of the service's earlier name.
+
+    They are those of one service, and the newest for each volume. Partial backups come with their dump.
+    """
+
+    def newest_ns(each: SeriesEntry) -> int:
+        known = view.get(BackupSeries, each.name) if each.unreadable else None
+        return max((*(backup.at_ns for backup in each.backups), known.good_at_ns if known else 0))
+
+    groups = dict[tuple[str, str], tuple[list[SeriesEntry], set[str]]]()
+    parts = [each for each in series if each.backups and each.backups[-1].partial]
+    for each in sorted((e for e in series if e not in parts), key=lambda e: -newest_ns(e)):
+        chosen, covered = groups.setdefault((each.source.service, each.source.place), ([], set()))
+        if covered.isdisjoint(lineages := each.source.lineage.split("+")):
+            chosen.append(each)
+            covered.update(lineages)
+    if not groups:
+        return parts
+    chosen, _ = max(groups.values(), key=lambda group: (len(group[1]), min(map(newest_ns, group[0]))))
+    beside = {name for each in chosen for backup in each.backups[-1:] for name in backup.beside}
+    return [each for each in series if each in chosen or (each in parts and each.name in beside)]
+
+
+def volumes_from_backups(view: View, switch: RecoverySwitch, restores: Iterable[PlannedRestore]) -> set[str]:
+    """Name the volumes of a switch that are to get their backups instead, because those are newer.
+
+    A restore is taken whole or not at all, and a database gets all its volumes from one source.
+    """
+    move = switch.move
+    standby = KnownCopy(kind=CopyKind.STANDBY, at_ns=move.equal_at_ns)
+    databases = [
+        volumes.intersection(move.volumes) for volumes in _databases(view, move.from_node_id, move.volumes)
+    ]
+    found = set[str]()
+    for step, volumes in restores if move.equal_at_ns else ():
+        series = (view.get(BackupSeries, each.partition(":")[0]) for each in step.backups)
+        backup = KnownCopy(
+            at_ns=step.backup_at_ns, is_doubtful=any(each and each.is_doubtful for each in series)
+        )
+        splits_database = any(
+            not each.isdisjoint(volumes) and not each.issubset(volumes) for each in databases
+        )
+        if not step.skipped and backup.outranks(standby) and not splits_database:
+            found.update(volumes)
+    return found.intersection(move.volumes)
+
+
+def _databases(view: View, node_id: str, names: Iterable[str]) -> list[set[str]]:
+    """List the volumes of each database server that claims one of these on a node."""
+    copies = filter(None, (view.get(VolumeLocation, location_id(node_id, name)) for name in names))
+    slots = {(claim.service, claim.slot) for copy in copies for claim in copy.claims}
+    return [
+        database_volumes(view, each, slot)
+        for name, slot in slots
+        for each in view.find(Service, BY_NAME, name)
+    ]
+
+
+def others_of(known: KnownCopies, node_id: str, name: str) -> list[KnownCopy]:
+    """List what else there is of the data that a volume had on a node, which may have been removed."""
+    if (copy := known.view.get(VolumeLocation, location_id(node_id, name))) is not None and copy.claims:
+        return survivors(known, copy)
+    return [
+        each for each in known.of_volume(name) if each.kind != CopyKind.CURRENT and each.node_id != node_id
+    ]
+
+
+def switch_warnings(known: KnownCopies, switch: RecoverySwitch) -> list[str]:
+    """Name the copies that are newer than the standbys of a switch."""
+    move, found = switch.move, list[str]()
+    for name in () if switch.skipped else move.volumes:
+        source = known.view.get(VolumeLocation, location_id(move.from_node_id, name))
+        others = (
+            e for e in (known.beside(source) if source else ()) if e.id != standby_id(move.from_node_id, name)
+        )
+        found += newer_warnings(others, "its standby", move.equal_at_ns)
+    return found
+
+
+def restore_warnings(known: KnownCopies, node_id: str, restore: PlannedRestore) -> list[str]:
+    """Name the copies that are newer than the backups of a step."""
+    step, found = restore.step, list[str]()
+    taken = {each.partition(":")[0] for each in step.backups}
+    for name in () if step.skipped else sorted(restore.volumes):
+        others = (each for each in others_of(known, node_id, name) if each.id not in taken)
+        found += newer_warnings(others, "its backup", step.backup_at_ns)
+    return found

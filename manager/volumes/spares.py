@@ -1,0 +1,196 @@
+"""Keeps the records of former standbys and of nodes' trash, and pins what must survive (`SpareCopy`).
+
+A pin names the files that are out of reach. It ends when those are back, or while they are missing and a better copy can
+be reached. Once their slot has gone on from something older, only the user ends it, by restoring or deleting the entry.
+"""
+
+import re
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.derived.known_copies import BACKUP_KINDS, KnownCopies, KnownCopy, files_of, is_out_of_reach
+from covey.feature_level import KNOWN_COPIES, cluster_level
+from covey.model.assignments import ReportedTrash, TrashReport
+from covey.model.objects import BackupSeries, Cluster, Retirement, SpareCopy, VolumeLocation, location_id
+from covey.model.standbys import is_complete, standby_id
+from covey.model.volume_doubts import copies_to_follow
+from covey.model.volumes import is_volume_name
+from covey.trash.entries import UNSENT_CAUSE, entry_id
+from manager.store.draft import Draft
+from manager.store.view import BY_NODE, BY_VOLUME, View
+
+from . import copies
+
+_ENTRY_ID = re.compile("[0-9a-f]{12}")
+_UNKNOWN_FILES = "unknown"  # the node has a pin that the store lacks, as after a restore of the cluster
+
+
+def can_store(view: View) -> bool:
+    """Tell whether all managers know spare copies and ended series."""
+    return cluster_level(view.all(Cluster)) >= KNOWN_COPIES.level
+
+
+def current_copies(view: View, name: str) -> list[VolumeLocation]:
+    """List the current copies of a volume. Separate replicas have several."""
+    return copies_to_follow(view.find(VolumeLocation, BY_VOLUME, name))
+
+
+# --- former standbys ---
+
+
+def set_aside(draft: Draft, row: VolumeLocation, equal_at_ns: int = 0) -> None:
+    """Record a standby that ends or gets another node. `equal_at_ns` may be more exact than the stored time."""
+    if row.standby is not None and is_complete(row) and can_store(draft):
+        id = entry_id(f"{row.id} {row.node_id} {row.meta.version}")
+        spare = SpareCopy(location_id(row.node_id, id), name=row.name, node_id=row.node_id, entry_id=id)
+        source_id = location_id(row.standby.source_node_id, row.name)
+        files_ns = equal_at_ns or row.standby.equal_at_ns
+        draft.put(replace(spare, files_ns=files_ns, is_standby=True, source_id=source_id))
+
+
+def _end_standby(draft: Draft, copy: VolumeLocation) -> None:
+    if (row := draft.get(VolumeLocation, standby_id(copy.node_id, copy.name))) is not None:
+        set_aside(draft, row)
+        copies.delete(draft, row)
+
+
+def former_standbys(view: View) -> list[SpareCopy]:
+    """List those that are not in the trash yet, the newest first."""
+    return sorted((each for each in view.all(SpareCopy) if each.is_standby), key=lambda each: -each.files_ns)
+
+
+def awaits_successor(view: View, spare: SpareCopy) -> bool:
+    """Tell whether a former standby has to stay on its node, because the next one is not complete."""
+    source = view.get(VolumeLocation, spare.source_id)
+    row = source and view.get(VolumeLocation, standby_id(source.node_id, source.name))
+    return row is not None and not is_complete(row)
+
+
+# --- pins ---
+
+
+def keep_survivors(draft: Draft, copy: VolumeLocation) -> None:
+    """Keep the best that is left of a copy which is about to be given up, although nobody has removed its data."""
+    if not can_store(draft):
+        return
+    _end_standby(draft, copy)
+    pin_survivors(draft, copy, is_final=True)
+    for spare in draft.find(SpareCopy, BY_VOLUME, copy.name):
+        if spare.source_id == copy.id:
+            draft.put(replace(spare, source_id=""))
+
+
+def pin_survivors(draft: Draft, copy: VolumeLocation, *, is_final: bool = False) -> None:
+    """Pin what may be the best surviving copy of one that is out of reach, and release what is not.
+
+    `is_final`: nothing will look at `copy` again, so old copies that are yet to go to the trash are marked, too.
+    """
+    old = draft.find(VolumeLocation, BY_VOLUME, copy.name) if is_final else ()
+    retired = {e.id: e for e in old if e.retirement is not None and not e.retirement.unsent_since_ns}
+    if not retired and all(each.is_removed for each in draft.find(SpareCopy, BY_VOLUME, copy.name)):
+        return
+    known, files = KnownCopies(draft).beside(copy), files_of(copy)
+    for each in known:
+        is_needed = not each.is_removed and not any(_stands_for(other, each) for other in known)
+        if (spare := draft.get(SpareCopy, each.id)) is not None and spare.pinned_for in ("", files):
+            draft.put(replace(spare, pinned_for=files if is_needed else ""))
+        elif each.id in retired and is_needed:
+            draft.put(copies.retired(retired[each.id], Retirement(each.latest_ns)))
+
+
+def _stands_for(better: KnownCopy, other: KnownCopy) -> bool:
+    return not better.obstacle and better.outranks(other)
+
+
+def update_pins(draft: Draft) -> None:
+    """Release the pins whose data is back, and set those for all data that is out of reach."""
+    names = set[str]()
+    for spare in list(draft.all(SpareCopy)):
+        copy = spare.pinned_for and draft.get(VolumeLocation, spare.pinned_for.partition(" ")[0])
+        if copy and files_of(copy) == spare.pinned_for and not is_out_of_reach(draft, copy):
+            draft.put(replace(spare, pinned_for=""))
+        if not spare.is_removed:
+            names.add(spare.name)
+    for name in sorted(names):
+        for each in current_copies(draft, name):
+            if each.used and is_out_of_reach(draft, each):
+                pin_survivors(draft, each)
+
+
+# --- what nodes report ---
+
+
+def record_trash(draft: Draft, node_id: str, report: TrashReport, now_ns: int) -> Iterator[int]:
+    """Update the records of a node's trash, and yield 1 for each that has changed."""
+    # Ids and names become parts of commands that people are told to type.
+    valid = (each for each in report.entries if _ENTRY_ID.fullmatch(each.id) and is_volume_name(each.name))
+    entries = dict(list({each.id: each for each in valid}.items())[: limits.trash_reported_max])
+    for spare in draft.find(SpareCopy, BY_NODE, node_id):
+        if spare.entry_id not in entries and not spare.is_standby:
+            draft.delete(SpareCopy, spare.id)
+            yield 1
+    for entry in entries.values():
+        known = draft.get(SpareCopy, location_id(node_id, entry.id))
+        spare = known if known and not known.is_standby else _first_seen(draft, node_id, entry, known, now_ns)
+        if (spare := replace(spare, is_pinned=entry.is_pinned, is_permanent=entry.is_permanent)) != known:
+            draft.put(spare)
+            yield 1
+
+
+def _first_seen(
+    view: View, node_id: str, entry: ReportedTrash, known: SpareCopy | None, now_ns: int
+) -> SpareCopy:
+    """Describe a new entry. The managers have given a moment to all that they put there; the rest is the user's doing."""
+    if known is None:
+        lost = (each for each in current_copies(view, entry.name) if is_out_of_reach(view, each))
+        known = SpareCopy(
+            location_id(node_id, entry.id),
+            name=entry.name,
+            node_id=node_id,
+            entry_id=entry.id,
+            is_removed=not (entry.files_ns or entry.cause == UNSENT_CAUSE),
+            pinned_for=next(map(files_of, lost), _UNKNOWN_FILES) if entry.is_pinned else "",
+        )
+    files_ns, removed_ns = (max(0, min(ns, now_ns or ns)) for ns in (entry.files_ns, entry.removed_ns))
+    return replace(known, is_standby=False, files_ns=files_ns, removed_ns=removed_ns)
+
+
+def was_removed(copy: VolumeLocation, report: TrashReport | None) -> bool:
+    """Tell whether a user has removed a volume that its node no longer has. Without a `report`, that is assumed."""
+    return (
+        report is None
+        or copy.name in report.removed
+        or any((each.name, each.created_ns) == (copy.name, copy.created_ns) for each in report.entries)
+    )
+
+
+def note_removed(draft: Draft, copy: VolumeLocation) -> None:
+    """Record that a user has removed a current copy. What else there is of its data stays listed, and may expire."""
+    if not can_store(draft):
+        return
+    _end_standby(draft, copy)
+    has_series = any(copy.name in (each.source.volume, *each.volumes) for each in draft.all(BackupSeries))
+    if not has_series and all(each.is_removed for each in draft.find(SpareCopy, BY_VOLUME, copy.name)):
+        return  # a prune may remove thousands
+    for each in KnownCopies(draft).beside(copy):
+        if each.kind in BACKUP_KINDS and (series := draft.get(BackupSeries, each.id)) is not None:
+            draft.put(replace(series, is_removed=True))
+        elif (spare := draft.get(SpareCopy, each.id)) is not None and not spare.pinned_for:
+            draft.put(replace(spare, is_removed=True, source_id=""))
+
+
+def note_gone_back(draft: Draft, copy: VolumeLocation, *, was_checked: bool = False) -> None:
+    """Record that a copy has older files than before. If it `was_checked`, backups may have been made of those."""
+    draft.put(copies.found_gone_back(copy))
+    row = draft.get(VolumeLocation, standby_id(copy.node_id, copy.name))
+    for series in list(draft.all(BackupSeries)) if was_checked and copy.lineage else ():
+        if copy.lineage in series.source.lineage.split("+") and is_complete(row):
+            draft.put(replace(series, is_doubtful=True))
+
+
+def forget_spares(draft: Draft, node_id: str) -> None:
+    """Delete the records of a node that is removed."""
+    for spare in draft.find(SpareCopy, BY_NODE, node_id):
+        draft.delete(SpareCopy, spare.id)
