@@ -152,7 +152,10 @@ class NodeVolumes(Protocol):
         ...
 
     async def accept_files(self, name: str) -> None:
-        """Take the files that were copied to a lost volume as its data. Raises `FailedPrecondition` if there are none."""
+        """Take the present files of a volume as its newest data, if it is lost or has gone back in time.
+
+        Raises `FailedPrecondition` if a lost volume has none.
+        """
         ...
 
     def uses(self, name: str) -> int:

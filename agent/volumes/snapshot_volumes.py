@@ -1,4 +1,4 @@
-"""Adds to `CopyingVolumes` what snapshots need of volumes: to be subvolumes, and an identity of their data.
+"""Adds to `CopyingVolumes` what snapshots need of volumes: to be subvolumes, an identity of their data, and stamps.
 
 Only `NAME/data` becomes a subvolume, so that snapshots have neither the record nor the stage of a restore.
 """
@@ -174,6 +174,25 @@ class SnapshotVolumes(CopyingVolumes):
                 return found
         return None
 
+    # --- stamps ---
+
+    async def has_gone_back(self, name: str, sent_ns: int) -> bool:
+        """Tell whether a volume's stamp is below one that was sent. Raises `NotFound` and `VolumeLost`."""
+
+        def compare() -> bool:
+            self._records.require_data(name)
+            if (volume := self._records.read(name)) is None:
+                raise NotFound(f"volume {name} has no files on this node yet")
+            self._records.stamps.note_sent(name, sent_ns)
+            return self._records.stamps.read(self.data(name).parent, volume) < sent_ns
+
+        await self._resume(name)
+        return await self._change(compare)
+
+    async def stamp_to_send(self, name: str) -> int:
+        """See `VolumeRecords.stamp_to_send`."""
+        return await self._change(partial(self._records.stamp_to_send, name))
+
     # --- promotion ---
 
     def record(self, name: str) -> VolumeRecord | None:
@@ -193,6 +212,7 @@ class SnapshotVolumes(CopyingVolumes):
             _write_id(data, note.data_id, is_promoted=True)
 
         await self._resume(name)
+        self._records.stamps.note_sent(name, note.stamp_ns)  # the source's clock may be ahead
         with self._as_busy(name, "promoted"):
             await self._change(partial(self._records.create_filled, VolumeRecord(name, note.labels), fill))
 

@@ -94,7 +94,7 @@ class Standbys:
                     found.has_volume, found.volume_created_ns = True, volume.created_ns
                 if (standby := standbys.get(name)) is not None:
                     found.snapshot_id, found.equal_at_ns = standby.snapshot_id, standby.equal_at_ns
-                    found.source_node_id = standby.source_node_id
+                    found.source_node_id, found.stamp_ns = standby.source_node_id, standby.note.stamp_ns
                     found.promoted = self._volumes.is_promoted(name, standby.note.data_id)
                 yield found
 
@@ -106,6 +106,10 @@ class Standbys:
     async def take(self, request: pb.TakeSnapshot) -> pb.TakenSnapshot:
         """See `TakeSnapshot`."""
         names = _some(request.names)
+        _check_names(names)
+        compared = names if request.only_check else [name for name in names if name in request.sent_ns]
+        if (gone_back := await self._gone_back(compared, request.sent_ns)) or request.only_check:
+            return pb.TakenSnapshot(gone_back=gone_back)
         await self._check(names)
         await self._require_room()
         with _disk_errors():
@@ -115,6 +119,20 @@ class Standbys:
             await asyncio.to_thread(subvolumes.flush, self._volumes.directory)
             async with self._changing:
                 return await uncancelled(self._take(names, {each.name: each for each in request.standbys}))
+
+    async def _gone_back(self, names: Sequence[str], sent_ns: Mapping[str, int]) -> Sequence[str]:
+        """Select the volumes that have gone back in time. The error of one does not hide that of another."""
+        found, errors = list[str](), list[CoveyError]()
+        for name in names:
+            try:
+                with _disk_errors():
+                    if await self._volumes.has_gone_back(name, sent_ns.get(name, 0)):
+                        found.append(name)
+            except CoveyError as error:
+                errors.append(error)
+        if errors and not found:
+            raise errors[0]
+        return found
 
     async def _take(self, names: Sequence[str], there: Mapping[str, pb.HeldStandby]) -> pb.TakenSnapshot:
         notes = {name: await self._volumes.identify(name) for name in names}
@@ -143,13 +161,13 @@ class Standbys:
         finally:
             for folder in folders.values():
                 await asyncio.to_thread(delete_folder, folder)
-        volumes = (
-            pb.SnapshotVolume(
-                name=n, snapshot_id=id, parent_id=parents[n], data_id=e.data_id, labels=e.labels
+        taken = pb.TakenSnapshot(id=id)
+        for name, note in notes.items():
+            volume = taken.volumes.add(
+                name=name, snapshot_id=id, parent_id=parents[name], data_id=note.data_id, labels=note.labels
             )
-            for n, e in notes.items()
-        )
-        return pb.TakenSnapshot(id=id, volumes=volumes)
+            volume.stamp_ns = await self._volumes.stamp_to_send(name)
+        return taken
 
     def _choose_parent(self, name: str, note: SnapshotNote, there: pb.HeldStandby) -> str:
         """Find the newest snapshot of this data that both nodes hold, and delete those that are of no use."""
@@ -211,7 +229,8 @@ class Standbys:
 
         def add() -> None:
             if id not in self._folders.held(name):  # a repeated call must not touch the standby
-                self._folders.add(folders[0], name, id, SnapshotNote(volume.data_id, dict(volume.labels)))
+                note = SnapshotNote(volume.data_id, dict(volume.labels), volume.stamp_ns)
+                self._folders.add(folders[0], name, id, note)
 
         def end() -> None:
             for each in folders:
@@ -414,12 +433,7 @@ class Standbys:
     # --- all calls ---
 
     async def _check(self, names: Collection[str], *ids: str) -> None:
-        """Names and ids become paths."""
-        if bad := [
-            *(each for each in names if not is_volume_name(each)),
-            *(e for e in ids if not _ID.fullmatch(e)),
-        ]:
-            raise InvalidArgument(f"{bad[0]!r} is not the name of a volume or the id of a snapshot")
+        _check_names(names, *ids)
         if fault := await self.fault():
             raise FailedPrecondition(fault)
         if not self._is_open:  # the disk may come after the agent has started
@@ -481,6 +495,12 @@ def snapshot_fault(volumes: Path) -> str:
     if missing := HostMounts().find_missing(volumes):
         return missing[1]
     return "" if find_program("btrfs") else "standby copies need the package btrfs-progs; install it"
+
+
+def _check_names(names: Collection[str], *ids: str) -> None:
+    """Names and ids become paths."""
+    if bad := [*(e for e in names if not is_volume_name(e)), *(e for e in ids if not _ID.fullmatch(e))]:
+        raise InvalidArgument(f"{bad[0]!r} is not the name of a volume or the id of a snapshot")
 
 
 def _some(names: Collection[str]) -> Sequence[str]:

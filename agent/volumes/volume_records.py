@@ -54,7 +54,8 @@ from .io.volume_files import STAGE
 from .node_trash import Disposal
 from .node_volumes import User, VolumeLost, VolumeRecord, is_named
 from .used_volumes import UsedVolumes
-from .volumes import UNFILLED, UNWRITTEN, Volumes
+from .volume_stamps import VolumeStamps
+from .volumes import DATA_ID, UNFILLED, UNWRITTEN, Volumes
 
 _FILE = "volume.json"
 _log = logging.getLogger(__name__)
@@ -70,6 +71,7 @@ class VolumeRecords:
         self._volumes = volumes
         self.directory = directory
         self._used = UsedVolumes(directory.with_name("agent") / "volumes")
+        self.stamps = VolumeStamps(directory.with_name("agent") / "stamps")
         self._lost = set[str]()  # as last reported
         self._seen = set[str]()  # those whose directory this process has noted, or an adopted container has
         self._lock = threading.Lock()
@@ -284,15 +286,29 @@ class VolumeRecords:
     def accept_files(self, name: str) -> None:
         """See `NodeVolumes.accept_files`."""
         with self._lock:
-            if (volume := self.read(name)) is None or not self._is_lost(name, volume):
+            if (volume := self.read(name)) is None:
                 return
-            if not self._has_files(name):
+            if (is_lost := self._is_lost(name, volume)) and not self._has_files(name):
                 raise FailedPrecondition(
                     f"volume {name} has no files in {self._volumes.named(name)}; copy them there first, or start "
                     "without them (covey service start --empty SERVICE)"
                 )
             self._write(self._directory_of(name), volume)
-            self._remember(name, volume, mounted_types())
+            files.remove(
+                self._directory_of(name) / DATA_ID
+            )  # so the trash gets the standby, which may be newer
+            self.stamps.advance(self._directory_of(name), volume)
+            if is_lost:
+                self._remember(name, volume, mounted_types())
+
+    def stamp_to_send(self, name: str) -> int:
+        """Give a volume a new stamp after its snapshot. Reports stay as they are."""
+        with self.while_open(name):
+            if (volume := self.read(name)) is None:
+                raise NotFound(f"volume {name} has just been removed on this node")
+            if not (self._directory_of(name) / _FILE).exists():  # `created_ns` would change with each stamp
+                self._write(self._directory_of(name), volume)
+            return self.stamps.advance_to_send(self._directory_of(name), volume)
 
     def require_data(self, name: str) -> None:
         """Raise `VolumeLost` if a volume is lost."""
@@ -336,7 +352,7 @@ class VolumeRecords:
             return volume
         emptied = replace(volume, used=False, emptied_ns=max(time.time_ns(), volume.emptied_ns + 1))
         emptied = replace(emptied, generation_ns=self._next_generation(name, volume))
-        self._write(self._directory_of(name), emptied)
+        self._write(self._directory_of(name), emptied, has_new_files=True)
         (self._directory_of(name) / UNFILLED).touch()
         self._used.forget(name)
         _log.warning("volume %s is empty now: %s has vanished", name, self._volumes.named(name))
@@ -379,7 +395,9 @@ class VolumeRecords:
                         volume, used=True, restored_ns=max(time.time_ns(), volume.restored_ns + 1)
                     )
                     volume = self._remember(name, volume, mounted_types())
-                self._write(self._directory_of(name), replace(volume, restoring=False))
+                self._write(
+                    self._directory_of(name), replace(volume, restoring=False), has_new_files=completed
+                )
 
     def relabel(self, name: str, labels: Mapping[str, str]) -> None:
         """Note that a volume has received the files of another node or of the trash, and give it their labels."""
@@ -388,6 +406,7 @@ class VolumeRecords:
                 moved = replace(volume, labels=dict(labels))
                 if moved != volume:
                     self._write(self._directory_of(name), moved)
+                self.stamps.advance(self._directory_of(name), moved)
                 self._remember(name, moved, mounted_types())
 
     def free_bytes(self) -> int:
@@ -551,14 +570,16 @@ class VolumeRecords:
             fill(fresh / "data")
         elif not volume.options:
             (fresh / UNFILLED).touch()
-        self._write(fresh, made)
+        self._write(fresh, made, has_new_files=True)
         os.rename(fresh, self._directory_of(made.name))
         self.events.append(("create", made.name, ""))
         sync_directory(self.directory)
         return made
 
-    def _write(self, directory: Path, volume: VolumeRecord) -> None:
+    def _write(self, directory: Path, volume: VolumeRecord, *, has_new_files: bool = False) -> None:
         directory.mkdir(mode=0o711, parents=True, exist_ok=True)  # that of a lost volume may be gone
+        if has_new_files:
+            self.stamps.keep_ahead(directory, volume)
         # The file must keep the private mode that `write_atomic` gives it, because options may have passwords.
         write_atomic(directory / _FILE, msgspec.json.encode(volume))
         self.changes += 1

@@ -30,10 +30,14 @@ _NOTE = "snapshot.json"
 
 
 class SnapshotNote(msgspec.Struct, frozen=True):
-    """What a snapshot has of its volume besides the files. See `SnapshotVolume` in standbys.proto."""
+    """What a snapshot has of its volume besides the files. See `SnapshotVolume` in standbys.proto.
+
+    Only a received one has `stamp_ns`, since the source makes that after the snapshot.
+    """
 
     data_id: str
     labels: dict[str, str] = {}
+    stamp_ns: int = 0
 
 
 class CommittedSnapshot(msgspec.Struct, frozen=True):
