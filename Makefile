@@ -99,6 +99,7 @@ sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} standbys
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 50 + 1)) $${COVEY_SIM_FIRST:-1} containers
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 50 + 1)) $${COVEY_SIM_FIRST:-1} releases
+	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 50 + 1)) $${COVEY_SIM_FIRST:-1} networks
 
 everything: setup client-programs  ## all tests but nightly, vm and bench (as root, on an idle machine); resumes; MINUTES=n limits a call
 	@$(LONG_RUN) everything

@@ -170,6 +170,7 @@ CLUSTER_IMAGES = Feature(
 FIXED_ADDRESSES = _feature(
     Endpoint, "standby", "fixed addresses and gateway priorities", FeatureScope.ALL_NODES
 )
+RESERVATIONS = _feature(Node, "network_reservation", "the removal of networks while a node is down")
 LAST_ADDRESSES = _feature(
     VolumeClaim, "addresses", "the last addresses of replicas", FeatureScope.MANAGERS | FeatureScope.NODE
 )

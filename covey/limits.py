@@ -278,6 +278,7 @@ revisions_kept_per_service = 10
 releases_kept_per_stack = 20  # and as many changes of images
 update_monitor_margin_ms = 1_000  # a monitor period is longer than the delay between two slots by this much
 orphan_after_ms = 24 * 3_600 * 1_000
+reservation_margin_ms = 30_000  # a node that is back keeps its reserved VNIs and addresses at least this long
 plan_steps_max = 5_000  # steps listed in one plan
 store_copy_work_s = 20.0  # for a plan or an explanation, which then stops where it is; below `rpc_timeout_s`
 store_copy_wait_s = 5.0  # for another plan or explanation to finish

@@ -505,7 +505,10 @@ class ClusterClient:
         return found
 
     async def watch_service(self, service_id: str) -> AsyncGenerator[Progress, None]:
-        """Yield the service and its tasks now and after every change, until the service is removed."""
+        """Yield the service and its tasks now and after every change, until the service is removed.
+
+        Its tasks on nodes that are down are not waited for. The last moment has them.
+        """
         request = pb.WatchServiceRequest(service_id=service_id)
         async with aclosing(self._channel.stream(ControlService.watch_service, request)) as answers:
             async for answer in answers:

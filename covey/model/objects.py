@@ -356,6 +356,17 @@ class NodeReboot(Part, frozen=True):
     of_all_hosts: bool = False
 
 
+class NetworkReservation(Part, frozen=True):
+    """The VNIs and addresses that a node may still use, although it has no endpoints for them any more.
+
+    They were taken from it while it was down. `stop_ns` is the longest time that one of its orphaned tasks takes to stop.
+    """
+
+    vnis: tuple[int, ...] = ()
+    addresses: tuple[str, ...] = ()
+    stop_ns: int = 0
+
+
 class Node(Part, frozen=True):
     """A node. `role` is the one in its certificate, `spec.role` the one that people want.
 
@@ -374,6 +385,7 @@ class Node(Part, frozen=True):
     troubles_began_ns: Annotated[dict[str, int], Option(since=4)] = {}
     """By the leader's clock; see `covey.model.node_troubles`."""
     reboot: Annotated[NodeReboot | None, Option(since=7)] = None
+    network_reservation: Annotated[NetworkReservation | None, Option(since=8)] = None
 
 
 class VirtualIp(Part, frozen=True):

@@ -346,7 +346,7 @@ class NodeHost(_message.Message):
     def __init__(self, address: _Optional[str] = ..., boot_id: _Optional[str] = ...) -> None: ...
 
 class Node(_message.Message):
-    __slots__ = ("id", "meta", "spec", "description", "status", "role", "certificate_expires_at_ns", "certificate_begins_at_ns", "troubles_began_ns", "reboot")
+    __slots__ = ("id", "meta", "spec", "description", "status", "role", "certificate_expires_at_ns", "certificate_begins_at_ns", "troubles_began_ns", "reboot", "network_reservation")
     class TroublesBeganNsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -364,6 +364,7 @@ class Node(_message.Message):
     CERTIFICATE_BEGINS_AT_NS_FIELD_NUMBER: _ClassVar[int]
     TROUBLES_BEGAN_NS_FIELD_NUMBER: _ClassVar[int]
     REBOOT_FIELD_NUMBER: _ClassVar[int]
+    NETWORK_RESERVATION_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: _specs_pb2.NodeSpec
@@ -374,7 +375,18 @@ class Node(_message.Message):
     certificate_begins_at_ns: int
     troubles_began_ns: _containers.ScalarMap[str, int]
     reboot: NodeReboot
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., certificate_expires_at_ns: _Optional[int] = ..., certificate_begins_at_ns: _Optional[int] = ..., troubles_began_ns: _Optional[_Mapping[str, int]] = ..., reboot: _Optional[_Union[NodeReboot, _Mapping]] = ...) -> None: ...
+    network_reservation: NetworkReservation
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., certificate_expires_at_ns: _Optional[int] = ..., certificate_begins_at_ns: _Optional[int] = ..., troubles_began_ns: _Optional[_Mapping[str, int]] = ..., reboot: _Optional[_Union[NodeReboot, _Mapping]] = ..., network_reservation: _Optional[_Union[NetworkReservation, _Mapping]] = ...) -> None: ...
+
+class NetworkReservation(_message.Message):
+    __slots__ = ("vnis", "addresses", "stop_ns")
+    VNIS_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    STOP_NS_FIELD_NUMBER: _ClassVar[int]
+    vnis: _containers.RepeatedScalarFieldContainer[int]
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    stop_ns: int
+    def __init__(self, vnis: _Optional[_Iterable[int]] = ..., addresses: _Optional[_Iterable[str]] = ..., stop_ns: _Optional[int] = ...) -> None: ...
 
 class NodeReboot(_message.Message):
     __slots__ = ("availability", "boot_id", "serving", "of_all_hosts")

@@ -17,7 +17,7 @@ from covey.model.history import previous_revision
 from covey.model.names import container_id, container_name, node_name, task_name
 from covey.model.objects import Network, Node, Revision, Service, StoredFile, Task
 from covey.model.service_counts import count_tasks
-from covey.model.states import FileKind, TaskState
+from covey.model.states import FileKind, NodeState, TaskState
 
 from ..read_model import StateTables, TablesView
 from .docker_request import TRUE, DockerRequest
@@ -127,6 +127,9 @@ def _is_wanted(request: DockerRequest, filters: DockerFilters, task: Task) -> bo
     service = request.tables.service.get(task.service_id)
     if revision is None or service is None or revision.spec.one_off is not None:
         return False
+    node = request.tables.node.get(task.node_id) if service.pending_delete else None
+    if node is not None and node.status.state is NodeState.DOWN:
+        return False  # `docker stack rm --detach=false` waits for all that are listed
     if "_up-to-date" in filters:
         current = request.revision_of(service)
         if current.restart_generation != revision.restart_generation:

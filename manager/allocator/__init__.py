@@ -17,6 +17,7 @@ task that cannot have them is PENDING too, says why, and is `blocked` until some
 | `addresses` | the pools of all networks, and who has which address |
 | `ports` | published ports |
 | `endpoints` | the endpoints of a task, from its creation to its end |
+| `reservations` | the VNIs and addresses that a node which is down may still use |
 | `last_addresses` | the addresses that a member of a clustered service gets again |
 | `address_claims`, `standby` | whether a service may have a fixed address; which of its tasks holds it |
 

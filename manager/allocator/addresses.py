@@ -3,8 +3,9 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from covey.model.addressing import number_of
+from covey.model.addressing import addresses_of, number_of
 from covey.model.fixed_addresses import AddressKey, fixed_numbers, kept_free
+from covey.model.names import node_name
 from covey.model.objects import Endpoint, Network, Node, Revision, Service, Subnet, VolumeLocation
 
 from .pool import Pool, pools_of
@@ -28,6 +29,7 @@ class AddressPools:
         self._preferred = Counter[int]()  # the numbers that members last had, on whichever network
         self._newest: dict[str, tuple[int, int]] = {}
         self._nodes: dict[str, Node] = {}
+        self._reserved: dict[str, frozenset[str]] = {}  # by node; automatic addresses leave them out
         # The nodes' own IPv4 addresses as numbers; computed lazily, because only macvlan networks need them.
         self._numbers_of_nodes: set[int] | None = None
 
@@ -105,12 +107,28 @@ class AddressPools:
         return sorted(id for id in self._holders.get(key[0], ()) if key in self._held[id])
 
     def observe_node(self, id: str, node: Node | None) -> None:
-        """Take note of a node's own address: a macvlan network may be on the same LAN, and must not give it to a task."""
+        """Take note of a node's reserved addresses, and of its own: a macvlan network may be on the same LAN."""
         self._numbers_of_nodes = None
+        if node is not None and node.network_reservation is not None:
+            self._reserved[id] = frozenset(node.network_reservation.addresses)
+        else:
+            self._reserved.pop(id, None)
         if node is not None:
             self._nodes[id] = node
         else:
             self._nodes.pop(id, None)
+
+    def reserving_node(self, key: AddressKey) -> str:
+        """Name a node that may still use an address without having an endpoint for it; empty if there is none."""
+        given = addresses_of(self._subnets.get(key[0], ()), key[1]) if self._reserved else ()
+        ids = (id for id, reserved in self._reserved.items() if not reserved.isdisjoint(given))
+        return min((node_name(self._nodes[id]) for id in ids), default="")
+
+    def reserving_nodes(self, network_id: str) -> list[str]:
+        """Name the nodes that have reserved addresses which a network could give otherwise."""
+        numbers = {number_of(address) for reserved in self._reserved.values() for address in reserved}
+        keys = ((network_id, number) for number in numbers)
+        return sorted({self.reserving_node(key) for key in keys if self.is_free(key)} - {""})
 
     def _taken_by_nodes(self) -> set[int]:
         if self._numbers_of_nodes is None:
@@ -144,16 +162,18 @@ class AddressPools:
     def take(self, network_id: str, *, on_lan: bool = False) -> int | None:
         """Find the next free number of a network; None if all are in use. The caller observes who has it.
 
-        Fixed addresses are skipped, and with `on_lan` those of the nodes. The last address of a member is taken only
-        if no other is free.
+        Fixed and reserved addresses are skipped, and with `on_lan` those of the nodes. The last address of a member is
+        taken only if no other is free.
         """
         excluded = self._taken_by_nodes() if on_lan else ()
+        reserved = sum(map(len, self._reserved.values()))
         last_resort = None
         for pool in self._pools[network_id]:
-            for _ in range(len(excluded) + len(self._fixed) + len(self._preferred) + 1):
+            for _ in range(len(excluded) + len(self._fixed) + len(self._preferred) + reserved + 1):
                 if (number := pool.take()) is None:
                     break
-                if number not in excluded and (network_id, number) not in self._fixed:
+                key = network_id, number
+                if not (number in excluded or key in self._fixed or (reserved and self.reserving_node(key))):
                     if number not in self._preferred:
                         return number
                     last_resort = number

@@ -103,9 +103,7 @@ class Allocator:
             elif kind is Network:
                 self._observe_network(change.id, after)
             elif kind is Node:
-                self._addresses.observe_node(change.id, after if isinstance(after, Node) else None)
-                if before is None or after is None:
-                    self._dirty_nodes.add(change.id)
+                self._observe_node(change.id, before, after)
             elif kind is VolumeLocation:
                 self._addresses.observe_location(
                     change.id, after if isinstance(after, VolumeLocation) else None
@@ -113,6 +111,18 @@ class Allocator:
             elif kind is Cluster:
                 self._dirty_networks = self._retry_blocked = True
                 self._dirty_services.update(self._one_offs.values())  # the feature level decides their ports
+
+    def _observe_node(self, id: str, before: object, after: object) -> None:
+        node = after if isinstance(after, Node) else None
+        self._addresses.observe_node(id, node)
+        if before is None or node is None:
+            self._dirty_nodes.add(id)
+        if (
+            isinstance(before, Node)
+            and before.network_reservation
+            and (node is None or not node.network_reservation)
+        ):
+            self._dirty_networks = self._retry_blocked = True
 
     def _observe_task(self, before: object, after: object) -> None:
         if not isinstance(after, Task):

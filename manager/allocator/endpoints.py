@@ -9,6 +9,7 @@ from covey.ids import new_id
 from covey.model import predefined
 from covey.model.addressing import addresses_of
 from covey.model.fixed_addresses import fixed_numbers
+from covey.model.names import listed
 from covey.model.network_options import LAN_DRIVERS
 from covey.model.objects import Endpoint, Network, Revision, Task
 from covey.model.routes import uses_ingress
@@ -20,6 +21,7 @@ from manager.store.view import BY_TASK, View
 from . import last_addresses
 from .addresses import AddressPools
 from .pool import numbered_subnets
+from .reservations import reserve
 
 
 def overlay_ids(spec: ServiceSpec) -> list[str]:
@@ -71,6 +73,8 @@ def follow_networks(draft: Draft, addresses: AddressPools, task: Task, ingress_i
         if each.network_id not in wanted
         or fixed.get(each.network_id, None if each.standby else each.number) != each.number
     ]
+    if (node := reserve(draft, task.node_id, left)) is not None:
+        addresses.observe_node(node.id, node)
     for endpoint in left:
         draft.delete(Endpoint, endpoint.id)
         addresses.observe_endpoint(endpoint.id, None)
@@ -158,6 +162,8 @@ def take_address(
     if number is None:
         subnets = ", ".join(subnet.ip_range or subnet.cidr for subnet in numbered_subnets(network.subnets))
         remedy = "remove some tasks or services from it, or use a network with a larger subnet"
+        if nodes := addresses.reserving_nodes(network_id):
+            remedy = f"bring back or remove {listed(nodes)}, for which some are reserved, or {remedy}"
         why = f"all addresses of {subnets} are in use; {remedy}"
         return f"network {network.spec.name}: {why}", 0, ()
     return "", number, addresses_of(network.subnets, number)

@@ -10,7 +10,8 @@ if the wait would not end, it is replaced by a task with another one. Its contai
 from msgspec.structs import replace
 
 from covey.model.fixed_addresses import fixed_numbers
-from covey.model.objects import Endpoint, Node, Revision, Task
+from covey.model.network_options import LAN_DRIVERS
+from covey.model.objects import Endpoint, Network, Node, Revision, Task
 from covey.model.reasons import TaskReason, with_error
 from covey.model.states import NodeState, SilenceState, TaskState
 from covey.model.volumes import has_members
@@ -94,6 +95,16 @@ class StandbyEndpoints:
             name = name_of_node(view, node.id)
             remedy = f"start {name} again; if it is off, shorten --data-wait or remove the node"
             return f"{text} on node {name} (down); hint: {remedy}"
+        name = self._addresses.reserving_node((endpoint.network_id, endpoint.number))
+        if (
+            name
+            and (network := view.get(Network, endpoint.network_id))
+            and network.spec.driver in LAN_DRIVERS
+        ):
+            return (
+                f"waits for its address {endpoint.addresses[0]}, which an earlier task may still use on node {name}; "
+                f"hint: it is free soon after {name} is back; if {name} is off for good, remove it"
+            )
         return ""
 
 

@@ -11,6 +11,7 @@ from covey import limits
 from covey.errors import InvalidArgument, Refused, ResourceExhausted
 from covey.model import network_options
 from covey.model.addressing import DEFAULT_POOLS, IPNetwork, ipv6_pools, is_ipv6
+from covey.model.names import node_name
 from covey.model.objects import Cluster, Network, Node, Subnet
 from covey.model.specs import IpamConfig, NetworkSpec
 
@@ -50,11 +51,19 @@ class Ranges:
 
 
 class InUse:
-    """The VNIs and subnets that networks have, and the addresses of nodes. It is read once for many new networks."""
+    """The VNIs and subnets that networks have, and the addresses and VNIs of nodes. It is read once for many networks."""
 
     def __init__(self, networks: Iterable[Network] = (), nodes: Iterable[Node] = ()) -> None:
+        nodes = list(nodes)
         self.vnis: dict[int, str] = {}
         """The names of networks by their VNIs."""
+        self.reserved_vnis = {
+            vni: node_name(node)
+            for node in nodes
+            if node.network_reservation
+            for vni in node.network_reservation.vnis
+        }
+        """The names of nodes by the VNIs that they may still use."""
         self.subnets: list[tuple[str, str]] = []
         """Each with the name of its network."""
         self._ranges = {4: Ranges(), 6: Ranges()}
@@ -116,13 +125,18 @@ def next_vni(used: Collection[int]) -> int:
 
 
 def vni_for(network: Network, in_use: InUse) -> int:
-    """Return the VNI that was asked for, or the next one; raises `Refused` if another network has it."""
+    """Return the VNI that was asked for, or the next one; raises `Refused` if it is in use."""
     wanted = network_options.vni(network.spec.options)
     if not wanted:
-        return next_vni(in_use.vnis)
+        return next_vni(in_use.vnis.keys() | in_use.reserved_vnis.keys())
     if wanted in in_use.vnis:
         raise InvalidArgument(
             f"opt vni: {wanted} is in use by network {in_use.vnis[wanted]}; choose another one, or leave it out"
+        )
+    if node := in_use.reserved_vnis.get(wanted):
+        raise InvalidArgument(
+            f"opt vni: node {node} may still use {wanted} for a removed network; choose another one, leave it out, "
+            f"or wait until {node} is back and has cleaned up, or is removed"
         )
     return wanted
 

@@ -204,7 +204,10 @@ def _endpoints(view: View) -> Iterator[str]:
         # The endpoints of a one-off task follow a change of its networks one commit later.
         if revision is not None and revision.spec.one_off is None and occupies_node(task):
             has = sorted(endpoint.network_id for endpoint in view.find(Endpoint, BY_TASK, task.id))
-            if has != sorted(network_ids(revision.spec, ingress_id)):
+            wanted = network_ids(revision.spec, ingress_id)
+            if not task.desired_state.wants_up:  # networks may have been removed while its node was down
+                wanted = [id for id in wanted if id in has or (id != ingress_id and view.get(Network, id))]
+            if has != sorted(wanted):
                 yield f"task {task.id} has endpoints on {has}, not on the networks of its revision"
 
 

@@ -1,5 +1,10 @@
-"""Removing services and networks: first everything that belongs to them ends, then they are deleted."""
+"""Removing services and networks: first everything that belongs to them ends, then they are deleted.
 
+A node that is down keeps nobody waiting. A service stays until that node has reported, but has given up its name and
+ports. A network is deleted, and what the node may still use of it is reserved (`manager.allocator.reservations`).
+"""
+
+from collections import defaultdict
 from collections.abc import Iterable
 
 from msgspec.structs import replace
@@ -8,6 +13,7 @@ from covey.model.canaries import revision_ids_in_force
 from covey.model.objects import Endpoint, Network, Revision, Service, Task
 from covey.model.routes import uses_ingress
 from covey.model.states import TaskState
+from manager.allocator.reservations import can_reserve, down_node, reserve
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NETWORK, BY_SERVICE, View
 
@@ -31,6 +37,8 @@ def remove_service(plan: PlanContext, service: Service, tasks: Iterable[Task]) -
         else:
             remain = True
     if remain:
+        if service.ports and awaits_only_down_nodes(plan.draft, service):
+            _release_named_ports(plan.draft, service)
         return False
     for revision in plan.draft.find(Revision, BY_SERVICE, service.id):
         plan.draft.delete(Revision, revision.id)
@@ -38,8 +46,26 @@ def remove_service(plan: PlanContext, service: Service, tasks: Iterable[Task]) -
     return True
 
 
+def awaits_only_down_nodes(view: View, service: Service) -> bool:
+    """Tell whether a service is being removed, and all tasks that it has left are on nodes that are down."""
+    tasks = view.find(Task, BY_SERVICE, service.id) if service.pending_delete else ()
+    return bool(tasks) and all(_stops_on_down_node(view, task) for task in tasks)
+
+
+def _stops_on_down_node(view: View, task: Task | None) -> bool:
+    return task is not None and not task.desired_state.wants_up and down_node(view, task.node_id) is not None
+
+
+def _release_named_ports(draft: Draft, service: Service) -> None:
+    """Let others have the ports that the revisions name. The numbers of the rest are stored nowhere else."""
+    revisions = draft.find(Revision, BY_SERVICE, service.id)
+    named = {port for revision in revisions for port in revision.spec.endpoint.ports}
+    if named.intersection(service.ports):
+        draft.put(replace(service, ports=tuple(port for port in service.ports if port not in named)))
+
+
 def finish_network_removal(draft: Draft, network: Network) -> bool:
-    """Delete a network that is marked for removal once no task is on it; tells whether it needs no further check.
+    """Delete a network that is marked for removal, unless it waits for tasks; tells whether it needs no further check.
 
     A service may have begun to use it at the moment when its removal was accepted. Then the network stays.
     """
@@ -47,10 +73,18 @@ def finish_network_removal(draft: Draft, network: Network) -> bool:
         draft.put(replace(network, pending_delete=False))
         return True
     endpoints = draft.find(Endpoint, BY_NETWORK, network.id)
-    if any(endpoint.task_id for endpoint in endpoints) or draft.find(Service, BY_NETWORK, network.id):
+    tasks = [draft.get(Task, endpoint.task_id) for endpoint in endpoints if endpoint.task_id]
+    if tasks and not (can_reserve(draft) and all(_stops_on_down_node(draft, task) for task in tasks)):
         return False
+    by_node = defaultdict[str, list[Endpoint]](list)
     for endpoint in endpoints:
+        by_node[endpoint.node_id].append(endpoint)
         draft.delete(Endpoint, endpoint.id)
+    for node_id, of_node in by_node.items():
+        reserve(draft, node_id, of_node)
+    for service in draft.find(Service, BY_NETWORK, network.id):
+        kept = tuple(each for each in service.virtual_ips if each.network_id != network.id)
+        draft.put(replace(service, virtual_ips=kept))
     draft.delete(Network, network.id)
     return True
 

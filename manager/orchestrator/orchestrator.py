@@ -26,6 +26,7 @@ from covey.model.objects import (
 from covey.model.reasons import TaskReason
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
+from manager.allocator.reservations import ReservationTimers
 from manager.scheduler.sidecars import owner_service, sidecar_services
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
@@ -104,6 +105,7 @@ class Orchestrator:
         self._drains = drain.DrainDeadlines()
         self._outages = OutageDetector(boot_id_of)
         self._moves = MoveLeases()
+        self._reservations = ReservationTimers()
 
     def observe(self, changes: Iterable[Change]) -> None:
         """Mark the services and nodes that these changes affect."""
@@ -203,9 +205,9 @@ class Orchestrator:
         self._dirty |= dict.fromkeys(sorted(self._waiting.waiting_for(service)))
 
     def _observe_node(self, id: str, before: Object | None, after: Object | None) -> None:
-        self._outages.observe(
-            id, before if isinstance(before, Node) else None, after if isinstance(after, Node) else None
-        )
+        node = after if isinstance(after, Node) else None
+        self._outages.observe(id, before if isinstance(before, Node) else None, node)
+        self._reservations.observe(id, node)
         if isinstance(before, Node) and isinstance(after, Node) and _is_same_for_tasks(before, after):
             return
         keeps = isinstance(after, Node) and after.status.keeps_tasks
@@ -214,7 +216,7 @@ class Orchestrator:
         (self._usable_nodes.add if usable else self._usable_nodes.discard)(id)
         unreachable = isinstance(after, Node) and eviction.is_evictable(after) and is_unreachable(after)
         (self._unreachable_nodes.add if unreachable else self._unreachable_nodes.discard)(id)
-        self._drains.observe(id, after if isinstance(after, Node) else None)
+        self._drains.observe(id, node)
         if isinstance(after, Node) and after.status.state is NodeState.DOWN:
             self._down_since_ms.setdefault(id, None)
         else:
@@ -240,7 +242,8 @@ class Orchestrator:
             for id, since_ms in self._down_since_ms.items()
             if since_ms is not None and id not in self._given_up
         ]
-        return min((*self._due_ms.values(), *orphans, *self._moves.due_ms), default=None)
+        others = (*self._moves.due_ms, *self._reservations.due_ms)
+        return min((*self._due_ms.values(), *orphans, *others), default=None)
 
     def recheck(self, service_id: str, node_id: str = "") -> None:
         """Requeue a service, and the tasks of a node if one is named: a plan for them was refused."""
@@ -255,6 +258,7 @@ class Orchestrator:
         """
         self._give_up_nodes(now_ms)
         self._moves.call_off_expired(draft, now_ms)
+        self._reservations.release_due(draft, now_ms)
         plan = self._plan_context(draft, now_ms, now_ns, objects_max)
         changed_nodes = sorted(self._changed_nodes)
         self._changed_nodes.clear()

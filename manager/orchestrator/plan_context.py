@@ -60,6 +60,8 @@ class PlanContext:
     """Whether all managers can read `Task.lingers`."""
     data_clock: PausingClock = field(default_factory=PausingClock)
     """The clock of data waits. It is paused in a mass silence."""
+    orphaned: list[tuple[Task, Revision]] = field(default_factory=list[tuple[Task, Revision]])
+    """The tasks that this pass has orphaned. It may have deleted them and their revisions too."""
     wake_ms: int | None = None
     revisions: dict[str, Revision] = field(default_factory=dict[str, Revision])  # a cache
     lost_nodes: dict[str, bool] = field(default_factory=lambda: {"": False})  # a cache of `is_lost`
@@ -188,6 +190,7 @@ class PlanContext:
 
     def orphan(self, task: Task) -> Task:
         """End a task whose node is gone for good."""
+        self.orphaned.append((task, self.revision(task.revision_id)))
         last = task.status
         status = TaskStatus(TaskState.ORPHANED, "its node is gone", last.err, self.now_ns, reason=last.reason)
         return self.put(replace(with_stage(self.draft, task, Stage.STOPPED, self.now_ns), status=status))

@@ -16,6 +16,7 @@ from covey.model.quantity import duration_text
 from covey.model.reasons import TaskReason, with_error
 from covey.model.specs import FOREVER_NS
 from covey.model.states import DataState, TaskState
+from manager.allocator.reservations import reserve
 from manager.store.lookup import find_cluster
 from manager.store.view import BY_ADDRESS, BY_TASK
 
@@ -51,7 +52,10 @@ def keeps_address(task: Task) -> bool:
 
 
 def release(plan: PlanContext, service: Service, tracker: ServiceTracker) -> None:
-    """Take their addresses from the silent tasks that are to stop and wait no longer, after all other steps."""
+    """Take their addresses from the silent tasks that are to stop and wait no longer, after all other steps.
+
+    What orphaned tasks still have then is reserved for their nodes, because the allocator deletes their endpoints.
+    """
     for id in tracker.address_silent_since_ms:
         task = plan.draft.get(Task, id)
         if (
@@ -61,6 +65,10 @@ def release(plan: PlanContext, service: Service, tracker: ServiceTracker) -> Non
         ):
             for endpoint in list(_held(plan, id)):
                 plan.draft.put(replace(endpoint, standby=True))
+    while plan.orphaned:
+        orphan, revision = plan.orphaned.pop()
+        stop_ns = revision.spec.task.container.stop_grace_ns + revision.spec.endpoint.drain_ns
+        reserve(plan.draft, orphan.node_id, plan.draft.find(Endpoint, BY_TASK, orphan.id), stop_ns)
 
 
 def _held(plan: PlanContext, task_id: str) -> Iterator[Endpoint]:

@@ -3,13 +3,13 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from tests.sim import canaries, file_requests, requests, volume_requests
+from tests.sim import canaries, file_requests, networks, requests, volume_requests
 from tests.sim.client import Client
 
 if TYPE_CHECKING:
     from tests.sim.faults import Faults
 
-ORCHESTRATION = ("rollout", "drain", "jobs", "secrets", "data", "automatic")
+ORCHESTRATION = ("rollout", "drain", "jobs", "secrets", "data", "automatic", "networks")
 WITH_AGENTS = ("cluster", "operator", *ORCHESTRATION)
 
 Request = Callable[[Client], None]
@@ -68,6 +68,7 @@ _REQUESTS: dict[str, tuple[tuple[int, Request], ...]] = {
         (2, requests.change_availability),
         (1, requests.change_label),
     ),
+    "networks": ((3, networks.deploy), (2, networks.remove), (1, requests.restart)),
     "automatic": (
         (5, requests.create),
         (2, requests.create_job),
@@ -100,7 +101,7 @@ def configure_orchestration(faults: "Faults") -> None:
     faults.managers, faults.role_change_weight = 3, 0
     faults.duration_ms, faults.interval_ms = rng.choice((15_000, 30_000)), rng.choice((1500, 3000))
     faults.request_interval_ms, faults.services_max = (200.0, 3_000.0), 4
-    if profile in ("secrets", "data"):
+    if profile in ("secrets", "data", "networks"):
         faults.request_interval_ms = (50.0, 1_000.0)  # so that many requests arrive during rollouts
     if profile == "automatic":  # what services do by themselves takes time
         faults.duration_ms, faults.interval_ms, faults.request_interval_ms = 40_000, 4_000, (500.0, 6_000.0)
@@ -118,6 +119,13 @@ def configure_orchestration(faults: "Faults") -> None:
         "jobs": [*leaders, faults.crash_node, faults.partition_agent],
         "secrets": [*leaders, *nodes],
         "data": [*nodes, *partitions[:5], faults.crash, faults.transfer_leadership],
+        "networks": [
+            *partitions[:4] * 2,
+            faults.crash_node,
+            faults.restart_agent,
+            faults.crash,
+            faults.crash,
+        ],
         "automatic": [*leaders, *nodes, *partitions[:2]],
     }
     faults.kinds = mixed[profile] + [faults.heal] * 3 + [faults.kill_conmon, faults.skew_clock]

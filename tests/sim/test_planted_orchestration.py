@@ -17,6 +17,7 @@ from covey.model.lingering import Linger, linger_of
 from covey.model.objects import Revision, Service, Task
 from covey.model.specs import ServiceMode, UpdateConfig
 from covey.model.states import EndpointState, TaskState, UpdateOrder
+from manager.allocator.addresses import AddressPools
 from manager.control.files import changes
 from manager.dispatcher.sessions import Sessions
 from manager.orchestrator import drain, eviction, hand_over, jobs, restart, revisions, rollout
@@ -259,6 +260,27 @@ def start_all_replicas_at_once(patch: pytest.MonkeyPatch) -> None:
     patch.setattr("manager.scheduler.data_placement.starting_replica", lambda group, node_id: None)
 
 
+def reuse_reserved_vnis(patch: pytest.MonkeyPatch) -> None:
+    """A removed network's VNI is free at once."""
+    patch.setattr("manager.orchestrator.deletion.reserve", lambda draft, node_id, endpoints: None)
+
+
+def reuse_reserved_addresses(patch: pytest.MonkeyPatch) -> None:
+    """The addresses of orphaned tasks are free at once."""
+    patch.setattr(AddressPools, "reserving_node", lambda self, key: "")
+
+
+def end_reservations_at_once(patch: pytest.MonkeyPatch) -> None:
+    """A node counts as clean as soon as it is back."""
+    patch.setattr("covey.limits.reservation_margin_ms", -(10**9))
+    patch.setattr("manager.allocator.reservations._is_stopping", lambda task: False)
+
+
+def wait_for_down_nodes(patch: pytest.MonkeyPatch) -> None:
+    """A network is not removed before all nodes have reported."""
+    patch.setattr("manager.orchestrator.deletion.can_reserve", lambda view: False)
+
+
 PLANTS: list[tuple[Plant, str, str]] = [
     (start_before_the_old_task_ends, "rollout", "still runs on"),
     (ignore_replicas_per_node, "drain", "and at most"),
@@ -294,6 +316,10 @@ PLANTS: list[tuple[Plant, str, str]] = [
     (ignore_volumes, "data", "rows of"),
     (never_wait_for_data, "data", "nobody allowed it"),
     (start_beside_removed_tasks, "data", "both have volume"),
+    (reuse_reserved_vnis, "networks", "gets VNI"),
+    (reuse_reserved_addresses, "networks", r"gets 10\."),
+    (end_reservations_at_once, "networks", "still uses"),
+    (wait_for_down_nodes, "networks", "waits for nodes that are down"),
 ]
 
 

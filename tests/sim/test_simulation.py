@@ -32,6 +32,11 @@ def test_invariants_hold_under_faults(first: int) -> None:
     assert run_seeds(first, _RUNS_PER_TEST) == []
 
 
+@pytest.mark.usefixtures("silence")
+def test_nothing_that_a_silent_node_uses_is_given_again() -> None:
+    assert run_seeds(1, 2, "networks") == []
+
+
 @pytest.mark.parametrize("seed", [2, in_campaign(3), in_campaign(5)])
 def test_a_seed_gives_the_same_run_again(seed: int) -> None:
     runs = []

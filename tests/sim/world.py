@@ -49,6 +49,7 @@ from tests.sim.logs import LogChecker
 from tests.sim.manager import Manager
 from tests.sim.members import MemberChecker
 from tests.sim.network import Network as Net
+from tests.sim.networks import ORPHAN_AFTER_MS, NetworkChecker
 from tests.sim.profiles import ORCHESTRATION, WITH_AGENTS, requests_of
 from tests.sim.rebalancing import AFTER_NS, RebalanceChecker
 from tests.sim.rollouts import RolloutChecker
@@ -76,7 +77,7 @@ class World:
         self.autoscaling, self.schedules = Autoscaling(self), ScheduleChecker(self)
         self.canaries, self.rebalancing = CanaryChecker(self), RebalanceChecker(self)
         self.volumes = VolumeChecker(self)
-        self.members = MemberChecker(self)
+        self.members, self.networks = MemberChecker(self), NetworkChecker(self)
         self.registers = [Register() for _ in range(REGISTERS)]
         self.faults = Faults(self)
         self.trace: Callable[[str], None] = lambda text: None  # set by `transcript`
@@ -157,6 +158,8 @@ class World:
             if self.faults.short_terms:
                 patch.setattr("manager.raft.replication.RAFT_APPEND_BYTES_MAX", 1)
                 patch.setattr("manager.raft.progress.RAFT_INFLIGHT_MESSAGES_MAX", 1)
+            if self.profile == "networks" and self.seed % 2:
+                patch.setattr("covey.limits.orphan_after_ms", ORPHAN_AFTER_MS)
             self._run()
 
     def start(self) -> None:
@@ -297,6 +300,7 @@ class World:
         if self.profile in WITH_AGENTS and self.history.committed(commit, tables, self.clock.now_ms):
             read = self.rollouts.committed(commit, tables)
             self.members.committed(commit, read)
+            self.networks.committed(commit, tables)
             self.lingering.committed(commit, tables)
             self.autoscaling.committed(commit)
             self.schedules.committed(commit, tables)

@@ -12,15 +12,18 @@ from covey.client.views import NetworkDetail
 from covey.errors import NotFound
 from covey.gotemplate import Template
 from covey.model import predefined
+from covey.model.names import node_name
 from covey.model.objects import Network
 from covey.model.quantity import counted, plural
+from covey.model.states import NodeState
 from covey.parse.addresses import address, aux_address, subnet
 from covey.parse.pairs import key_value
 from covey.wording import networks as show
 from covey.wording import text
+from covey.wording.down_nodes import down_warning
 
 from .. import option_headings
-from ..app import as_usage_error, for_each, print_notes, run
+from ..app import as_usage_error, for_each, print_notes, print_warnings, run
 from ..docker_compat import DockerCompatGroup
 from ..help_layout import SectionedCommand
 from ..options import (
@@ -294,7 +297,7 @@ def inspect(
 @click.pass_obj
 def rm(host: Host, networks: tuple[str, ...], force: bool) -> None:
     """Remove one or more networks that no service uses. A network with running tasks is removed once they have
-    ended.
+    ended. Nodes that are down are not waited for.
     """
 
     async def work() -> None:
@@ -310,17 +313,23 @@ def rm(host: Host, networks: tuple[str, ...], force: bool) -> None:
                 if detail.network.spec.ingress and not force and not _sure_of_ingress(detail.network):
                     return None
                 await cluster.remove_network(detail.network.id)
-                if tasks := _tasks(detail):
-                    have = plural(len(tasks), "has", "have")
-                    echo(
-                        f"Note: {name} will be removed once {counted(len(tasks), 'task')} on it {have} ended.",
-                        err=True,
-                    )
+                if _tasks(detail):
+                    await _tell_of_tasks(cluster, name, detail)
                 return name
 
             await for_each(networks, remove)
 
     run(work)
+
+
+async def _tell_of_tasks(cluster: ClusterClient, name: str, removed: NetworkDetail) -> None:
+    """Say what becomes of the tasks that were on a network when it was removed."""
+    ids = {each.node_id for each in removed.endpoints if each.task_id}
+    down = (each for each in await cluster.nodes() if each.id in ids and each.status.state is NodeState.DOWN)
+    print_warnings([down_warning(node_name(each), f"a task on {name}") for each in down])
+    if tasks := await _tasks_on(cluster, removed.network):
+        have = plural(tasks, "has", "have")
+        echo(f"Note: {name} will be removed once {counted(tasks, 'task')} on it {have} ended.", err=True)
 
 
 def _sure_of_ingress(item: Network) -> bool:

@@ -15,6 +15,7 @@ from covey.model.objects import Task
 from covey.model.quantity import counted
 from covey.model.reasons import pending_check
 from covey.model.states import SilenceState, TaskState, UpdateState
+from covey.wording.down_nodes import may_still_run
 from covey.wording.tasks import is_global
 from covey.wording.text import enum_text, short
 
@@ -214,16 +215,7 @@ def _assess_stopped(progress: Progress) -> Convergence:
 
 def unconfirmed_stops(progress: Progress) -> list[str]:
     """Name the nodes that are down and had tasks of a stopped service. Nobody waits for these to report."""
-    nodes = {
-        progress.down_nodes[task.node_id]
-        for task in progress.tasks
-        if task.node_id in progress.down_nodes and not task.status.state.terminal
-    }
-    name = progress.detail.service.name
-    return [
-        f"node {node} is down, so {name} may still run there; it stops when {node} is back"
-        for node in sorted(nodes)
-    ]
+    return may_still_run(progress.detail.service.name, progress.tasks, progress.down_nodes)
 
 
 def _problem(

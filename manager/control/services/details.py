@@ -18,6 +18,7 @@ from covey.v1.objects_pb2 import Service as ServiceMessage
 from covey.v1.objects_pb2 import Task as TaskMessage
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
+from covey.wording.down_nodes import may_still_run
 from manager.orchestrator.holds import awaited_promotions
 from manager.orchestrator.wanted_slots import can_run
 from manager.store.lookup import name_of_node
@@ -77,6 +78,11 @@ def is_unplanned(view: View, stable: Revision, tasks: Sequence[Task]) -> bool:
 def down_nodes(view: View) -> dict[str, str]:
     """Return the names of the nodes that are down, by id."""
     return {node.id: node_name(node) for node in view.find(Node, BY_STATE, NodeState.DOWN)}
+
+
+def removal_warnings(view: View, service: Service) -> list[str]:
+    """Name the nodes that are down, and may go on running a service that is removed."""
+    return may_still_run(service.name, view.find(Task, BY_SERVICE, service.id), down_nodes(view))
 
 
 def task_message(view: View, task: Task) -> TaskMessage:

@@ -26,6 +26,7 @@ from manager.control.dryrun.dry_runner import DryRunner, WriteChange
 from manager.control.paging import split_pages
 from manager.control.stacks.makers import check_member
 from manager.control.volumes.empty_start import start_empty
+from manager.orchestrator.deletion import awaits_only_down_nodes
 from manager.releases.records import record_image_changes
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
@@ -301,10 +302,11 @@ class ServiceServer:
     ) -> pb.RemoveServiceResponse:
         service = self._store.get(Service, request.service_id)
         before = [current_revision(self._store, service).spec] if service else []
+        warnings = details.removal_warnings(self._store, service) if service else []
         await self._store.update(
             lambda draft: changes.remove_service(draft, request.service_id, request.precondition)
         )
-        return pb.RemoveServiceResponse(warnings=route_warnings(self._store, before, []))
+        return pb.RemoveServiceResponse(warnings=warnings + route_warnings(self._store, before, []))
 
     # --- reading ---
 
@@ -339,6 +341,9 @@ class ServiceServer:
         try:
             touched, pause_s, lost, is_one_off = True, WATCH_BATCH_MS / 1000, 0, False
             while (service := self._store.get(Service, request.service_id)) is not None:
+                if awaits_only_down_nodes(self._store, service):  # to those who wait, it is gone
+                    yield await self._progress(service)
+                    return
                 if touched:
                     begun_s = time.monotonic()
                     yield (response := await self._progress(service))

@@ -43,6 +43,7 @@ from manager.control.services.changes import (
     requested_spec,
     update_service,
 )
+from manager.control.services.details import removal_warnings
 from manager.control.services.notes import autoscale_note, dependency_warnings, port_warnings
 from manager.control.services.route_notes import route_warnings
 from manager.control.services.sidecars import joining_warnings, sidecar_warnings
@@ -224,6 +225,7 @@ class _StackWriter:
             if name not in self._stack.members:
                 if self._stack.prune:
                     remove_service(self._draft, service.id)
+                    self._warnings += removal_warnings(self._draft, service)
                 action = STACK_ACTION_REMOVE if self._stack.prune else STACK_ACTION_KEEP
                 yield DeployedPart(action, "service", service.id, name)
 

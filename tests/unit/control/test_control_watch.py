@@ -1,13 +1,15 @@
-"""Watching a service through a manager that is cut off ends with an error."""
+"""When the watch of a service ends."""
 
 import asyncio
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Unavailable
-from covey.model.objects import Cluster, Revision, Service
+from covey.model.objects import Cluster, Node, NodeStatus, Revision, Service, Task, TaskStatus
+from covey.model.states import NodeState, TaskState
 from covey.v1 import control_pb2
 from covey.wire.method import Caller, Role
 from manager.control.services.service_server import ServiceServer
@@ -51,6 +53,33 @@ def test_a_watch_ends_if_the_leader_is_lost(monkeypatch: pytest.MonkeyPatch) -> 
             assert not even_more.done()
             even_more.cancel()
             await asyncio.gather(even_more, return_exceptions=True)
+        await store.close()
+
+    asyncio.run(run())
+
+
+def test_the_watch_of_a_removed_service_ends_when_its_last_node_goes_down() -> None:
+    async def run() -> None:
+        store = await Store.start(FakeLog())
+
+        def fill(draft: Draft) -> None:
+            draft.put(Cluster(id="c"))
+            draft.put(Node(id="n", status=NodeStatus(NodeState.READY)))
+            draft.put(Revision(id="r", service_id="s"))
+            draft.put(Service(id="s", name="web", revision_id="r", pending_delete=True))
+            running = TaskStatus(TaskState.RUNNING)
+            task = Task(id="t", service_id="s", revision_id="r", node_id="n", status=running)
+            draft.put(replace(task, desired_state=TaskState.REMOVE))
+
+        await store.update(fill)
+        control = ServiceServer(store, Random(1), _nobody, "")
+        watching = control._watch_service(control_pb2.WatchServiceRequest(service_id="s"), Caller(Role.LOCAL))
+        async with asyncio.timeout(60):
+            assert not (await anext(watching)).down_nodes
+            down = NodeStatus(NodeState.DOWN)
+            await store.update(lambda draft: draft.put(replace(draft.get(Node, "n"), status=down)))
+            (last,) = [each async for each in watching]
+        assert (list(last.down_nodes), [task.id for task in last.tasks]) == (["n"], ["t"])
         await store.close()
 
     asyncio.run(run())

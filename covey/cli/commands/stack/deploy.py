@@ -175,6 +175,7 @@ def deploy_stack(
     if prunes_later and others:
         has_changed = any(step.action is not StackAction.KEEP for step in done.steps)
         pruned = send_stack(host, name, specs, ResolveImages.NEVER, prune=True, continues=has_changed)
+        print_warnings([each for each in pruned.warnings if each not in done.warnings])
         if not quiet:
             echo("\n".join(done_lines(name, pruned)))
     if not quiet:

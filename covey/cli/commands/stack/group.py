@@ -140,7 +140,8 @@ async def services_of(cluster: ClusterClient, name: str) -> Iterable[ServiceDeta
 def rm(host: Host, names: tuple[str, ...], detach: bool, take_over: bool) -> None:
     """Remove one or more stacks: their services, secrets, configs and networks.
 
-    Volumes stay on their nodes, with their data.
+    Volumes stay on their nodes, with their data. A node that is down is not waited for: it stops its tasks
+    when it is back.
     """
     from .remove import remove_stack  # here, because the lists need none of it
 

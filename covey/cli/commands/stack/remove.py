@@ -7,6 +7,7 @@ from functools import partial
 
 from covey import limits
 from covey.cli.app import for_each, print_notes, print_warnings
+from covey.cli.show.service_convergence import unconfirmed_stops
 from covey.cli.undo import preview_removal, undo_note
 from covey.cli.wait_for import stop_target
 from covey.client.cluster import ClusterClient
@@ -27,8 +28,14 @@ async def remove_stack(cluster: ClusterClient, name: str, *, wait: bool) -> bool
     Services go first, because they use the rest. What other services use stays, with an error.
     """
 
+    warned = set[str]()
+
+    def warn(warnings: Sequence[str]) -> None:
+        print_warnings([each for each in warnings if each not in warned])
+        warned.update(warnings)
+
     async def remove_service(service_id: str) -> None:
-        await cluster.remove_service(service_id, warn=print_warnings)
+        await cluster.remove_service(service_id, warn=warn)
         trashed.extend(previews[service_id])
 
     removals = dict[str, Callable[[], Awaitable[None]]]()
@@ -55,29 +62,32 @@ async def remove_stack(cluster: ClusterClient, name: str, *, wait: bool) -> bool
     with undo_note() as trashed:
         await for_each(removals, remove)
     if wait:
-        await _wait_removed(cluster, name, services)
+        warn(await _wait_removed(cluster, name, services))
         await wait_for_networks(cluster, {network.spec.name for network in networks})
     return bool(removals)
 
 
-async def _wait_removed(cluster: ClusterClient, name: str, services: Sequence[ServiceDetail]) -> None:
-    """Wait until the tasks of removed services have ended."""
+async def _wait_removed(cluster: ClusterClient, name: str, services: Sequence[ServiceDetail]) -> list[str]:
+    """Wait until the tasks of removed services have ended. Returns warnings for those on nodes that are down."""
 
-    async def watch(service_id: str) -> None:
+    async def watch(service_id: str) -> list[str]:
+        left = list[str]()
         with suppress(NotFound):
             async with aclosing(cluster.watch_service(service_id)) as moments:
-                async for _ in moments:
-                    pass
+                async for moment in moments:
+                    left = unconfirmed_stops(moment)
+        return left
 
     timeout_s = max((stop_target(item).timeout_s for item in services), default=0)
     try:
         async with asyncio.timeout(timeout_s):
-            await asyncio.gather(*(watch(item.service.id) for item in services))
+            found = await asyncio.gather(*(watch(item.service.id) for item in services))
     except TimeoutError:
         raise FailedPrecondition(
             f"tasks of {name} have not ended after {timeout_s:.0f} s; they end in the background, and `covey node ps` "
             "shows where they are"
         ) from None
+    return [warning for warnings in found for warning in warnings]
 
 
 async def wait_for_networks(cluster: ClusterClient, names: set[str]) -> None:
