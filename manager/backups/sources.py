@@ -6,7 +6,7 @@ from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from covey.backups.dumped_files import ALL_FILES, dumped_files, dumped_mounts, saved_mounts
-from covey.derived.database_servers import database_server
+from covey.derived.database_servers import database_server, writable_mounts
 from covey.derived.serving import is_healthy, serves
 from covey.derived.slot_key import slot_number
 from covey.derived.stable_revision import stable_revision
@@ -249,18 +249,23 @@ def is_doubtful(view: View, item: BackupItem) -> bool:
         return True
     if not item.source.volume or item.without:
         return False
-    for claim in (claim for each in now for claim in each.claims):
-        for service in view.find(Service, BY_NAME, claim.service):
-            if not service.stopped and item.source.volume in database_volumes(view, service, claim.slot):
-                return True
-    return False
+    claims = (claim for each in now for claim in each.claims)
+    slots = ((each, claim.slot) for claim in claims for each in view.find(Service, BY_NAME, claim.service))
+    return any(
+        item.source.volume in database_volumes(view, each, slot) for each, slot in slots if not each.stopped
+    )
 
 
-def database_volumes(view: View, service: Service, slot: int) -> set[str]:
-    """Name the volumes that hold the files of a slot's database server; none if it is no server."""
+def database_volumes(view: View, service: Service, slot: int, *, all_written: bool = False) -> set[str]:
+    """Name the volumes that are known to hold the files of a slot's database server; none if it is no server.
+
+    Its log or a tablespace may be in any other, so `all_written` names each one that it writes to.
+    """
     spec = stable_revision(view, service).spec
-    server = database_server(spec, view.find(Task, BY_SERVICE, service.id))
-    return {volume_name(each, spec, Task(slot=slot), Node()) for each in (server.mounts if server else ())}
+    if (server := database_server(spec, view.find(Task, BY_SERVICE, service.id))) is None:
+        return set()
+    mounts = writable_mounts(spec) if all_written else server.mounts
+    return {volume_name(each, spec, Task(slot=slot), Node()) for each in mounts}
 
 
 def cluster_items(view: View, cluster: Cluster) -> list[BackupItem]:

@@ -73,7 +73,7 @@ def _databases(view: View, node_id: str, names: Iterable[str]) -> list[set[str]]
     copies = filter(None, (view.get(VolumeLocation, location_id(node_id, name)) for name in names))
     slots = {(claim.service, claim.slot) for copy in copies for claim in copy.claims}
     return [
-        database_volumes(view, each, slot)
+        database_volumes(view, each, slot, all_written=True)
         for name, slot in slots
         for each in view.find(Service, BY_NAME, name)
     ]

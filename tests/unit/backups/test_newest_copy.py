@@ -1,0 +1,271 @@
+"""A recovery takes the newest standby or backup, whatever has become of the service that made it."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey import limits
+from covey.derived.known_copies import KnownCopies
+from covey.errors import FailedPrecondition, NotFound
+from covey.model.backups import Backup, SeriesEntry
+from covey.model.objects import BackupSeries
+from covey.model.states import NodeState
+from covey.parse.backup import backup_policy
+from manager.backups.known_series import naming_other_copies
+from manager.volumes import copies
+from manager.volumes.claims import release_outdated
+from manager.volumes.standbys import standby_of
+from tests.support.planners.data_cluster import mount
+from tests.support.planners.problems import problems_of
+from tests.unit.backups.test_recovery_plan import POSTGRES
+from tests.unit.volumes.test_switches import SwitchingCluster
+
+
+class RenamingCluster(SwitchingCluster):
+    def save(self) -> None:
+        """Make all backups a minute later, and list them at the destination."""
+        self.only("a", "b", "c")
+        for _ in range(4):
+            self.saved()
+        made = {each.id: each for each in self.series() if each.good_id}
+        self.listed = [each for each in self.listed if each.name not in made]
+        for each in made.values():
+            backup = Backup(each.good_id, each.good_at_ns, database="" if each.source.volume else "postgres")
+            self.listed.append(SeriesEntry(each.id, each.source, backups=(backup,)))
+
+    def drop(self, service_id: str) -> None:
+        self.remove(service_id)
+        self.run(2)
+        self.begun()
+
+    def kinds(self, name: str) -> list[str]:
+        return [each.kind for each in KnownCopies(self.tables).of_volume(name)]
+
+    def carry_out(self, service: str = "") -> None:
+        plan = self.recover(service)
+        for switch in plan.switches:
+            self.switch(switch.move)
+        for step in (each for each in plan.steps if not each.is_note):
+            self.take(step)
+
+
+@pytest.fixture
+def cluster() -> RenamingCluster:
+    return RenamingCluster()
+
+
+# --- standby or backup ---
+
+
+def test_of_volumes_that_switch_together_one_gets_its_newer_backup_before_its_task_starts(
+    cluster: RenamingCluster,
+) -> None:
+    db = cluster.covered("db", mount("data"), saved=True)
+    worker = cluster.covered("worker", mount("data"), mount("scratch"))
+    cluster.save()
+    cluster.lose()
+    plan = cluster.recover()
+    (switch,), step = plan.switches, plan.steps[0]
+    assert (switch.move.volumes, step.slot, step.node_id, step.skipped) == (("scratch",), "db.1", "b", "")
+    assert "gets its newer backup, so its volumes will be from different moments" in switch.warnings[0]
+    cluster.switch(switch.move)
+    assert (cluster.where(db), cluster.where(worker)) == ([], [])
+    assert cluster.recover().steps[0] == step
+    cluster.take(step)
+    assert (cluster.where(db), cluster.where(worker)) == (["b"], ["b"])
+
+
+def test_the_files_of_a_running_database_never_outrank_its_standby_but_are_named(
+    cluster: RenamingCluster,
+) -> None:
+    cluster.covered("db", POSTGRES, saved=True)
+    cluster.save()
+    cluster.lose()
+    plan = cluster.recover()
+    assert ([each.move.volumes for each in plan.switches], plan.steps) == ([("rows",)], ())
+    (warning,) = plan.switches[0].warnings
+    assert "is newer than its standby, but may be inconsistent" in warning
+    assert cluster.kinds("rows") == ["current", "standby", "backup"]
+
+
+def test_a_database_gets_all_its_volumes_from_one_source(cluster: RenamingCluster) -> None:
+    db = cluster.covered("db", POSTGRES, replace(POSTGRES, source="wal", target="/var/lib/postgresql/wal"))
+    cluster.covered("tool", mount("wal"), saved=True)
+    cluster.stop(db)
+    cluster.run(2)
+    cluster.save()
+    cluster.lose()
+    (switch,) = cluster.recover().switches
+    assert sorted(switch.move.volumes) == ["rows", "wal"]
+    assert "volume wal has a copy that is newer than its standby;" in switch.warnings[0]
+
+
+def test_a_backup_that_is_too_close_to_tell_does_not_outrank_the_standby(cluster: RenamingCluster) -> None:
+    cluster.covered("data", saved=True)
+    cluster.save()
+    cluster.lose()
+    for apart_ns, switches in ((limits.copy_moments_apart_ns, 1), (limits.copy_moments_apart_ns + 1, 0)):
+        cluster.equal_at["data"] = cluster.series()[0].good_at_ns - apart_ns
+        assert len(cluster.recover().switches) == switches
+
+
+def test_a_second_loss_does_not_take_the_mark_from_unsent_writes(cluster: RenamingCluster) -> None:
+    cluster.covered("data")
+    cluster.lose()
+    cluster.carry_out()
+    cluster.set_node("c", NodeState.READY)
+    cluster.send()
+    cluster.set_node("b", NodeState.DOWN)
+    cluster.run(2)
+    (back,) = cluster.recover("data").switches
+    assert "node c still has the old copy of data" in back.skipped
+    with pytest.raises(FailedPrecondition, match="still has the old copy"):
+        cluster.begin_planned(back.move)
+    assert cluster.retirement("data").unsent_since_ns
+
+
+# --- series that have ended ---
+
+
+@pytest.mark.parametrize("when", ["before the loss", "after the loss", "the node is removed"])
+@pytest.mark.parametrize("dump", [{}, {"backup_database": "postgres"}], ids=["files", "dump"])
+def test_a_renamed_service_gets_the_backup_of_its_earlier_name(
+    cluster: RenamingCluster, when: str, dump: dict
+) -> None:
+    old = cluster.add("database", POSTGRES, **dump)
+    cluster.save()
+    if when == "after the loss":
+        cluster.lose()
+    cluster.drop(old)
+    new = cluster.add("postgres", POSTGRES, saved=False)
+    cluster.lose()
+    assert "postgres (backup from " in cluster.problem("node-down:c")
+    if when == "the node is removed":
+        cluster.stop(new)
+        cluster.remove_c()
+    (step,) = cluster.recover().steps
+    assert (step.slot, step.backups) == ("postgres.1", (f"{cluster.listed[0].name}:0123abcd",))
+    cluster.take(step)
+    cluster.stop(new, False)
+    cluster.run(2)
+    assert (cluster.where(new), cluster.recovery().steps) == ([step.node_id], ())
+
+
+def test_the_newest_series_is_taken_when_both_names_have_one(cluster: RenamingCluster) -> None:
+    old = cluster.add("old", mount("data"))
+    cluster.save()
+    cluster.drop(old)
+    cluster.add("new", mount("data"))
+    cluster.save()
+    cluster.lose()
+    (step,) = cluster.recover().steps
+    assert ([each.partition(".")[0] for each in step.backups], step.warnings) == (["new"], ())
+
+
+def test_a_restore_by_the_new_name_names_the_backup_of_the_old_one(cluster: RenamingCluster) -> None:
+    old = cluster.add("old", mount("data"))
+    cluster.save()
+    cluster.drop(old)
+    cluster.add("new", mount("data"), saved=False)
+    named = r"none; for volume data, .* \(covey backup restore old\.1\.data"
+    with pytest.raises(NotFound, match=named), naming_other_copies(cluster.tables, ["new.1"]):
+        raise NotFound("none")
+
+
+def test_a_schedule_that_was_off_knows_its_last_backup_and_raises_no_alarm_meanwhile(
+    cluster: RenamingCluster,
+) -> None:
+    id = cluster.add("data")
+    cluster.save()
+    (before,) = cluster.series()
+    cluster.update(id, lambda spec: replace(spec, backup=None))
+    cluster.run(1)
+    cluster.begun(86_400)
+    assert (cluster.series(), cluster.kinds("data"), problems_of(cluster)) == ([], ["current", "backup"], [])
+    cluster.back_up(id, "@daily")
+    assert [(each.id, each.good_at_ns, each.owed_ns) for each in cluster.series()] == [
+        (before.id, before.good_at_ns, 0)
+    ]
+
+
+def test_the_number_of_ended_series_has_a_bound(
+    cluster: RenamingCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "ended_series_max", 1)
+    for name in ("first", "second"):
+        id = cluster.add(name)
+        cluster.save()
+        cluster.drop(id)
+    assert [each.source.service for each in cluster.tables.all(BackupSeries)] == ["second"]
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_a_deploy_that_begins_empty_names_the_backup_unless_the_user_has_removed_the_data(
+    cluster: RenamingCluster, is_removed: bool
+) -> None:
+    id = cluster.add("data")
+    cluster.save()
+    cluster.drop(id)
+    if is_removed:
+        cluster.remove_volume("c", "data")
+    else:
+        cluster.lose()
+        cluster.remove_c()
+    assert cluster.kinds("data") == ["backup"]
+    risks = cluster.risks_of(lambda: cluster.deploy("data", "", mount("data")))
+    assert [f"(covey backup restore {cluster.listed[0].name})" in each.text for each in risks] == [True] * (
+        not is_removed
+    )
+
+
+# --- old disks ---
+
+
+def test_backups_wait_for_the_check_after_a_boot_and_pause_on_an_old_disk(cluster: RenamingCluster) -> None:
+    id = cluster.covered("data")
+    cluster.update(id, lambda spec: replace(spec, backup=backup_policy("* * * * * keep-last=1")))
+    cluster.run(1)
+    cluster.save()
+    cluster.send(sent_ns=1)
+    assert cluster.begun(60) == []
+    (late,) = cluster.begun(30)
+    assert "has not been compared with its standby" in late.obstacle
+    cluster.finish(late, late.obstacle)
+    cluster.write(lambda draft: draft.put(copies.found_gone_back(cluster.location("c"))))
+    assert ["has older files than before" in each.obstacle for each in cluster.begun(600)] == [True]
+    assert standby_of(cluster.tables, cluster.location("c"))
+
+
+# --- idle claims ---
+
+
+@pytest.mark.parametrize("when", ["before", "after"])
+def test_a_service_that_is_added_again_follows_the_current_copy(cluster: RenamingCluster, when: str) -> None:
+    wiki = cluster.add("wiki", mount("data"))
+    runner = cluster.add("runner", mount("data"), saved=False)
+    cluster.stop(runner)
+    cluster.save()
+    if when == "before":
+        cluster.drop(runner)
+    cluster.lose()
+    cluster.carry_out()
+    if when == "after":
+        cluster.drop(runner)
+        cluster.write(release_outdated)
+    cluster.set_node("c", NodeState.READY)
+    assert cluster.kinds("data") == ["current", "old", "backup"]
+    assert not cluster.risks_of(lambda: cluster.deploy("runner", "", mount("data"), id="again"))
+    cluster.run(2)
+    assert cluster.where("again") == cluster.where(wiki) != ["c"]
+
+
+def test_a_slot_that_was_scaled_away_raises_no_alarm_about_its_outdated_copy(
+    cluster: RenamingCluster,
+) -> None:
+    id = cluster.add("wiki", mount("data"), words="replicas=2")
+    cluster.scale(id, 1)
+    cluster.run(2)
+    cluster.save()
+    cluster.lose()
+    cluster.carry_out()
+    assert (cluster.location("c").superseded, cluster.remove_c()) == (True, [])
+    assert not problems_of(cluster)

@@ -1,0 +1,362 @@
+"""Nothing automatic deletes or overwrites a copy that may be the newest, and an old disk is noticed."""
+
+from copy import deepcopy
+
+import pytest
+from msgspec.structs import replace
+
+from covey import limits
+from covey.derived.known_copies import KnownCopies
+from covey.errors import FailedPrecondition, Unavailable
+from covey.model.conditions import DISK_LOW
+from covey.model.objects import Node, NodeCondition, SpareCopy
+from covey.model.states import NodeState
+from covey.v1 import standbys_pb2 as pb
+from covey.v1.node_calls_pb2 import NodeCallResponse
+from manager.control.node_recovery import find_lost_node, find_lost_service, lost_switches, plan_recovery
+from manager.control.nodes import remove_node
+from manager.control.volumes.empty_start import start_empty
+from manager.standbys.sets import node_fault
+from manager.store.draft import Draft
+from manager.volumes.inventory import write_inventory
+from tests.support.planners.problems import problems_of
+from tests.support.planners.standby_cluster import StandbyCluster
+
+HOUR_S = limits.standby_node_down_ms // 1000
+
+
+class TrashCluster(StandbyCluster):
+    """`db` has the volume `data` on node c, with the row `first`, and its standby on `keeper`."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        for node in self.nodes.values():
+            node.now_ns = self.now_ns
+            node.new_id = lambda: f"{self.rng.getrandbits(48):012x}"
+        self.id = self.add()
+        self.add_row("first")
+        self.keep(12)
+        self.keeper, self.third = self.status().node_id, self.spare_node()
+
+    def _report_volumes(self, draft: Draft, node_id: str) -> None:
+        trash = self.nodes[node_id].trash_report()
+        write_inventory(draft, node_id, self.disks.get(node_id, {}).values(), trash=trash)
+
+    def keep(self, seconds: int, step_s: int = 1) -> None:
+        for _ in range(seconds // step_s):
+            super().keep(step_s, step_s)
+            for node in list(self.tables.all(Node)):
+                if node.status.state is NodeState.READY:
+                    self.report_volumes(node.id)
+
+    def turn(self, node_id: str, state: NodeState) -> None:
+        self.set_node(node_id, state)
+        self.keep(4)
+
+    def entry(self):
+        (only,) = self.nodes[self.keeper].trash
+        return only
+
+    def listed(self) -> list[tuple[str, str]]:
+        return [(each.kind, each.node_id) for each in KnownCopies(self.tables).of_volume("data")]
+
+    def problem(self, kind: str) -> str:
+        return " ".join(each.text for each in problems_of(self) if each.kind == kind)
+
+    def recovery(self, service: str = ""):
+        lost = find_lost_service(self.tables, service) if service else find_lost_node(self.tables, "c")
+        readable = (each for each in self.statuses() if not node_fault(self.tables, each.node_id))
+        times = {each.volume: each.equal_at_ns for each in readable}
+        return plan_recovery(self.tables, lost, [], (), lost_switches(self.tables, lost, times))
+
+    def remove_node(self, node_id: str) -> list[str]:
+        risks = self.risks_of(lambda: self.write(lambda draft: remove_node(draft, node_id, force=False)))
+        self.keep(4)
+        return [each.text for each in risks]
+
+    def remove_service(self) -> None:
+        self.remove(self.id)
+        self.keep(4)
+
+    def deploy_again(self, name: str = "db") -> list[str]:
+        return [each.text for each in self.risks_of(lambda: self.deploy(name))]
+
+    def return_old_disk(self, *, reboots: bool = True) -> None:
+        old = deepcopy((self.nodes["c"].volumes, self.nodes["c"].snapshots))
+        self.add_row("newer")
+        self.keep(12)
+        self.nodes["c"].volumes, self.nodes["c"].snapshots = old
+        if reboots:
+            self.describe("c", boot_id="second")
+
+
+@pytest.fixture
+def cluster() -> TrashCluster:
+    return TrashCluster()
+
+
+# --- former standbys ---
+
+
+def test_a_standby_stays_until_its_successor_is_complete_and_returns_if_the_source_dies(
+    cluster: TrashCluster,
+) -> None:
+    cluster.errors["whole"] = Unavailable("too slow")
+    cluster.set_node(cluster.keeper, NodeState.DOWN)
+    cluster.keep(HOUR_S + 600, step_s=300)
+    assert cluster.status().node_id == cluster.third
+    cluster.turn(cluster.keeper, NodeState.READY)
+    assert cluster.nodes[cluster.keeper].standby_rows("data") == {"first"}
+    cluster.turn("c", NodeState.DOWN)
+    (switch,) = cluster.recovery().switches
+    assert (switch.move.to_node_id, switch.skipped) == (cluster.keeper, "")
+    assert not cluster.nodes[cluster.keeper].trash
+
+
+def test_a_standby_that_was_turned_off_while_its_node_was_down_can_still_be_switched_to(
+    cluster: TrashCluster,
+) -> None:
+    cluster.turn(cluster.keeper, NodeState.DOWN)
+    cluster.set_standby(cluster.id, 0)
+    cluster.keep(4)
+    cluster.turn("c", NodeState.DOWN)
+    cluster.turn(cluster.keeper, NodeState.READY)
+    assert [each.skipped for each in cluster.recovery().switches] == [""]
+
+
+def test_the_time_of_a_standby_is_stored_once_when_its_source_fails(cluster: TrashCluster) -> None:
+    cluster.keep(30)
+    exact = cluster.status().equal_at_ns
+    cluster.turn("c", NodeState.DOWN)
+    assert [
+        each.at_ns for each in KnownCopies(cluster.tables).of_volume("data") if each.kind == "standby"
+    ] == [exact]
+    index = cluster.tables.index
+    cluster.keep(10)
+    assert cluster.tables.index == index
+
+
+def test_managers_of_the_last_release_keep_passes_out_of_the_log() -> None:
+    cluster = StandbyCluster()
+    cluster.set_cluster(feature_level=7)
+    cluster.add()
+    index = cluster.tables.index
+    cluster.add_row("new")
+    cluster.keep(40)
+    assert (cluster.tables.index, cluster.calls["difference"]) == (index, 1)
+
+
+# --- pins ---
+
+
+def test_the_best_copy_is_pinned_while_its_volume_is_out_of_reach_also_without_a_service(
+    cluster: TrashCluster,
+) -> None:
+    cluster.remove_service()
+    assert (cluster.listed(), cluster.entry().is_pinned) == (
+        [("current", "c"), ("trash", cluster.keeper)],
+        False,
+    )
+    cluster.turn("c", NodeState.DOWN)
+    assert cluster.entry().is_pinned
+    cluster.turn("c", NodeState.READY)
+    assert not cluster.entry().is_pinned
+
+
+def test_an_entry_is_not_pinned_beside_a_newer_standby_unless_that_is_out_of_reach_too(
+    cluster: TrashCluster,
+) -> None:
+    cluster.set_standby(cluster.id, 0)
+    cluster.keep(4)
+    cluster.only("c", cluster.third)
+    cluster.set_standby(cluster.id, 10**9)
+    cluster.keep(12)
+    cluster.turn("c", NodeState.DOWN)
+    assert not cluster.entry().is_pinned
+    cluster.turn(cluster.third, NodeState.DOWN)
+    assert cluster.entry().is_pinned
+    assert f"covey trash restore {cluster.entry().id}" in cluster.recovery().switches[0].skipped
+
+
+def test_all_advice_names_a_copy_in_the_trash(cluster: TrashCluster) -> None:
+    cluster.set_standby(cluster.id, 0)
+    cluster.keep(4)
+    cluster.turn("c", NodeState.DOWN)
+    (step,) = cluster.recovery().steps
+    texts = [step.skipped, cluster.waiting(cluster.id)[0].status.err, cluster.problem("node-down")]
+    for text in (*texts, *cluster.remove_node("c")):
+        assert f"(covey trash restore {cluster.entry().id})" in text
+        assert not any(each in text for each in ("no scheduled backup", "no known backup", "has no backup"))
+
+
+def test_the_standby_of_data_that_was_given_up_stays_until_the_user_deletes_it(cluster: TrashCluster) -> None:
+    cluster.turn("c", NodeState.DOWN)
+    cluster.only(cluster.third)
+    cluster.write(lambda draft: start_empty(draft, cluster.id))
+    cluster.keep(8)
+    assert (cluster.entry().rows, cluster.entry().is_pinned) == ({"first"}, True)
+    assert f"covey trash rm {cluster.entry().id}" in cluster.problem("data-left")
+    cluster.describe(cluster.keeper, conditions=(NodeCondition(kind=DISK_LOW),))
+    assert f"covey trash rm {cluster.entry().id}" in cluster.problem("trash-pinned")
+    cluster.nodes[cluster.keeper].trash.clear()
+    cluster.keep(2)
+    assert "trash" not in cluster.problem("data-left") + cluster.problem("trash-pinned")
+
+
+def test_a_node_of_the_last_release_keeps_such_a_standby_until_it_is_upgraded(cluster: TrashCluster) -> None:
+    cluster.describe(cluster.keeper, feature_level=7)
+    cluster.turn("c", NodeState.DOWN)
+    cluster.remove_service()
+    assert "upgrade" in cluster.remove_node("c")[0]
+    assert cluster.nodes[cluster.keeper].standby_rows("data") == {"first"}
+    cluster.describe(cluster.keeper, feature_level=8)
+    cluster.keep(4)
+    assert cluster.entry().is_pinned
+
+
+# --- removed services and nodes ---
+
+
+def test_the_removal_of_a_node_names_the_standby_of_a_removed_service_and_so_does_the_next_deploy(
+    cluster: TrashCluster,
+) -> None:
+    cluster.turn("c", NodeState.DOWN)
+    cluster.remove_service()
+    assert [(each.slots, each.skipped) for each in cluster.recovery().switches] == [(("db.1",), "")]
+    (warning,) = cluster.remove_node("c")
+    command = f"(covey trash restore {cluster.entry().id})"
+    assert (warning.endswith(command), cluster.entry().is_pinned) == (True, True)
+    (risk,) = cluster.deploy_again("renamed")
+    assert "will have the empty volume data" in risk
+    assert risk.endswith(command)
+
+
+def test_the_removal_of_the_node_with_the_last_copy_is_reported(cluster: TrashCluster) -> None:
+    cluster.remove_service()
+    cluster.turn("c", NodeState.DOWN)
+    cluster.turn(cluster.keeper, NodeState.DOWN)
+    (warning,) = cluster.remove_node(cluster.keeper)
+    assert "may have the newest data of volume data" in warning
+    assert not list(cluster.tables.all(SpareCopy))
+
+
+@pytest.mark.parametrize("waits", [True, False])
+def test_data_that_the_user_has_removed_stays_listed_but_is_not_better(
+    cluster: TrashCluster, waits: bool
+) -> None:
+    cluster.remove(cluster.id)
+    cluster.run(2)
+    cluster.keep(4 if waits else 0)
+    cluster.nodes["c"].remove_volume("data")
+    cluster.remove_volume("c", "data")
+    cluster.keep(4)
+    assert sorted(cluster.listed()) == sorted([("trash", "c"), ("trash", cluster.keeper)])
+    assert (cluster.entry().is_pinned, cluster.deploy_again()) == (False, [])
+
+
+# --- old disks ---
+
+
+@pytest.mark.parametrize("reboots", [True, False])
+def test_an_old_disk_does_not_overwrite_the_standby(cluster: TrashCluster, reboots: bool) -> None:
+    cluster.return_old_disk(reboots=reboots)
+    cluster.add_row("diverged")
+    cluster.keep(30)
+    assert cluster.nodes[cluster.keeper].standby_rows("data") == {"first", "newer"}
+    text = cluster.problem("volume-gone-back")
+    assert "(covey service recover db)" in text
+    assert "(covey volume use data --node c)" in text
+    assert [(each.move.to_node_id, each.skipped) for each in cluster.recovery("db").switches] == [
+        (cluster.keeper, "")
+    ]
+    with pytest.raises(FailedPrecondition, match="has older files than before"):
+        cluster.begin(cluster.third)
+
+
+def test_it_is_noticed_while_the_standby_is_down(cluster: TrashCluster) -> None:
+    cluster.return_old_disk(reboots=False)
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.turn(cluster.keeper, NodeState.DOWN)
+    cluster.new_leader()
+    cluster.turn("c", NodeState.READY)
+    assert cluster.problem("volume-gone-back")
+
+
+def test_a_move_waits_for_the_check_after_a_boot(cluster: TrashCluster) -> None:
+    cluster.return_old_disk()
+    move = cluster.begin(cluster.third)
+    cluster.run(1)
+    assert cluster.renew(move) == "node c to compare volume data with its standby"
+    cluster.keep(2)
+    with pytest.raises(FailedPrecondition, match="has older files than before"):
+        cluster.renew(move)
+
+
+def test_whoever_goes_on_with_the_older_files_keeps_the_newer_ones_in_the_trash(
+    cluster: TrashCluster,
+) -> None:
+    cluster.return_old_disk()
+    cluster.keep(4)
+    cluster.use("c")
+    cluster.keep(20)
+    assert (cluster.entry().rows, cluster.entry().is_pinned) == ({"first", "newer"}, True)
+    assert cluster.nodes[cluster.status().node_id].standby_rows("data") == {"first"}
+    assert not cluster.problem("volume-gone-back")
+
+
+def test_a_disk_from_before_the_volume_existed_is_noticed(cluster: TrashCluster) -> None:
+    del cluster.nodes["c"].volumes["data"]
+    cluster.remove_volume("c", "data")
+    cluster.nodes["c"].mount("data", has_standby=True)
+    cluster.nodes["c"].raise_stamp("data")
+    cluster.volume("c", "data", used=True)
+    cluster.keep(30)
+    assert cluster.nodes[cluster.keeper].standby_rows("data") == {"first"}
+    assert cluster.problem("volume-gone-back")
+
+
+def test_a_boot_and_a_restore_raise_no_alarm(cluster: TrashCluster) -> None:
+    cluster.nodes["c"].snapshots.clear()
+    cluster.describe("c", boot_id="second")
+    cluster.keep(12)
+    cluster.nodes["c"].volumes["data"] = replace_rows(cluster, {"restored"})
+    cluster.nodes["c"].raise_stamp("data")
+    cluster.volume("c", "data", used=True, restored_ns=cluster.now_ns())
+    cluster.keep(12)
+    assert cluster.nodes[cluster.keeper].standby_rows("data") == {"restored"}
+    assert not problems_of(cluster)
+
+
+def replace_rows(cluster: TrashCluster, rows: set[str]):
+    volume = deepcopy(cluster.nodes["c"].volumes["data"])
+    volume.data_id, volume.rows = "other", frozenset(rows)
+    return volume
+
+
+# --- faulty nodes ---
+
+
+@pytest.mark.parametrize("call", ["_read_standbys", "_take_snapshot"])
+def test_an_answer_about_another_volume_fails_only_its_pass(cluster: TrashCluster, call: str) -> None:
+    answer = NodeCallResponse(standbys=pb.StandbyList(standbys=[pb.HeldStandby(name="other")]))
+    if call == "_take_snapshot":
+        answer = NodeCallResponse(
+            taken_snapshot=pb.TakenSnapshot(id="1", volumes=[pb.SnapshotVolume(name="other")])
+        )
+    for node in cluster.nodes.values():
+        setattr(node, call, lambda _: answer)
+    cluster.calls.clear()
+    cluster.keep(12)
+    assert "is not about volume data" in cluster.status().fault
+    assert not cluster.calls["whole"]
+
+
+def test_entries_whose_id_or_name_could_not_be_typed_are_not_stored(cluster: TrashCluster) -> None:
+    cluster.remove_service()
+    good = cluster.nodes[cluster.keeper].trash_report()
+    (entry,) = good.entries
+    report = replace(
+        good, entries=(entry, replace(entry, id="x; reboot"), replace(entry, id="0" * 12, name="a b"))
+    )
+    cluster.write(lambda draft: write_inventory(draft, cluster.keeper, [], trash=report))
+    assert [each.entry_id for each in cluster.tables.all(SpareCopy)] == [entry.id]
