@@ -3,8 +3,8 @@
 A *series* has the backups of one copy of a volume, or the dumps of one task. The cluster has two series of its own
 (`STATE`, `IMAGES`), whose sources have no service.
 
-The destination lists all series, with their backups (`SeriesEntry`). The store knows only the series that still get new
-backups, and only their last result (`BackupSeries`).
+The destination lists all series, with their backups (`SeriesEntry`). The store knows only the last result of each
+(`BackupSeries`).
 """
 
 import hashlib

@@ -2,7 +2,7 @@
 
 * `listing`: `find_problems` calls every finder, links consequences to their causes, and sorts.
 * `facts`: what finders read. The store of a manager and the tables of a dashboard both provide it.
-* `backups`, `managers`, `nodes`, `services`, `service_data`, `routes`, `stored_data`, `standbys`, `pause`,
+* `backups`, `managers`, `nodes`, `services`, `service_data`, `routes`, `stored_data`, `copies`, `standbys`, `pause`,
   `notifications`: the finders.
   `manager_facts` is what a manager knows of the others, and `failures` says which failed tasks still count.
 

@@ -4,7 +4,7 @@
 * `feasible` refuses services that cannot run on the nodes that exist.
 * `data_check` finds what a change does to data, and `risks` turns that into warnings or a refusal.
 * `dryrun` shows what a change would do; `diagnostics` explains what services wait for.
-* `node_recovery` plans the restores for a lost node.
+* `node_recovery` plans the switches and restores for a lost node, and `recovery_choice` says which of them is the newer.
 * `visible` takes keys and credentials out of the objects that callers get.
 * `clusters`, `nodes` and `rebalancing` change a draft of the store as a request asks. `control_server` serves these
   requests, on the control port and on the local socket.

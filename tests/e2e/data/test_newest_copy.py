@@ -1,0 +1,141 @@
+"""The newest copy of a volume survives an old disk, and the removal of its service and node. All is on real Btrfs."""
+
+import json
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from devcluster import nodes
+from tests.e2e.data.test_switches import run
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.data.backups import PASSWORD
+from tests.support.data.standbys import until_sent
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(900), pytest.mark.usefixtures("quick_commands")]
+MOUNT = ("--constraint", "node.role==worker", "--mount", "source=data,target=/data")
+
+
+@pytest.fixture
+def dev(btrfs_dev: DevCluster) -> DevCluster:
+    """The service db has the file `first` on w1, and its standby on w2."""
+    btrfs_dev.covey("node", "update", "--availability", "pause", "w2")
+    btrfs_dev.create("db", "--standby", "1s", *MOUNT, btrfs_dev.tools)
+    btrfs_dev.covey("node", "update", "--availability", "active", "w2")
+    write(btrfs_dev, "first")
+    return btrfs_dev
+
+
+def write(dev: DevCluster, name: str) -> None:
+    dev.covey("exec", "db", "sh", "-c", f"echo > /data/{name}")
+    until_sent(dev)
+
+
+def files(dev: DevCluster, service: str = "db") -> list[str]:
+    return dev.covey("exec", service, "ls", "/data").split()
+
+
+def problems(dev: DevCluster, kind: str) -> list[str]:
+    listed = json.loads(dev.covey("cluster", "status", "--format", "json"))[0]["problems"]
+    return [f"{each['cause']}; {each['remedy']}" for each in listed if each["kind"] == kind]
+
+
+def advised(text: str, begin: str) -> list[str]:
+    """Find the command in a text that begins so."""
+    return re.findall(rf"covey ({begin}[^()`&]*)", text)[0].split()
+
+
+def until_on(dev: DevCluster, node: str, service: str = "db") -> None:
+    dev.until(f"a task on {node}", lambda: [each.node for each in dev.running(service)] == [node])
+
+
+def copy_disk(dev: DevCluster, source: Path, target: Path) -> None:
+    """Cut the power of w1, copy a disk image from or to it, and boot it."""
+    nodes.power_loss(dev.paths, "w1")
+    subprocess.run(["cp", "--sparse=always", source, target], check=True)
+    dev.until("the loss", lambda: problems(dev, "node-down"))
+    dev.power_on()
+    until_on(dev, "w1")
+
+
+def return_old_disk(dev: DevCluster, image: Path) -> str:
+    copy_disk(dev, dev.paths.volume_disk("w1"), image)
+    write(dev, "newer")
+    assert not problems(dev, "volume-gone-back"), "a power cut is no old disk"
+    copy_disk(dev, image, dev.paths.volume_disk("w1"))
+    (text,) = dev.until("the problem", lambda: problems(dev, "volume-gone-back"))
+    assert files(dev) == ["first"]
+    return text
+
+
+def test_an_old_disk_is_noticed_and_the_advice_leads_to_the_standby(dev: DevCluster, tmp_path: Path) -> None:
+    text = return_old_disk(dev, tmp_path / "old.img")
+    assert "has older files than before" in run(dev, "volume", "move", "data", "--to", "w2", code=1)
+    run(dev, *advised(text, "service recover"))
+    until_on(dev, "w2")
+    assert files(dev) == ["first", "newer"]
+    until_sent(dev)
+    assert not problems(dev, "volume-gone-back")
+    assert [each["cause"] for each in dev.rows("trash", "ls")] == ["unsent-writes"]
+
+
+@pytest.mark.campaign
+def test_whoever_keeps_the_old_disk_finds_the_newer_files_in_the_trash(
+    dev: DevCluster, tmp_path: Path
+) -> None:
+    run(dev, *advised(return_old_disk(dev, tmp_path / "old.img"), "volume use"))
+    until_sent(dev)
+    (text,) = dev.until("the pin", lambda: problems(dev, "data-left"))
+    run(dev, *advised(text, "trash restore"), "--into", "rescued")
+    assert sorted(each.name for each in (dev.paths.volumes("w2") / "rescued/data").iterdir()) == [
+        "first",
+        "newer",
+    ]
+    dev.until("no problem", lambda: not problems(dev, "data-left") + problems(dev, "volume-gone-back"))
+
+
+@pytest.mark.campaign
+def test_the_standby_of_a_removed_service_outlasts_its_node(dev: DevCluster) -> None:
+    dev.covey("cluster", "update", "--risky-changes", "refuse")
+    nodes.power_loss(dev.paths, "w1")
+    dev.until("the loss", lambda: problems(dev, "node-down"))
+    run(dev, "service", "rm", "db")
+    assert "refuses risky changes" in run(dev, "node", "rm", "w1", code=1)
+    restore = advised(run(dev, "node", "rm", "--accept-risk", "w1"), "trash restore")
+    dev.until("the pin", lambda: "never" in dev.covey("trash", "ls"))
+    create = ("service", "create", "--name", "again", "--no-resolve-image", *MOUNT, dev.tools)
+    assert advised(run(dev, *create, code=1), "trash restore") == restore
+    run(dev, *restore)
+    assert "Warning" not in run(dev, *create)
+    assert files(dev, "again") == ["first"]
+
+
+@pytest.mark.campaign
+def test_a_renamed_service_gets_its_backup_and_a_stale_standby_only_the_rest(
+    dev: DevCluster, tmp_path: Path
+) -> None:
+    (tmp_path / "secret").write_text(f"RESTIC_REPOSITORY={tmp_path}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+    dev.covey("secret", "create", "backups", str(tmp_path / "secret"))
+    dev.covey("backup", "destination", "backups")
+    dev.create("worker", "--standby", "1s", *MOUNT, "--mount", "source=scratch,target=/scratch", dev.tools)
+    dev.covey("exec", "worker", "touch", "/scratch/job")
+    dev.until("both standbys", lambda: len(until_sent(dev)) == 2)
+    dev.covey("service", "update", "--backup", "@yearly keep-last=1", "db")
+    nodes.power_loss(dev.paths, "w2")
+    dev.until("the loss", lambda: problems(dev, "node-down"))
+    dev.covey("exec", "db", "touch", "/data/newer")
+    dev.covey("backup", "run", "db", timeout_s=300)
+    dev.create("renamed", *MOUNT, dev.tools)
+    dev.covey("service", "rm", "db")
+    nodes.power_loss(dev.paths, "w1")
+    nodes.boot(dev.paths, "w2")
+    dev.until(
+        "the advice", lambda: any("renamed (backup from" in each for each in problems(dev, "node-down"))
+    )
+    dev.until("w2", lambda: len(problems(dev, "node-down")) == 1)
+    assert "from different moments" in run(dev, "node", "recover", "w1")
+    until_on(dev, "w2", "worker")
+    until_on(dev, "w2", "renamed")
+    assert files(dev, "renamed") == files(dev, "worker") == ["first", "newer"]
+    assert dev.covey("exec", "worker", "ls", "/scratch").split() == ["job"]
