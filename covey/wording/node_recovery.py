@@ -17,7 +17,9 @@ def plan_text(plan: RecoveryPlan, now_ns: int) -> str:
     elif plan.is_removed:
         lines = [f"Node {plan.node} was removed."]
     else:
-        lines = [f"Node {plan.node} has lost a volume. If you can mount its disk again, do that instead."]
+        lines = [
+            f"Node {plan.node} has lost a volume, or its newest files. If you can mount their disk again, do that instead."
+        ]
     if not plan.steps and not plan.switches:
         return "\n".join([*lines, "There is nothing to restore."])
     rows = [
