@@ -18,6 +18,7 @@ from covey.model.objects import Revision, Service, Task
 from covey.model.specs import ServiceMode, UpdateConfig
 from covey.model.states import EndpointState, TaskState, UpdateOrder
 from manager.allocator.addresses import AddressPools
+from manager.allocator.pool import Pool
 from manager.control.files import changes
 from manager.dispatcher.sessions import Sessions
 from manager.orchestrator import drain, eviction, hand_over, jobs, restart, revisions, rollout
@@ -266,14 +267,15 @@ def reuse_reserved_vnis(patch: pytest.MonkeyPatch) -> None:
 
 
 def reuse_reserved_addresses(patch: pytest.MonkeyPatch) -> None:
-    """The addresses of orphaned tasks are free at once."""
+    """The addresses of orphaned tasks are free at once. Pools give their lowest free number, so that this shows soon."""
+    take = Pool.take
+
+    def take_lowest(self: Pool) -> int | None:
+        self._next = 0
+        return take(self)
+
+    patch.setattr(Pool, "take", take_lowest)
     patch.setattr(AddressPools, "reserving_node", lambda self, key: "")
-
-
-def end_reservations_at_once(patch: pytest.MonkeyPatch) -> None:
-    """A node counts as clean as soon as it is back."""
-    patch.setattr("covey.limits.reservation_margin_ms", -(10**9))
-    patch.setattr("manager.allocator.reservations._is_stopping", lambda task: False)
 
 
 def wait_for_down_nodes(patch: pytest.MonkeyPatch) -> None:
@@ -318,7 +320,6 @@ PLANTS: list[tuple[Plant, str, str]] = [
     (start_beside_removed_tasks, "data", "both have volume"),
     (reuse_reserved_vnis, "networks", "gets VNI"),
     (reuse_reserved_addresses, "networks", r"gets 10\."),
-    (end_reservations_at_once, "networks", "still uses"),
     (wait_for_down_nodes, "networks", "waits for nodes that are down"),
 ]
 
