@@ -18,7 +18,7 @@ def plan_text(plan: RecoveryPlan, now_ns: int) -> str:
         lines = [f"Node {plan.node} was removed."]
     else:
         lines = [
-            f"Node {plan.node} has lost a volume, or its newest files. If you can mount their disk again, do that instead."
+            f"Node {plan.node} has lost a volume, or its newest files. If you can mount their disk, do that instead."
         ]
     if not plan.steps and not plan.switches:
         return "\n".join([*lines, "There is nothing to restore."])
