@@ -62,7 +62,7 @@ def survivors(known: KnownCopies, copy: VolumeLocation) -> list[KnownCopy]:
     command, is_down = "", node is not None and node.status.state is NodeState.DOWN
     if services and is_down:
         command = recover_command(view, copy.node_id, services[0])
-    elif services and copy.lost:
+    elif services and (copy.lost or copy.gone_back):
         command = f"covey service recover {services[0]}"
     return [
         replace(each, command=command)
@@ -111,4 +111,4 @@ def gone_back_words(known: KnownCopies, copy: VolumeLocation) -> tuple[str, str]
     stay = f"keep its present files (covey volume use {copy.name} --node {names.typed(copy.node_id)})"
     if not (newer := ways_back(known, copy)):
         return cause, f"no other copy is known; mount the right disk if you have it, and {stay}"
-    return cause, f"{newer}, or {stay}; the other copy stays in the trash until you delete it"
+    return cause, f"{newer}, or {stay}; the files that you do not choose go to the trash"

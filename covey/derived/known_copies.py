@@ -188,7 +188,8 @@ class KnownCopies:
         )
 
     def _spare(self, spare: SpareCopy, current: Sequence[VolumeLocation]) -> KnownCopy:
-        command = f"covey trash restore {spare.entry_id}"
+        there = [each for each in current if each.node_id == spare.node_id]
+        command = self._while_stopped(f"covey trash restore {spare.entry_id}", there)
         # Tasks that wait for their data go to a restored copy by themselves.
         if any(
             e.node_id != spare.node_id and not (e.lost or self._node_obstacle(e.node_id)) for e in current
@@ -212,6 +213,10 @@ class KnownCopies:
 
     def _backup(self, name: str, series: BackupSeries, current: Sequence[VolumeLocation]) -> KnownCopy:
         lineages = series.source.lineage.split("+")
+        owners = [each for each in current if each.lineage and each.lineage in lineages]
+        replaced = [
+            e for e in owners or current[:1] if e.claims and not (e.lost or self._node_obstacle(e.node_id))
+        ]
         addresses = ("", *(each.backups.address for each in self.view.all(Cluster)))
         return KnownCopy(
             series.id,
@@ -220,11 +225,22 @@ class KnownCopies:
             series.id,
             at_ns=series.good_at_ns,
             obstacle="" if series.address in addresses else "it is at an earlier destination",
-            command=f"covey backup restore {series.id}",
-            owner_id=next((each.id for each in current if each.lineage and each.lineage in lineages), ""),
+            command=self._while_stopped(
+                f"covey backup restore {'--force ' if replaced else ''}{series.id}", replaced
+            ),
+            owner_id=next((each.id for each in owners), ""),
             is_removed=series.is_removed,
             is_doubtful=series.is_doubtful,
         )
+
+    def _while_stopped(self, command: str, replaced: Sequence[VolumeLocation]) -> str:
+        """Have the services whose copies a command replaces stop before it, and start after it."""
+        names = {claim.service for each in replaced if not each.lost for claim in each.claims}
+        if not (
+            running := " ".join(sorted(e.name for e in self._services if e.name in names and not e.stopped))
+        ):
+            return command
+        return f"covey service stop {running} && {command} && covey service start {running}"
 
     def _on_node(self, id: str, name: str, kind: CopyKind, node_id: str) -> KnownCopy:
         return KnownCopy(
@@ -239,7 +255,7 @@ class KnownCopies:
 
     def writer_of(self, copy: VolumeLocation) -> str:
         """Name a service that claims a copy: one that exists, if there is any."""
-        present = {each.name for each in self.view.all(Service) if not each.pending_delete}
+        present = {each.name for each in self._services}
         return min((each.service for each in copy.claims), key=lambda name: name not in present)
 
     # --- what is read once ---
@@ -247,6 +263,10 @@ class KnownCopies:
     @cached_property
     def _names(self) -> NodeNames:
         return NodeNames(self.view.all(Node))
+
+    @cached_property
+    def _services(self) -> Sequence[Service]:
+        return [each for each in self.view.all(Service) if not each.pending_delete]
 
     @cached_property
     def _locations(self) -> Mapping[str, Sequence[VolumeLocation]]:

@@ -118,9 +118,10 @@ def find_lost_node(view: View, text: str) -> LostNode:
 
 
 def find_lost_service(view: View, text: str) -> LostNode:
-    """Find the node that has lost the data of a service, or refuse a service that has it."""
-    service, names = find_service(view, text), NodeNames(view.all(Node))
-    service = _writer_for(view, service)
+    """Find the node that has lost the data of a service, or refuse a service that has it. It may have been removed."""
+    is_removed = view.find(VolumeLocation, BY_SERVICE, text) and not view.find(Service, BY_NAME, text)
+    service = Service(name=text) if is_removed else _writer_for(view, find_service(view, text))
+    names = NodeNames(view.all(Node))
     claimed = {
         each.node_id: each
         for each in sorted(
@@ -518,12 +519,12 @@ class _Planner:
         return next((each.id for each in nodes if each.status.state is NodeState.READY), "")
 
     def _risk(self, slot: LostSlot, step: RecoveryStep, volumes: Collection[str]) -> str:
-        """Say which data a step would take from services; empty if none, or only what a failed restore has left."""
+        """Say which data a step would take from services; empty if none, or only a failed restore's or an old disk's."""
         view, name = self._draft.base, slot.service.name
         found = (each for volume in volumes for each in view.find(VolumeLocation, BY_VOLUME, volume))
         there = [each for each in found if each.node_id == step.node_id and has_data(each)]
         others = {*step.stop, *(claim.service for each in there for claim in each.claims)} - {name}
-        if any(each.unfinished_restore for each in there) or (
+        if any(each.unfinished_restore or each.gone_back for each in there) or (
             step.place in slot.service.unloaded and not others
         ):
             return ""

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from covey.derived.copy_advice import gone_back_words
 from covey.derived.known_copies import CopyKind, KnownCopies, KnownCopy, is_out_of_reach
 from covey.derived.lost_data import services_needing
 from covey.model.objects import BackupSeries, Node, Service, SpareCopy, VolumeLocation
@@ -40,6 +41,20 @@ def empty_start_risks(
         if better := [each for each in known.of_volume(name) if not each.is_removed]:
             text = texts.empty_beside_copies(service.name, path, name, better)
             yield Risk(RiskKind.NO_FILES, service.name, (), path, text)
+
+
+def gone_back_risks(before: View, after: View, service: Service) -> Iterator[Risk]:
+    """Yield the volumes that have gone back in time, and that a change has a service start on."""
+    if not any(each.gone_back for each in after.all(VolumeLocation)):
+        return
+    earlier = before.get(Service, service.id)
+    history = SlotHistory(before, service.name, earlier)
+    had = {} if earlier is None or earlier.stopped else _volumes(Forecast(before, earlier), history)
+    for name, path in _volumes(Forecast(after, service), history).items():
+        for copy in (each for each in current_copies(after, name) if each.gone_back and name not in had):
+            cause, remedy = gone_back_words(KnownCopies(after), copy)
+            text = f"service {service.name} will have older files at {path}: {cause}; {remedy}"
+            yield Risk(RiskKind.OLDER_FILES, service.name, (), path, text)
 
 
 def _volumes(forecast: Forecast, history: SlotHistory) -> dict[str, str]:

@@ -12,7 +12,7 @@ from manager.control.risks import warn_or_refuse
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
 
-from .better_copies import empty_start_risks, removed_node_risks
+from .better_copies import empty_start_risks, gone_back_risks, removed_node_risks
 from .data_directories import directory_risks
 from .old_copies import old_copy_risks
 from .servers import server_risks
@@ -50,7 +50,7 @@ def find_risks(draft: Draft) -> list[Risk]:
         of_slots = list(slot_risks(draft.base, draft, service))
         of_slots += list(old_copy_risks(draft.base, draft, service, of_slots))
         of_slots += list(empty_start_risks(draft.base, draft, service, of_slots))
-        risks += of_slots
+        risks += [*of_slots, *gone_back_risks(draft.base, draft, service)]
         risks += directory_risks(draft.base, draft, service, {each.path for each in of_slots})
         risks += server_risks(draft.base, draft, service, {each.path for each in of_slots})
     return [*risks, *removed_node_risks(draft)]

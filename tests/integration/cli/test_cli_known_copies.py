@@ -10,6 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.known_copies import files_of
 from covey.errors import Unavailable
 from covey.feature_level import FEATURE_LEVEL, KNOWN_COPIES
 from covey.model import objects as o
@@ -51,7 +52,8 @@ def _fill(draft: Draft) -> None:
     for node_id, name in ((M1, "live"), (W1, "away")):
         id = o.location_id(node_id, name)
         draft.put(o.VolumeLocation(id, name=name, node_id=node_id, reported=True, used=True))
-    draft.put(replace(_spare("away", "e1"), files_ns=AT_NS, is_permanent=True))
+    away = files_of(o.VolumeLocation(o.location_id(W1, "away")))
+    draft.put(replace(_spare("away", "e1"), files_ns=AT_NS, pinned_for=away, is_pinned=True))
     draft.put(replace(_spare("gone", "e2"), is_removed=True))
     source = o.BackupSource("db", "1", "gone")
     draft.put(o.BackupSeries("db.1/gone", source=source, good_id="b", good_at_ns=AT_NS, has_ended=True))
@@ -97,7 +99,7 @@ def test_the_copies_are_shown_while_the_node_is_down(cluster: FakeCluster) -> No
         "pinned": True,
         "removed": False,
         "doubtful": False,
-        "owner": "",
+        "owner": "w1",
         "command": "covey trash restore e1",
     }
     for nodes, code in (((), 1), (("--node", "w1"), 3)):

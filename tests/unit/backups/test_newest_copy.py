@@ -166,7 +166,7 @@ def test_a_restore_by_the_new_name_names_the_backup_of_the_old_one(cluster: Rena
     cluster.save()
     cluster.drop(old)
     cluster.add("new", mount("data"), saved=False)
-    named = r"none; for volume data, .* \(covey backup restore old\.1\.data"
+    named = r"none; for volume data, .* covey backup restore --force old\.1\.data"
     with pytest.raises(NotFound, match=named), naming_other_copies(cluster.tables, ["new.1"]):
         raise NotFound("none")
 
@@ -233,6 +233,20 @@ def test_backups_wait_for_the_check_after_a_boot_and_pause_on_an_old_disk(cluste
     cluster.write(lambda draft: draft.put(copies.found_gone_back(cluster.location("c"))))
     assert ["has older files than before" in each.obstacle for each in cluster.begun(600)] == [True]
     assert standby_of(cluster.tables, cluster.location("c"))
+
+
+def test_a_backup_that_is_newer_than_the_standby_replaces_the_files_of_an_old_disk(
+    cluster: RenamingCluster,
+) -> None:
+    id = cluster.covered("data", saved=True)
+    cluster.save()
+    (command,) = (e.command for e in KnownCopies(cluster.tables).of_volume("data") if e.kind == "backup")
+    restore = f"covey backup restore --force {cluster.listed[0].name}"
+    assert command == f"covey service stop data && {restore} && covey service start data"
+    cluster.write(lambda draft: draft.put(copies.found_gone_back(cluster.location("c"))))
+    assert "UTC (covey service recover data), or keep" in cluster.problem("gone-back:c.data")
+    cluster.carry_out("data")
+    assert (cluster.where(id), cluster.problem("gone-back:c.data")) == (["c"], "")
 
 
 # --- idle claims ---

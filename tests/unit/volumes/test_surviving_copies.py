@@ -273,6 +273,19 @@ def test_an_old_disk_does_not_overwrite_the_standby(cluster: TrashCluster, reboo
         cluster.begin(cluster.third)
 
 
+def test_a_deploy_onto_an_old_disk_is_reported_and_the_advice_works_without_the_service(
+    cluster: TrashCluster,
+) -> None:
+    cluster.return_old_disk()
+    cluster.keep(4)
+    cluster.remove_service()
+    assert "(covey service recover db)" in cluster.problem("volume-gone-back")
+    assert [each.skipped for each in cluster.recovery("db").switches] == [""]
+    (risk,) = cluster.deploy_again()
+    assert "will have older files at" in risk
+    assert not cluster.risks_of(lambda: cluster.change(cluster.id, "image=other:2"))
+
+
 def test_it_is_noticed_while_the_standby_is_down(cluster: TrashCluster) -> None:
     cluster.return_old_disk(reboots=False)
     cluster.set_node("c", NodeState.DOWN)
