@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from covey.errors import AlreadyExists, Conflict, Corrupt, FailedPrecondition, NotFound, ResourceExhausted
 from covey.model.assignments import ReportedTrash, TrashReport
-from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE
+from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, entry_id
 from covey.v1 import standbys_pb2 as pb
 from covey.v1 import trash_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
@@ -37,6 +37,7 @@ class Committed(NamedTuple):
     snapshot_id: str
     equal_at_ns: int
     source_node_id: str
+    is_promoted: bool = False
 
 
 @dataclass
@@ -60,7 +61,7 @@ class FakeStandbys:
     """`in_use` tells whether a container has a volume; `on_volume` hears that one was made or removed.
 
     `on_trash` hears that the report of the trash has changed. `now_ns` is the node's clock, by default a counter. A disk
-    that `is_full` takes no snapshot, and its trash only what does not expire.
+    that `is_full` takes no snapshot, and its trash only standbys and what does not expire.
     """
 
     new_id: Callable[[], str]
@@ -96,9 +97,9 @@ class FakeStandbys:
 
     def put_in_trash(self, entry: TrashEntry) -> list[TrashEntry]:
         """Give an entry its id and times, and return it if the trash takes it."""
-        if self.is_full and not (entry.is_pinned or entry.is_permanent):
+        if self.is_full and not (entry.is_pinned or entry.is_permanent or entry.cause.endswith("standby")):
             return []
-        entry.id = entry.id or self.new_id()
+        entry.id = entry.id or entry_id(self.new_id())
         entry.removed_ns = entry.kept_since_ns = self.now_ns()
         self.trash.append(entry)
         self.on_trash()
@@ -154,7 +155,7 @@ class FakeStandbys:
             held.promoted = name in self.volumes and self.volumes[name].is_promoted
             held.volume_created_ns = self.created_ns[name] if name in self.volumes else 0
             if standby := self.standbys.get(name):
-                held.snapshot_id, held.equal_at_ns, held.source_node_id = standby
+                held.snapshot_id, held.equal_at_ns, held.source_node_id, _ = standby
                 held.stamp_ns = self.snapshots[name][standby.snapshot_id].stamp_ns
         return NodeCallResponse(standbys=found)
 
@@ -219,13 +220,15 @@ class FakeStandbys:
                 )
             if old and old.snapshot_id == id:
                 equal_at_ns = max(equal_at_ns, old.equal_at_ns)
-            self.standbys[name] = Committed(id, equal_at_ns, request.source_node_id)
+            is_promoted = name in self.volumes and self.volumes[name].is_promoted
+            self.standbys[name] = Committed(id, equal_at_ns, request.source_node_id, is_promoted)
             self._keep_only(name)
 
     def _release_snapshots(self, request: pb.ReleaseSnapshots) -> None:
         for name in request.names:
-            if name in self.volumes and not self.volumes[name].is_promoted:
-                self.standbys.pop(name, None)
+            is_used = name in self.volumes and not self.volumes[name].is_promoted
+            if is_used and name in self.standbys and self.standbys[name].is_promoted:
+                del self.standbys[name]
             self._keep_only(name, request.keep_id)
 
     def _promote_standbys(self, request: pb.PromoteStandbys) -> NodeCallResponse:
@@ -242,6 +245,7 @@ class FakeStandbys:
             self.volumes[name] = FakeVolume(
                 data_id, rows, is_subvolume=True, is_promoted=True, stamp_ns=stamp_ns
             )
+            self.standbys[name] = self.standbys[name]._replace(is_promoted=True)
             self.created_ns[name] += 1
             self.on_volume(name)
         return self._read_standbys(pb.ReadStandbys(names=request.names))
