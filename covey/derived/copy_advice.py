@@ -45,12 +45,14 @@ def way_back(copy: KnownCopy) -> str:
 def ways_among(copies: Sequence[KnownCopy]) -> str:
     """Say how to go on with the best of these copies; empty if there are none.
 
-    It names them down to the first that can be reached. Pinned ones may have writes that all others lack, so they
-    are named in any case.
+    It names them down to the first that can be reached and is of a known moment. Pinned ones may have writes that all
+    others lack, so they are named in any case.
     """
     named = list[KnownCopy]()
     for each in copies:
-        if all(other.obstacle for other in named) or (each.is_pinned and not each.is_removed):
+        if all(other.obstacle or not other.at_ns for other in named) or (
+            each.is_pinned and not each.is_removed
+        ):
             named.append(each)
     return ", or ".join(map(way_back, named[:_WAYS_MAX]))
 

@@ -317,7 +317,7 @@ def _best_first(copies: Iterable[KnownCopy]) -> list[KnownCopy]:
     standbys = [each for each in found if each.kind == CopyKind.STANDBY]
 
     def rank(copy: KnownCopy) -> tuple[bool, bool, int, str]:
-        at_ns = copy.latest_ns
+        at_ns = copy.at_ns if copy.is_doubtful else copy.latest_ns
         if copy.kind in BACKUP_KINDS or copy.is_doubtful:
             at_ns = min((at_ns, *(each.at_ns - 1 for each in standbys if not copy.outranks(each))))
         return copy.is_removed, not copy.is_live, -at_ns, copy.id

@@ -112,7 +112,8 @@ class BackupPlanner:
         for service, spec in services_with_backups(draft):
             items |= _update_service_series(draft, cluster, service, spec, self._rng, now_ns)
         for series in list(draft.all(BackupSeries)):
-            if series.id not in items and not _is_being_loaded(draft, series):
+            is_saved = busy.get(series.id) is not None  # that backup has yet to be recorded
+            if series.id not in items and not (is_saved or _is_being_loaded(draft, series)):
                 end_series(draft, series)
             elif series.ends_by_ns and cluster.is_paused:  # the attempt was running when the state was saved
                 draft.put(replace(series, ends_by_ns=0))

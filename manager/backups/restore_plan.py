@@ -47,6 +47,7 @@ from manager.volumes.claims import claim_before_start, claim_restored
 from manager.volumes.copies import confirmed, filled_from_backup, get_or_new, without_awaited_dump
 from manager.volumes.inventory import mounted_volumes
 from manager.volumes.lost_data import note_recovered
+from manager.volumes.spares import note_replaced
 
 from .restore_target import RestoreTarget, choose_node, other_target, own_target, target_at
 from .restore_warnings import older_manager_warnings, older_node_warnings, open_way, overwrite_warnings
@@ -479,8 +480,12 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
     goes on.
     """
     if draft.get(Node, plan.node.id) is not None:
+        before = get_or_new(draft, plan.node.id, volume.name)
+        replaced = "" if before.lost or before.gone_back else before.lineage or before.former_lineage
+        if is_whole and replaced not in ("", volume.lineage):
+            note_replaced(draft, replaced)
         location = filled_from_backup(
-            get_or_new(draft, plan.node.id, volume.name),
+            before,
             volume.lineage,
             is_whole=is_whole,
             awaits_dump=plan.dump is not None and plan.place in _service(draft, plan).unloaded,

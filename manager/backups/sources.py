@@ -30,6 +30,7 @@ from covey.model.volumes import volume_name
 from manager.images.catalog import images_in_use
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_BACKUP, BY_NAME, BY_SERVICE, View
+from manager.volumes.standbys import needs_check
 
 
 class SlotCopies(NamedTuple):
@@ -233,8 +234,13 @@ def generation_of(view: View, item: BackupItem) -> str:
 
 
 def was_replaced(view: View, item: BackupItem, generation: str) -> bool:
-    """Tell whether an item's data was restored or has vanished since an attempt began with this `generation`."""
-    now = filter(None, (view.get(VolumeLocation, each.id) for each in item.copies))
+    """Tell whether an item's data was restored or has vanished since an attempt began with this `generation`.
+
+    So it may have been if its node has booted: an attempt can begin before the leader knows that.
+    """
+    now = list(filter(None, (view.get(VolumeLocation, each.id) for each in item.copies)))
+    if any(each.gone_back or needs_check(view, each) for each in now):
+        return True
     was_emptied = {each.emptied_ns for each in now} - {each.emptied_ns for each in item.copies}
     return bool(was_emptied) or generation_of(view, item) != generation
 

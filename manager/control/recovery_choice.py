@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
 from covey.derived.copy_advice import newer_warnings, survivors
-from covey.derived.known_copies import CopyKind, KnownCopies, KnownCopy
+from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
 from covey.derived.recovery_plan import RecoveryStep, RecoverySwitch
 from covey.model.backups import SeriesEntry
 from covey.model.objects import BackupSeries, Service, VolumeLocation, location_id
@@ -83,9 +83,17 @@ def others_of(known: KnownCopies, node_id: str, name: str) -> list[KnownCopy]:
     """List what else there is of the data that a volume had on a node, which may have been removed."""
     if (copy := known.view.get(VolumeLocation, location_id(node_id, name))) is not None and copy.claims:
         return survivors(known, copy)
-    return [
-        each for each in known.of_volume(name) if each.kind != CopyKind.CURRENT and each.node_id != node_id
-    ]
+    listed = [each for each in known.of_volume(name) if each.node_id != node_id]
+    locations = (known.view.get(VolumeLocation, e.id) for e in listed if e.kind == CopyKind.CURRENT)
+    current = {each.id: each.meta.created_at_ns for each in locations if each is not None}
+
+    def is_of_successor(each: KnownCopy) -> bool:
+        """The slot may have gone on with other files, whose copies are later, but lack the lost data."""
+        if each.kind in BACKUP_KINDS:
+            return each.owner_id in current
+        return not each.is_pinned and any(each.latest_ns > begun_ns for begun_ns in current.values())
+
+    return [each for each in listed if each.id not in current and not is_of_successor(each)]
 
 
 def switch_warnings(known: KnownCopies, switch: RecoverySwitch) -> list[str]:

@@ -196,7 +196,9 @@ def _return_former_standbys(draft: Draft) -> None:
         if (source := draft.get(VolumeLocation, spare.source_id)) is None or not source.claims:
             continue
         row = copies.get_or_new_standby(draft, source.node_id, source.name)
-        if not is_complete(row) and (row.node_id == spare.node_id or data_fault(draft, source)):
+        # Without a successor, a node that is up is putting it into the trash, and may only have yet to report that.
+        is_there = spares.awaits_successor(draft, spare) or not is_ready(draft, spare.node_id)
+        if not is_complete(row) and is_there and (row.node_id == spare.node_id or data_fault(draft, source)):
             draft.delete(SpareCopy, spare.id)
             draft.put(copies.standby_returned(row, spare))
             draft.require(source)

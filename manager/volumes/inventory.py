@@ -34,7 +34,7 @@ from manager.store.view import BY_NODE, BY_VOLUME, View
 from . import copies, spares
 from .awaited_backups import note_returned
 from .cluster_restore import compare_report, mark_gone, note_heard
-from .lost_data import note_node_returned
+from .lost_data import note_chosen, note_node_returned
 from .rejoined_hosts import earlier_records, was_old_copy
 from .standbys import has_standby
 
@@ -174,6 +174,8 @@ def _write_volume(
     ):
         location = copies.superseded(location)
     draft.put(location)
+    if copies.was_restored(known, volume) and not location.unfinished_restore:
+        note_chosen(draft, location)
     if not location.claims and all(
         copies.was_restored(each, volume) for each in (known, *earlier_records(draft, location))
     ):

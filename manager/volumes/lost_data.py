@@ -45,6 +45,23 @@ def note_recovered(draft: Draft, service: Service, place: str, volumes: Collecti
         draft.put(replace(other, lost_data=tuple(entries)))
 
 
+def note_chosen(draft: Draft, copy: VolumeLocation) -> None:
+    """Record that a user has chosen or restored the files of a copy, so that its slots no longer lack that volume.
+
+    A slot whose dump is yet to be loaded still does.
+    """
+    for claim in copy.claims:
+        for service in draft.find(Service, BY_NAME, claim.service):
+            if service.lost_data and str(claim.slot) not in service.unloaded:
+                entries = (
+                    replace(each, volumes=tuple(name for name in each.volumes if name != copy.name))
+                    if each.slot == claim.slot
+                    else each
+                    for each in service.lost_data
+                )
+                draft.put(replace(service, lost_data=tuple(entries)))
+
+
 def note_node_returned(draft: Draft, node_id: str, copies: Iterable[VolumeLocation]) -> None:
     """Forget the losses of a node that reports its `copies` again. They are newer than any backup of them."""
     names = {claim.service for copy in copies for claim in (*copy.claims, *copy.former_claims)}

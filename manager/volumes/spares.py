@@ -78,8 +78,10 @@ def keep_survivors(draft: Draft, copy: VolumeLocation) -> None:
     _end_standby(draft, copy)
     pin_survivors(draft, copy, is_final=True)
     for spare in draft.find(SpareCopy, BY_VOLUME, copy.name):
-        if spare.source_id == copy.id:
-            draft.put(replace(spare, source_id=""))
+        # The next old disk would have the same `files_of`, and must not release this pin.
+        is_left = copy.gone_back and spare.pinned_for == files_of(copy)
+        left = replace(spare, pinned_for=f"{spare.pinned_for} left") if is_left else spare
+        draft.put(replace(left, source_id="") if spare.source_id == copy.id else left)
 
 
 def pin_survivors(draft: Draft, copy: VolumeLocation, *, is_final: bool = False) -> None:
@@ -159,11 +161,11 @@ def _first_seen(
 
 def was_removed(copy: VolumeLocation, report: TrashReport | None) -> bool:
     """Tell whether a user has removed a volume that its node no longer has. Without a `report`, that is assumed."""
-    return (
-        report is None
-        or copy.name in report.removed
-        or any((each.name, each.created_ns) == (copy.name, copy.created_ns) for each in report.entries)
-    )
+    if report is None or copy.name in report.removed:
+        return True
+    # An old disk may still have the entry from which the volume was restored.
+    later = (each for each in report.entries if each.removed_ns >= copy.restored_ns)
+    return any((each.name, each.created_ns) == (copy.name, copy.created_ns) for each in later)
 
 
 def note_removed(draft: Draft, copy: VolumeLocation) -> None:
@@ -179,6 +181,13 @@ def note_removed(draft: Draft, copy: VolumeLocation) -> None:
             draft.put(replace(series, is_removed=True))
         elif (spare := draft.get(SpareCopy, each.id)) is not None and not spare.pinned_for:
             draft.put(replace(spare, is_removed=True, source_id=""))
+
+
+def note_replaced(draft: Draft, lineage: str) -> None:
+    """Record that a user has restored other data in place of that of a lineage. Its backups are no better copies."""
+    for series in list(draft.all(BackupSeries)) if can_store(draft) else ():
+        if lineage in series.source.lineage.split("+"):
+            draft.put(replace(series, is_removed=True))
 
 
 def note_gone_back(draft: Draft, copy: VolumeLocation, *, was_checked: bool = False) -> None:

@@ -27,7 +27,7 @@ def empty_start_risks(
     has_spares = any(not each.is_removed for each in after.all(SpareCopy))
     if not has_spares and not any(each.has_ended and not each.is_removed for each in after.all(BackupSeries)):
         return
-    if forecast.spec.mode.kind.everywhere or forecast.may_lose_node:
+    if forecast.spec.mode.kind.everywhere or forecast.sharing.is_dispensable:
         return
     history, known = SlotHistory(before, service.name, earlier), KnownCopies(after)
     told = {each.volume for each in awaited_backups(after)}

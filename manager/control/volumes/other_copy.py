@@ -31,6 +31,7 @@ from manager.volumes.awaited_backups import awaited_backups, end_waits
 from manager.volumes.claims import accepted_on, claim_restored, idle_claims, vacate
 from manager.volumes.cluster_restore import settle
 from manager.volumes.copies import chosen, superseded, with_restored_on
+from manager.volumes.lost_data import note_chosen
 from manager.volumes.rejoined_hosts import earlier_records
 from manager.volumes.spares import keep_survivors
 
@@ -76,6 +77,7 @@ def use_volume(
         left |= {each.id: each for each in settle(draft, copy.name, node.id, lost)}
     for id in targets:
         _end_backup_waits(draft, id, from_node_id)
+        note_chosen(draft, draft.get(VolumeLocation, id) or target)
     for each in left.values():
         check_stoppable(draft, each)
     going = [slot for slot in bound_slots(draft) if _has_to_go(slot, before.get(slot.key), node)]

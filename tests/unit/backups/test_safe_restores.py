@@ -66,8 +66,10 @@ def test_the_end_of_an_attempt_does_not_count_for_a_series_that_was_begun_anew(
     id = cluster.back_up(cluster.deploy())
     (late,) = cluster.begun(MINUTE_S)
     cluster.update(id, lambda spec: replace(spec, backup=None))
+    cluster.running_attempts.clear()  # the planner keeps the series of an attempt that it knows of
     cluster.begun()
     cluster.back_up(id, "@yearly")
+    cluster.running_attempts[late.series.id] = late
     cluster.finish(late)
     (asked,) = cluster.call(lambda draft: request_backups(draft, cluster.service(id), cluster.rng, 0))
     assert (asked.finished < asked.wanted, asked.good_id) == (True, "")

@@ -1,0 +1,58 @@
+"""A copy survives a second mishap, and a report of the trash that comes late."""
+
+from covey.derived.copy_advice import ways_back
+from covey.derived.known_copies import KnownCopies
+from covey.model.states import NodeState
+from tests.unit.volumes.test_surviving_copies import TrashCluster
+
+
+def test_a_second_old_disk_does_not_release_the_pin_of_the_first() -> None:
+    cluster = TrashCluster()
+    cluster.return_old_disk()
+    cluster.keep(4)
+    cluster.use("c")
+    cluster.keep(20)
+    cluster.return_old_disk(reboots=False)
+    cluster.keep(20)
+    assert cluster.problem("volume-gone-back")
+    assert cluster.entry().is_pinned
+
+
+def test_a_standby_that_is_in_the_trash_is_pinned_even_if_its_source_is_removed_before_that_is_reported() -> (
+    None
+):
+    cluster = TrashCluster()
+    report_volumes, cluster._report_volumes = cluster._report_volumes, lambda *_: None
+    cluster.remove_service()
+    assert not cluster.entry().is_pinned
+    cluster.turn("c", NodeState.DOWN)
+    cluster.remove_node("c")
+    cluster._report_volumes = report_volumes
+    cluster.keep(4)
+    assert cluster.entry().is_pinned
+
+
+def test_an_old_disk_with_the_entry_that_a_volume_was_restored_from_does_not_mean_that_it_was_removed() -> (
+    None
+):
+    cluster = TrashCluster()
+    node = cluster.nodes["c"]
+    node.remove_volume("data")
+    node.removed.clear()
+    cluster.now_ms += 1_000
+    cluster.volume("c", "data", used=True, created_ns=node.created_ns["data"], restored_ns=cluster.now_ns())
+    cluster.remove_volume("c", "data")
+    assert cluster.problem("volume-gone-back")
+
+
+def test_a_copy_of_an_unknown_moment_is_not_the_only_one_that_advice_names() -> None:
+    cluster = TrashCluster()
+    cluster.set_standby(cluster.id, 0)
+    cluster.keep(8)
+    node = cluster.nodes[cluster.third]
+    node.mount("data", has_standby=False)
+    node.remove_volume("data", "unsent-writes", is_permanent=True)
+    cluster.keep(2)
+    known = KnownCopies(cluster.tables)
+    text = ways_back(known, cluster.location("c"))
+    assert text.index("an unknown moment") < text.index(cluster.entry().id)
