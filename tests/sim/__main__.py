@@ -13,6 +13,7 @@ import traceback
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from contextlib import nullcontext
 
+from tests.sim.copies.world import CopiesWorld
 from tests.sim.files.world import FilesWorld
 from tests.sim.operations.release_world import ReleaseWorld
 from tests.sim.operations.world import OperatorWorld
@@ -28,6 +29,7 @@ _OWN_WORLDS = {
     "releases": ReleaseWorld,
     "files": FilesWorld,
     "standbys": StandbysWorld,
+    "copies": CopiesWorld,
 }
 PROFILES = (
     "cluster",

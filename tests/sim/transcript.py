@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from covey.model.canaries import canary_text
 from covey.model.conditions import is_unreachable
-from covey.model.objects import Node, Object, Revision, Service, Standby, Task, VolumeLocation
+from covey.model.objects import Node, Object, Revision, Service, SpareCopy, Standby, Task, VolumeLocation
 from covey.model.schedules import schedule_text
 from covey.model.specs import ServiceSpec
 from manager.store.tables import Tables
@@ -76,12 +76,20 @@ def _describe_change(world: "World", before: Object | None, after: Object | None
             yield f"NODE {node.id}: {_describe_node(node)}"
         case VolumeLocation(standby=Standby() as standby) as location:
             yield f"STANDBY {location.id} on {location.node_id}: {'is gone' if after is None else standby}"
+        case SpareCopy() as spare:
+            yield f"SPARE {spare.id}: {'is gone' if after is None else _true_fields(spare)}"
         case VolumeLocation() as location:
-            facts = [name for name in ("reported", "used", "superseded", "move") if getattr(location, name)]
+            marks = "reported", "used", "superseded", "move", "retirement", "gone_back", "restored_on"
+            facts = [name for name in marks if getattr(location, name)]
             slots = [f"{claim.service}.{claim.slot}" for claim in location.claims]
             yield f"VOLUME {location.id}: {'is gone' if after is None else ' '.join(facts + slots)}"
         case _:
             pass
+
+
+def _true_fields(item: Object) -> str:
+    names = (name for name in item.__struct_fields__ if name not in ("id", "meta"))
+    return " ".join(f"{name}={value}" for name in names if (value := getattr(item, name)))
 
 
 def _outline(spec: ServiceSpec) -> str:

@@ -18,7 +18,7 @@ from covey.backups.tags import backup_of, tags_of
 from covey.model.backups import Backup, SeriesEntry
 from covey.model.objects import BackupSource
 from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success
-from manager.backups.sources import was_replaced
+from manager.backups.sources import BackupItem, was_replaced
 from manager.store.draft import Draft
 from manager.store.transaction import Commit
 from tests.sim.clock import EPOCH_MS
@@ -53,13 +53,15 @@ class Snapshot:
 class Destination:
     """The series by name, and the loop that writes them. `made` has all whole backups that there ever were, in order."""
 
+    ahead_chances = (0.0, 0.0, 0.15)
+
     def __init__(self, world: "OperatorWorld") -> None:
         self.world = world
         self.series: dict[str, list[Snapshot]] = defaultdict(list)
         self.made: dict[str, list[Snapshot]] = defaultdict(list)
         self.busy: dict[str, BackupAttempt] = {}
         self._rng = Random(f"{world.seed} backups")
-        self._ahead_chance = self._rng.choice((0.0, 0.0, 0.15))
+        self._ahead_chance = self._rng.choice(self.ahead_chances)
         self._term: object = None
         self._planner = BackupPlanner(self._rng)
         self._is_planning = False
@@ -128,18 +130,22 @@ class Destination:
         world.clock.after(self._rng.uniform(100, self._rng.choice((1_500, 1_500, 4_000))), end)
 
     def _read(self, attempt: BackupAttempt) -> Snapshot:
-        disks, source = self.world.disks, attempt.item.source
-        copy = attempt.item.node_id, source.volume
+        rows, size_bytes, origin = self._files(attempt.item)
         ahead_ms = _AHEAD_MS if self._rng.random() < self._ahead_chance else 0
         return Snapshot(
             id=f"{self._rng.getrandbits(32):08x}",
             at_ns=int((EPOCH_MS + self.world.clock.now_ms + ahead_ms) * 1e6),
-            source=source,
-            size_bytes=disks.size_of(disks.rows[copy]),
-            rows=disks.rows[copy],
-            origin=disks.origins.get(copy, ""),
+            source=attempt.item.source,
+            size_bytes=size_bytes,
+            rows=rows,
+            origin=origin,
             by_hand=attempt.series.wanted > attempt.series.finished,
         )
+
+    def _files(self, item: BackupItem) -> tuple[frozenset[str], int, str]:
+        """Return the rows, the size and the origin of what is to be saved."""
+        disks, copy = self.world.disks, (item.node_id, item.source.volume)
+        return disks.rows[copy], disks.size_of(disks.rows[copy]), disks.origins.get(copy, "")
 
     def _end(self, leader: Manager, term: object, attempt: BackupAttempt, snapshot: Snapshot | None) -> None:
         world, name = self.world, attempt.series.id
@@ -162,7 +168,8 @@ class Destination:
     def _commit(self, leader: Manager, attempt: BackupAttempt, snapshot: Snapshot) -> Backup:
         """Mark a snapshot as whole, and forget what has expired or is not whole."""
         name, policy = attempt.series.id, attempt.policy
-        saved = Backup(snapshot.id, snapshot.at_ns, snapshot.size_bytes)
+        database = "" if snapshot.source.volume else attempt.item.spec.backup_database
+        saved = Backup(snapshot.id, snapshot.at_ns, snapshot.size_bytes, database=database)
         made = next_backup(
             replace(saved, by_hand=attempt.by_hand, generation=attempt.generation),
             self.listed(name).backups,

@@ -50,7 +50,7 @@ async def move_volumes_away(world: "StandbysWorld", leader: StandbyLeader) -> No
 async def _switch_all(world: "StandbysWorld", leader: StandbyLeader, moves: list[PlannedMove]) -> None:
     for move in (each for each in moves if each.volumes == each.standby_volumes):
         await _pass(leader, move)
-        await _switch(world, leader, move)
+        await make_switch(world, leader, move)
 
 
 async def recover(world: "StandbysWorld", leader: StandbyLeader) -> None:
@@ -68,7 +68,7 @@ async def recover(world: "StandbysWorld", leader: StandbyLeader) -> None:
                 await sleep(world.clock, world.choices.choice((0, 0, 1_500)))  # the question
                 if any("different moments" in each for each in switch.warnings):
                     world.rows.partial_ns.add(switch.move.equal_at_ns)
-                await _switch(world, leader, switch.move)
+                await make_switch(world, leader, switch.move)
 
 
 async def _pass(leader: StandbyLeader, move: PlannedMove) -> str:
@@ -85,11 +85,14 @@ async def _pass(leader: StandbyLeader, move: PlannedMove) -> str:
     return ids.pop()
 
 
-async def _switch(world: "StandbysWorld", leader: StandbyLeader, planned: PlannedMove) -> None:
-    """Do what the command and `manager/api/standbys/switches.py` do. Some are cancelled at the last moment."""
+async def make_switch(world: "StandbysWorld", leader: StandbyLeader, planned: PlannedMove) -> bool:
+    """Do what the command and `manager/api/standbys/switches.py` do. Some are cancelled at the last moment.
+
+    Returns whether it is complete.
+    """
     move = replace(planned, id=world.new_name("move"))
     world.trace(f"$ switch {move}")
-    world.rows.reported_ns[move.id] = move.equal_at_ns
+    world.rows.on_switch(move)
     is_verified = False
     await leader.update(lambda draft: begin_move(draft, move))
     try:
@@ -104,10 +107,11 @@ async def _switch(world: "StandbysWorld", leader: StandbyLeader, planned: Planne
             is_verified = world.choices.random() < 0.9
     except errors.CoveyError as error:
         world.trace(f"  {move.id} fails: {error}")
-    await leader.update(lambda draft: end_move(draft, move, verified=is_verified))
+    await leader.update(lambda draft: end_move(draft, move, verified=is_verified, now_ns=leader.now_ns()))
     world.seen[
         ("switch after a loss" if move.equal_at_ns else "planned switch") if is_verified else "cancel"
     ] += 1
+    return is_verified
 
 
 async def reunite(world: "StandbysWorld", leader: StandbyLeader, node_id: str) -> None:

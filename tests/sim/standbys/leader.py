@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from tests.sim.standbys.world import StandbysWorld
 
 _PLAN_MS = 400
-_WAYS_MS = (*(5.0,) * 30, 60.0, 400.0, 1_500.0)
 
 
 class StandbyLeader:
@@ -93,6 +92,8 @@ class StandbyLeader:
     async def transfer(self, volume: pb.SnapshotVolume, from_node_id: str, to_node_id: str) -> None:
         self.world.seen["difference" if volume.parent_id else "whole copy"] += 1
         stream = await self._on(from_node_id, lambda node: node.send(volume))
+        if not volume.parent_id and self.world.whole_copy_ms:
+            await sleep(self.world.clock, self._rng.uniform(0, self.world.whole_copy_ms))
         if volume.parent_id and not self.world.faults_stopped and self._rng.random() < 0.03:
             raise errors.Corrupt("the difference cannot be applied")
         await self._on(to_node_id, lambda node: node.receive(volume, stream))
@@ -121,4 +122,5 @@ class StandbyLeader:
         return await Suspension(lambda resume: world.clock.after(self._way_ms(), lambda: arrive(resume)))
 
     def _way_ms(self) -> float:
-        return _WAYS_MS[0] if self.world.faults_stopped else self._rng.choice(_WAYS_MS)
+        ways_ms = self.world.ways_ms
+        return ways_ms[0] if self.world.faults_stopped else self._rng.choice(ways_ms)

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from covey.model.objects import Node, VolumeLocation
 from covey.model.standbys import StandbyStatus, is_restarting
+from covey.model.volume_moves import PlannedMove
 from manager.store.transaction import Commit
 from tests.fakes.fake_standbys import FakeVolume
 from tests.sim.checkers import InvariantViolation
@@ -49,6 +50,9 @@ class RowChecker:
             self._written[name].add(row)
             if self._current[name] == node_id:
                 self._committed[name].add(row)
+
+    def on_switch(self, move: PlannedMove) -> None:
+        self.reported_ns[move.id] = move.equal_at_ns
 
     def on_commit(self, commit: Commit) -> None:
         for change in commit.changes:

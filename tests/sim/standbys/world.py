@@ -43,7 +43,7 @@ _WRITE_MS = 330
 _COMMANDS_MS = 50_000
 _MEND_MS = 120_000
 _REST_MS = 4_000
-_LIMITS = {"standby_node_down_ms": 8_000, "standby_late_ns_min": 5 * 10**9}
+LIMITS = {"standby_node_down_ms": 8_000, "standby_late_ns_min": 5 * 10**9}
 
 
 def _spec(
@@ -55,7 +55,7 @@ def _spec(
     return ServiceSpec(name=name, task=task, mode=ServiceMode(replicas=replicas), standby_ns=standby_ns)
 
 
-def _volumes(container: RunningContainer) -> list[str]:
+def volumes_of(container: RunningContainer) -> list[str]:
     return [each.source for each in container.revision.spec.task.container.mounts]
 
 
@@ -64,7 +64,7 @@ class _Starts(Promise):
         world, has_standby = self.world, bool(container.revision.spec.standby_ns)
         del world.containers.running[container.task.id]  # it does not have its volumes yet
         node = world.nodes[container.node]
-        volumes = {name: node.mount(name, has_standby=has_standby) for name in _volumes(container)}
+        volumes = {name: node.mount(name, has_standby=has_standby) for name in volumes_of(container)}
         world.containers.running[container.task.id] = container
         world.rows.on_start(container.task.id, container.node, volumes)
         world.agent(container.node).list_volumes()
@@ -74,6 +74,9 @@ class StandbysWorld(OperatorWorld):
     """One run. `nodes` are the disks of the hosts, and `seen` counts what has happened."""
 
     has_btrfs = True
+    disk_type = FakeStandbys
+    whole_copy_ms = 0.0  # what a snapshot without a parent may take
+    ways_ms = (*(5.0,) * 30, 60.0, 400.0, 1_500.0)  # of a call to a node, and of its answer
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
@@ -90,7 +93,7 @@ class StandbysWorld(OperatorWorld):
     def _disk(self, node_id: str) -> FakeStandbys:
         def in_use(name: str) -> bool:
             return any(
-                each.node == node_id and name in _volumes(each) for each in self.containers.running.values()
+                each.node == node_id and name in volumes_of(each) for each in self.containers.running.values()
             )
 
         def on_volume(name: str) -> None:
@@ -107,13 +110,13 @@ class StandbysWorld(OperatorWorld):
         def now_ns() -> int:
             return int((EPOCH_MS + self.clock.now_ms + self.agent(node_id).clock_skew_ms) * 1e6)
 
-        return FakeStandbys(partial(self.new_name, "id"), in_use, on_volume, on_trash, now_ns)
+        return self.disk_type(partial(self.new_name, "id"), in_use, on_volume, on_trash, now_ns)
 
     # --- the phases of a run ---
 
     def _run(self) -> None:
         with pytest.MonkeyPatch.context() as patch:
-            for name, value in _LIMITS.items():
+            for name, value in LIMITS.items():
                 patch.setattr(limits, name, value)
             self.clock.run(2_000)
             self._bootstrap()
@@ -134,6 +137,9 @@ class StandbysWorld(OperatorWorld):
         draft.put(replace(cluster, spec=replace(cluster.spec, data_wait=DataWait())))
         for node in list(draft.all(Node)):  # the agents of managers are not simulated
             draft.put(replace(node, description=replace(node.description, feature_level=FEATURE_LEVEL)))
+        self._create_services(draft)
+
+    def _create_services(self, draft: Draft) -> None:
         db = _spec(
             "db",
             "rows uploads",
@@ -150,13 +156,18 @@ class StandbysWorld(OperatorWorld):
                 each.leading is not manager.leading for each in self.leaders
             ):
                 self.leaders.append(StandbyLeader(self, manager.leading))
+        self._write()
+        self.clock.after(_WRITE_MS, self._tick)
+
+    def _write(self) -> None:
         for each in list(self.containers.running.values()):
             if self.choices.random() < 0.6:
-                row = Row(int((EPOCH_MS + self.clock.now_ms) * 1e6), each.task.id, frozenset(_volumes(each)))
+                row = Row(
+                    int((EPOCH_MS + self.clock.now_ms) * 1e6), each.task.id, frozenset(volumes_of(each))
+                )
                 for name in row.volumes:
                     self.nodes[each.node].volumes[name].rows |= {row}
                 self.rows.on_write(each.node, row)
-        self.clock.after(_WRITE_MS, self._tick)
 
     def _type(self) -> None:
         if not self.faults_stopped:

@@ -1,0 +1,176 @@
+"""The invariants of the profile "copies". Each write has a number, and is looked for on the disks and at the destination.
+
+a. Nothing automatic deletes or overwrites the last copy of a write, unless the user has removed or replaced that data.
+b. Following Covey's advice ends on the newest copy that can be reached. `texts` has the rules for that advice.
+c. No slot starts on older or no files, unreported, while a better copy exists.
+d. An old disk never replaces a newer standby or pushes out newer backups. No other volume is said to have gone back in
+   time. A pin ends when the data is back. At rest, the passes commit nothing (`world`).
+
+A write is *expected* from the moment when the slot makes it on all its earlier data, until the user goes on without it.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from covey import limits
+from covey.model.objects import VolumeLocation
+from covey.model.specs import Retention
+from manager.store.transaction import Commit
+from tests.fakes.fake_standbys import FakeVolume, Rows, TrashEntry
+from tests.sim.checkers import InvariantViolation
+from tests.sim.clock import EPOCH_MS
+from tests.sim.copies.storage import Copy
+from tests.sim.operations.destination import Snapshot
+from tests.sim.operations.promise import Promise
+
+if TYPE_CHECKING:
+    from tests.sim.copies.world import CopiesWorld
+
+# A standby's moment is taken before the call that makes its snapshot.
+MARGIN_MS = limits.copy_moments_apart_ns / 1e6 + 500
+_NOTICE_MS = 8_000  # until a leader has marked a silent node as down, and has acted on that
+
+
+class WriteChecker:
+    """Takes the place of the checks of the profile "standbys"."""
+
+    def __init__(self, world: "CopiesWorld") -> None:
+        self.world = world
+        self.expected: dict[str, Rows] = defaultdict(frozenset)  # by volume
+        self.released = set[int]()  # what the user has removed or replaced
+        self.on_old_disks = set[tuple[str, str]]()  # nodes and volumes, until the user chooses a copy
+        self.lacking: dict[str, str] = {}  # by volume: the start that has to be reported
+        self.lost_ms = 0.0  # when the files of a disk were last destroyed
+        self._written_ms = list[float]()  # by number
+        self._counted = set[int]()  # all that were ever expected
+        self._current: dict[str, str] = {}  # by volume: the node on which its slots have last started
+        self._resumed_ms: dict[str, list[tuple[float, float]]] = defaultdict(
+            list
+        )  # when, and from which write
+
+    # --- writes ---
+
+    def write(self, node: str, name: str, volume: FakeVolume) -> None:
+        number = len(self._written_ms)
+        self._written_ms.append(self.world.clock.now_ms)
+        volume.rows |= {number}
+        if self._current.get(name) == node and volume.rows >= self.expected[name]:
+            self.expected[name] = volume.rows
+            self._counted.add(number)
+
+    def newest_ms(self, rows: Rows) -> float:
+        """Return the time of the last of these writes that the user would want back."""
+        wanted = (rows & self._counted) - self.released
+        return self._written_ms[max(wanted)] if wanted else 0.0
+
+    def copies(self, name: str, *, reachable: bool = False) -> list[Copy]:
+        world = self.world
+        nodes = [each.name for each in world.agents if not reachable or world.is_up(each.name)]
+        found = [each for node in nodes for each in world.nodes[node].copies()]
+        return [each for each in (*found, *world.destination.copies()) if each.volume == name]
+
+    def better(self, rows: Rows, copies: Iterable[Copy]) -> Copy | None:
+        """Find the copy with the newest expected write, if that is later than `rows` by more than the margin."""
+        copies = (each._replace(rows=each.rows & self.expected[each.volume]) for each in copies)
+        best = max(copies, key=lambda each: self.newest_ms(each.rows), default=None)
+        return best if best and self.newest_ms(best.rows) > self.newest_ms(rows) + MARGIN_MS else None
+
+    def go_on_from(self, name: str, rows: Rows) -> None:
+        """The user goes on with these files. That releases nothing: copies that have diverged are both kept."""
+        self.expected[name] = rows
+        self.lacking.pop(name, None)
+        self._resumed_ms[name].append((self.world.clock.now_ms, self.newest_ms(rows)))
+
+    # --- a, d: deletions ---
+
+    def on_deleted(self, copy: Copy, how: str) -> None:
+        if copy.kind == "standby" and (now := self.world.nodes[copy.node].standbys.get(copy.volume)):
+            rows = self.world.nodes[copy.node].standby_rows(copy.volume)
+            if (now.source_node_id, copy.volume) in self.on_old_disks and copy.rows - rows - self.released:
+                raise InvariantViolation(f"(d) an old disk overwrites {copy}, which was newer")
+        if lost := (copy.rows - self.released).difference(*(each.rows for each in self.copies(copy.volume))):
+            raise InvariantViolation(f"(a) {how} deletes {copy}, the last copy of {len(lost)} writes")
+
+    def on_expired(self, node: str, entry: TrashEntry, how: str) -> None:
+        # The manual: the leader pins an entry only once it knows of the loss, and can reach the entry's node.
+        was_there = entry.removed_ns / 1e6 - EPOCH_MS < self.lost_ms + _NOTICE_MS
+        if (
+            was_there
+            and self.world.clock.now_ms < max(self.lost_ms, self.world.out_of_touch_ms[node]) + _NOTICE_MS
+        ):
+            self.released |= entry.rows.difference(*(each.rows for each in self.copies(entry.name)))
+        self.on_deleted(Copy(entry.name, "trash entry", node, entry.rows), how)
+
+    def on_retention(self, name: str, removed: Sequence[Snapshot]) -> None:
+        new = self.world.destination.made[name][-1]
+        for each in removed:
+            if new.origin and each.rows - new.rows - self.released:
+                raise InvariantViolation(f"(d) the backup of {new.origin} pushes out a newer one of {name}")
+            self.on_deleted(
+                Copy(self.world.destination.volume_of(name), "backup", "", each.rows), "retention"
+            )
+
+    # --- b: the end of a recovery ---
+
+    def check_recovered(self, name: str, reachable_before: Sequence[Copy]) -> None:
+        rows = self.world.served_rows(name)
+        if rows is None:
+            raise InvariantViolation(
+                f"(b) all advice was followed, and a service of volume {name} does not run"
+            )
+        if best := self.better(rows, reachable_before):
+            behind_s = (self.newest_ms(best.rows) - self.newest_ms(rows)) / 1000
+            raise InvariantViolation(
+                f"(b) the advice ends on files that are {behind_s:.0f} s older than {best}"
+            )
+        self.go_on_from(name, rows)
+
+    # --- c: starts ---
+
+    def on_start(self, task_id: str, node: str, volumes: Mapping[str, FakeVolume]) -> None:
+        if not self.world.history.tasks[task_id].desired_state.wants_up:
+            return  # it was told to stop, and its agent does not know yet
+        for name, volume in volumes.items():
+            self._current[name] = node
+            if volume.rows >= self.expected[name] or self.world.is_recovering:
+                continue
+            if best := self.better(volume.rows & self.expected[name], self.copies(name)):
+                self.lacking[name] = f"a slot starts on {node} without writes that {best} has"
+            elif (node, name) not in self.on_old_disks:
+                self.go_on_from(name, volume.rows)
+
+    # --- d: false alarms ---
+
+    def on_commit(self, commit: Commit) -> None:
+        for change in commit.changes:
+            copy = change.after
+            is_alarm = isinstance(copy, VolumeLocation) and copy.gone_back
+            is_new = is_alarm and not (change.before and change.before.gone_back)
+            if is_new and (copy.node_id, copy.name) not in self.on_old_disks:
+                raise InvariantViolation(f"(d) a false alarm: {copy.id} is said to have gone back in time")
+
+    def needless_pins(self) -> Iterable[str]:
+        """Name the pinned entries whose writes a service has, unless it went on from a copy of about their age."""
+        for agent in self.world.agents:
+            for each in (each for each in self.world.nodes[agent.name].trash if each.is_pinned):
+                at_ms = (each.files_ns or each.removed_ns) / 1e6 - EPOCH_MS
+                resumed = self._resumed_ms[each.name]
+                may_differ = any(when_ms > at_ms > from_ms - 2 * MARGIN_MS for when_ms, from_ms in resumed)
+                if not may_differ and each.rows <= self.world.served_rows(each.name):
+                    yield f"(d) entry {each.id} on {agent.name} stays pinned, although the data is back"
+
+    # --- what only the profile "standbys" checks ---
+
+    def on_switch(self, _: object) -> None:
+        pass
+
+    def check_reported(self, _: object) -> None:
+        pass
+
+
+class Retentions(Promise):
+    """Tells the checks of the backups that have expired."""
+
+    def on_retention(self, name: str, keep: Retention, removed: Sequence[Snapshot]) -> None:
+        self.world.rows.on_retention(name, removed)
