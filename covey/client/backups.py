@@ -25,12 +25,17 @@ class BackupClient:
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
 
-    async def series(self) -> list[BackupSeries]:
-        """Return the series that are being written, with their last results. Managers of older releases have none."""
+    async def series(self, *, ended: bool = False) -> list[BackupSeries]:
+        """Return the series that are being written, with their last results. Managers of older releases have none.
+
+        With `ended`, it also returns those that have ended, as far as the managers know them.
+        """
 
         async def read() -> list[BackupSeries]:
             try:
-                pages = self._channel.stream(Calls.list_backup_series, pb.ListBackupSeriesRequest())
+                pages = self._channel.stream(
+                    Calls.list_backup_series, pb.ListBackupSeriesRequest(ended=ended)
+                )
                 return [from_message(each, BackupSeries) async for page in pages for each in page.series]
             except Unsupported:
                 return []

@@ -24,6 +24,8 @@ _WAYS_MAX = 3
 def copy_name(copy: KnownCopy) -> str:
     """Name a copy by its place and its moment."""
     moment = moment_text(copy.at_ns) if copy.at_ns else "an unknown moment"
+    if copy.before_ns and not copy.at_ns:
+        moment += f" before {moment_text(copy.before_ns)}"
     if copy.kind in BACKUP_KINDS:
         name = f"the backup of {moment}"
     elif copy.kind == CopyKind.STANDBY:

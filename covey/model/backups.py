@@ -178,13 +178,17 @@ def series_by_copy(
 ) -> dict[str, BackupSeries]:
     """Map the id of each copy to the series that tells how recently the copy was backed up.
 
-    A series of dumps counts for each copy that the dumps cover. Copies without a series are left out.
+    A series of dumps counts for each copy that the dumps cover, and one that has ended counts on any node.
+    Copies without a series are left out.
     """
     by_copy = defaultdict[tuple[str, str], list[BackupSeries]](list)
     for series in all_series:
         for lineage in filter(None, series.source.lineage.split("+")):
-            by_copy[series.node_id, lineage].append(series)
-    found = ((copy.id, by_copy.get((copy.node_id, copy.lineage))) for copy in copies)
+            if not (series.has_ended and series.is_partial):
+                by_copy["" if series.has_ended else series.node_id, lineage].append(series)
+    found = (
+        (e.id, [*by_copy.get((e.node_id, e.lineage), ()), *by_copy.get(("", e.lineage), ())]) for e in copies
+    )
     return {id: _deciding_series(some) for id, some in found if some}
 
 
@@ -195,7 +199,7 @@ def _deciding_series(some: list[BackupSeries]) -> BackupSeries:
     several services back up the copy, any one of them suffices, so the most recent of those series counts.
     """
     by_age = sorted(some, key=lambda each: each.good_at_ns, reverse=True)
-    oldest = {each.source.service: each for each in by_age}  # the last of each service wins
+    oldest = {e.id if e.has_ended else e.source.service: e for e in by_age}  # the last of each service wins
     return max(oldest.values(), key=lambda each: each.good_at_ns)
 
 

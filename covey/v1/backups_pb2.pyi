@@ -19,8 +19,10 @@ class BackupProgress(_message.Message):
     def __init__(self, result: _Optional[str] = ..., note: _Optional[str] = ..., warning: _Optional[str] = ...) -> None: ...
 
 class ListBackupSeriesRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("ended",)
+    ENDED_FIELD_NUMBER: _ClassVar[int]
+    ended: bool
+    def __init__(self, ended: _Optional[bool] = ...) -> None: ...
 
 class ListBackupSeriesResponse(_message.Message):
     __slots__ = ("series",)

@@ -1,6 +1,6 @@
 """Keeps the series that have ended, and compares what the destination lists with what the store knows. Pure."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 
 from msgspec.structs import replace
@@ -63,14 +63,21 @@ def unknown_loss(known: BackupSeries, listed: SeriesEntry) -> str:
     return "" if awaits_whole_backup(known) else lost_backup(known, listed)
 
 
-def with_losses(view: View, listed: Sequence[SeriesEntry], names: Sequence[str]) -> list[SeriesEntry]:
+def live_series(view: View) -> list[BackupSeries]:
+    """List the series that get new backups."""
+    return [each for each in view.all(BackupSeries) if not each.has_ended]
+
+
+def with_losses(
+    live: Iterable[BackupSeries], listed: Sequence[SeriesEntry], names: Sequence[str]
+) -> list[SeriesEntry]:
     """Return the `listed` series, with the losses that the store reveals noted in `unreadable`.
 
     A series that lacks its last good backup is marked. A series with backups that is missing in the catalog is added
-    and marked, if one of the `names` means it.
+    and marked, if one of the `names` means it. Read the `live_series` before the listing: a backup may end during it.
     """
     found = {each.name: each for each in listed}
-    for known in (each for each in view.all(BackupSeries) if not each.has_ended):
+    for known in live:
         series = found.get(known.id, SeriesEntry(known.id, known.source))
         if known.id in found:
             found[known.id] = replace(series, unreadable=series.unreadable or lost_backup(known, series))

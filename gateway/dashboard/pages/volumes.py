@@ -56,7 +56,9 @@ async def volumes(visit: Visit) -> Html:
         key=lambda each: (by_name(each.location.name), copy_state(each.location) in OLD, by_name(each.node))
     )
     series = (
-        await BackupClient(visit.client().channel).series() if any(each.lineage for each in locations) else []
+        await BackupClient(visit.client().channel).series(ended=True)
+        if any(each.lineage for each in locations)
+        else []
     )
     backups = {
         id: last_backup_text(each, visit.now_ns) for id, each in series_by_copy(series, locations).items()

@@ -38,7 +38,7 @@ from manager.backups.destination import (
     secret_data,
     set_destination,
 )
-from manager.backups.known_series import naming_other_copies, with_losses, without_earlier_series
+from manager.backups.known_series import live_series, naming_other_copies, with_losses, without_earlier_series
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
 from manager.control.files.changes import check_unused, update_file
@@ -106,13 +106,8 @@ class SeriesServer:
     async def _list_series(
         self, request: pb.ListBackupSeriesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListBackupSeriesResponse]:
-        for page in split_pages(
-            [
-                to_message(each, objects_pb2.BackupSeries)
-                for each in self._store.all(BackupSeries)
-                if not each.has_ended
-            ]
-        ):
+        found = self._store.all(BackupSeries) if request.ended else live_series(self._store)
+        for page in split_pages([to_message(each, objects_pb2.BackupSeries) for each in found]):
             yield pb.ListBackupSeriesResponse(series=page)
 
     async def _set_destination(
@@ -207,7 +202,7 @@ class SeriesServer:
     async def _list(
         self, request: pb.ListBackupsRequest, caller: Caller
     ) -> AsyncIterator[pb.ListBackupsResponse]:
-        for series in with_losses(self._store, await self._access.listed(request.names), ()):
+        for series in with_losses(live_series(self._store), await self._access.listed(request.names), ()):
             yield pb.ListBackupsResponse(series=to_message(series, pb.SeriesEntry))
 
     async def _run(self, request: pb.RunBackupsRequest, caller: Caller) -> pb.RunBackupsResponse:
@@ -228,7 +223,7 @@ class SeriesServer:
             require(self._store, RESTORE_INTO)
         catalog, names = self._access.catalog(), list(request.names)
         with naming_other_copies(self._store, names):
-            found = with_losses(self._store, await catalog.listed(names, beside=True), names)
+            found = with_losses(live_series(self._store), await catalog.listed(names, beside=True), names)
             if catalog.damage:
                 yield pb.BackupProgress(warning=catalog.damage)
             chosen = choose_backups(without_earlier_series(self._store, found, names), names)
@@ -296,7 +291,9 @@ class SeriesServer:
             return []
         catalog = self._access.catalog()
         present = [each.name for each in await catalog.series() if each.name in names]
-        return with_losses(self._store, await catalog.listed(present, beside=True) if present else [], names)
+        return with_losses(
+            live_series(self._store), await catalog.listed(present, beside=True) if present else [], names
+        )
 
     async def _restore_own(
         self, chosen: ChosenBackup, request: pb.RestoreBackupsRequest

@@ -26,7 +26,7 @@ from covey.v1.backups_pb2 import RunBackupsRequest, SetBackupDestinationRequest
 from covey.wire.method import Caller, Role
 from manager.api.backup.cluster_series import ClusterData
 from manager.api.backup.series_server import SeriesServer
-from manager.backups.known_series import with_losses
+from manager.backups.known_series import live_series, with_losses
 from manager.control.files.changes import create_file
 from manager.store.draft import Draft
 from manager.store.store import Store
@@ -73,7 +73,7 @@ class Leader:
         """Read the newest backup, as a leader does that has not seen the series before."""
         catalog, names = Catalog(self.storage.destination), [self.series.id]
         ((series, backup),) = choose_backups(
-            with_losses(self.store, await catalog.listed(names), names), names
+            with_losses(live_series(self.store), await catalog.listed(names), names), names
         )
         restic = Restic(await catalog.repository(series, backup.repository))
         return b"".join([piece async for piece in restic.read(backup.id, "state")])

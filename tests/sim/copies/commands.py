@@ -9,7 +9,7 @@ from covey.derived.recovery_plan import RecoveryPlan
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from manager.api.backup.restorer import Restorer
 from manager.api.standbys.passes import read_standbys
-from manager.backups.known_series import with_losses, without_earlier_series
+from manager.backups.known_series import live_series, with_losses, without_earlier_series
 from manager.backups.restore_plan import RestoredVolume, RestorePlan, plan_restore
 from manager.control import node_recovery
 from manager.control.data_check.check import check_change
@@ -83,7 +83,9 @@ async def plan_recovery(
     switches = node_recovery.lost_switches(view, lost, equal_at)
     names = node_recovery.wanted_series(view, lost, switches)
     listed = [world.destination.listed(each) for each in world.destination.names() if each in names]
-    return node_recovery.plan_recovery(view, lost, with_losses(view, listed, names), replaced, switches)
+    return node_recovery.plan_recovery(
+        view, lost, with_losses(live_series(view), listed, names), replaced, switches
+    )
 
 
 async def carry_out(world: "CopiesWorld", plan: RecoveryPlan) -> None:
@@ -160,7 +162,7 @@ class _Restorer(Restorer):
 
 async def restore_backups(world: "CopiesWorld", names: Sequence[str], node: str = "", *, force: bool) -> None:
     view, destination = world.leading.view, world.destination
-    found = with_losses(view, [destination.listed(each) for each in destination.names()], names)
+    found = with_losses(live_series(view), [destination.listed(each) for each in destination.names()], names)
     chosen = choose_backups(without_earlier_series(view, found, names), names)
     plan = plan_restore(view, chosen, node, "", force=force)
     restorer = _Restorer(world, plan, force=force)

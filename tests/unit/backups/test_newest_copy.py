@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.known_copies import KnownCopies
 from covey.errors import FailedPrecondition, NotFound
-from covey.model.backups import Backup, SeriesEntry
+from covey.model.backups import Backup, SeriesEntry, series_by_copy
 from covey.model.objects import BackupSeries
 from covey.model.states import NodeState
 from covey.parse.backup import backup_policy
@@ -148,6 +148,15 @@ def test_a_renamed_service_gets_the_backup_of_its_earlier_name(
     cluster.stop(new, False)
     cluster.run(2)
     assert (cluster.where(new), cluster.recovery().steps) == ([step.node_id], ())
+
+
+def test_the_last_backup_of_a_copy_may_be_one_of_a_series_that_has_ended(cluster: RenamingCluster) -> None:
+    old = cluster.add("old", mount("data"))
+    cluster.save()
+    cluster.drop(old)
+    cluster.back_up(cluster.add("new", mount("data"), saved=False), "@daily")
+    (found,) = series_by_copy(cluster.tables.all(BackupSeries), [cluster.location("c")]).values()
+    assert (found.source.service, [each.good_id for each in cluster.series()]) == ("old", [""])
 
 
 def test_the_newest_series_is_taken_when_both_names_have_one(cluster: RenamingCluster) -> None:

@@ -18,7 +18,7 @@ from covey.model.objects import (
 from covey.model.specs import Mount
 from covey.model.states import MountKind, NodeState
 from covey.parse.backup import backup_policy
-from manager.backups.known_series import with_losses, without_earlier_series
+from manager.backups.known_series import live_series, with_losses, without_earlier_series
 from manager.backups.planner import reads_data, record_check, record_damage, request_backups
 from manager.backups.restore_plan import (
     RestorePlan,
@@ -388,7 +388,7 @@ def test_the_store_knows_that_the_newest_backup_or_a_whole_series_is_missing(clu
 
     def unreadable(*backups: Backup) -> str:
         listed = [SeriesEntry(known.id, known.source, backups=backups)] if backups else []
-        return with_losses(cluster.tables, listed, ["db"])[0].unreadable
+        return with_losses(live_series(cluster.tables), listed, ["db"])[0].unreadable
 
     assert unreadable(Backup(known.good_id)) == unreadable(Backup("later", known.good_at_ns + 1)) == ""
     assert unreadable(Backup("earlier")) == f"its backup {known.good_id} is missing at the destination"
