@@ -145,8 +145,8 @@ async def restore_trash(
     request = NodeCallRequest(node_id=item.node_id, restore_trash=RestoreTrash(id=item.id, name=name))
     remedy = "repeat it only if `covey trash ls` still lists the entry"
     response = await change_on_node(chosen.channel, request, f"the restore of {item.id}", remedy)
-    pending.warnings += _copy_warnings(item, name, copies.locations or ())
-    return await pending.outcome(response.volumes, force=False)
+    warnings = _copy_warnings(item, name, copies.locations or ())
+    return await pending.outcome(response.volumes, force=False, if_unclaimed=warnings)
 
 
 def _copy_warnings(item: TrashItem, name: str, before: Sequence[VolumeLocation]) -> list[str]:

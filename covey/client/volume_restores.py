@@ -76,8 +76,13 @@ class PendingRestore:
             warn(self.warnings)
             self.warnings = []
 
-    async def outcome(self, answer: VolumeList, *, force: bool) -> VolumeRestore:
-        """Return the outcome, given the node's answer, once the managers know of the new files."""
+    async def outcome(
+        self, answer: VolumeList, *, force: bool, if_unclaimed: Sequence[str] = ()
+    ) -> VolumeRestore:
+        """Return the outcome, given the node's answer, once the managers know of the new files.
+
+        The warnings `if_unclaimed` are left out if a note says what the tasks of the volume do now.
+        """
         now = volume_from(answer.volumes[0], self.node)
         earlier = next((each for each in self._before.named(now.name) if each.node_id == now.node_id), None)
         notes, warnings = [*self._notes, *set_aside_notes(earlier, now)], [*answer.warnings, *self.warnings]
@@ -87,7 +92,8 @@ class PendingRestore:
                     f"volume {now.name} is restored, but tasks may not find it yet: {why}; "
                     "see `covey cluster status` before you start one"
                 )
-            notes += await restore_notes(self._cluster, self._before, now.name, self.node)
+            of_tasks = await restore_notes(self._cluster, self._before, now.name, self.node)
+            notes, warnings = [*notes, *of_tasks], [*warnings, *(() if of_tasks else if_unclaimed)]
         except CoveyError as error:
             warnings.append(f"the volume is restored, but it is not known whether tasks use it: {error}")
         if force and now.used_by:  # without it, they came after the restore

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from covey.model.backups import moment_text
 from covey.model.missing_data import REPLACE_MEMBER
-from covey.model.objects import Node, VolumeLocation
+from covey.model.objects import Node, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
@@ -99,10 +99,29 @@ def newer_warnings(others: Iterable[KnownCopy], taken: str, at_ns: int) -> list[
     """Name the copies that may be newer than the one that a recovery has `taken`, which is of the moment `at_ns`."""
     return [
         f"volume {each.volume} has a copy that {'is' if each.at_ns else 'may be'} newer than {taken}"
-        f"{', but may be inconsistent' if each.is_doubtful else ''}; to go on with that instead, {way_back(each)}"
+        f"{', but may be inconsistent' if each.is_doubtful else ''}; to go on with that instead, first {way_back(each)}. "
+        f"After the recovery, `covey volume inspect {each.volume}` has the command"
         for each in others
         if each.latest_ns > at_ns and not each.is_removed
     ]
+
+
+def better_left(known: KnownCopies, name: str, node_id: str) -> str:
+    """Add to a text about the data that a slot has left on a node the better copies of it; empty if there are none.
+
+    Those are what is pinned, and the backups of no present data, unless `Service.lost_data` has its own text for them.
+    The node may have been removed.
+    """
+    listed = known.of_volume(name)
+    left = [each for each in listed if each.kind == CopyKind.OLD and each.node_id == node_id]
+    told = {id for each in known.view.all(Service) for loss in each.lost_data for id in loss.series}
+    kept = (
+        e for e in listed if e.is_pinned or (e.kind in BACKUP_KINDS and not e.owner_id and e.id not in told)
+    )
+    better = ways_among(
+        [each for each in kept if not (each.is_removed or any(e.outranks(each) for e in left))]
+    )
+    return better and f"; {'but another copy may be newer' if left else 'to get it back'}: {better}"
 
 
 def gone_back_words(known: KnownCopies, copy: VolumeLocation) -> tuple[str, str]:

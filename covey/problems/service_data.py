@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from covey.derived.copy_advice import better_left
 from covey.derived.lost_data import open_losses, replace_command
 from covey.derived.split_volumes import MountingService, find_splits, may_split, split_words
 from covey.derived.stable_revision import current_revision, stable_revision
@@ -49,7 +50,8 @@ def left_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemKind.DATA_LEFT,
                 ProblemSeverity.WARNING,
                 f"{service.name}: started without its data",
-                f"{service.name} has left its earlier data in volume {copy.name} on node {names.shown(copy.node_id)}",
+                f"{service.name} has left its earlier data in volume {copy.name} on node {names.shown(copy.node_id)}"
+                + better_left(facts.copies, copy.name, copy.node_id),
                 f"to switch back: `covey volume use {copy.name} --node {node}`; to give it up: `covey volume rm "
                 f"--force --node {node} {copy.name}`",
                 caused_by=facts.outage_of([copy.node_id]),

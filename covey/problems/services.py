@@ -7,6 +7,7 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.copy_advice import better_left
 from covey.derived.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
 from covey.derived.serving import serves
 from covey.derived.slot_key import SlotKey, slot_key
@@ -132,7 +133,8 @@ class ServiceCheck:
                     ProblemKind.DATA_LEFT,
                     ProblemSeverity.WARNING,
                     f"{self._name}: started without its data",
-                    f"task {self._name}.{task.slot} {left_text(missing, node_exists=node_exists)}",
+                    f"task {self._name}.{task.slot} {left_text(missing, node_exists=node_exists)}"
+                    + better_left(self._facts.copies, missing.volume, missing.node_id),
                     give_up if is_kept else "",
                     began_at_ns=task.status.at_ns,
                     caused_by=self._facts.outage_of([missing.node_id]),

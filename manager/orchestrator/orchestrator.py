@@ -32,6 +32,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
 from manager.store.transaction import Change
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
+from manager.volumes.advice_changes import ADVICE_KINDS, advised_services
 from manager.volumes.moves import MoveLeases
 
 from . import (
@@ -127,6 +128,8 @@ class Orchestrator:
                 self._dirty |= dict.fromkeys(service.id for service in self._view.all(Service))
             elif kind is Network and isinstance(after, Network) and after.pending_delete:
                 self._removed_networks.add(after.id)
+            for name in advised_services(self._view, before, after) if kind in ADVICE_KINDS else ():
+                self._mark_named(name)
             if self._removed_networks and (kind is Network or after is None):
                 self._check_networks = True
         if change is not None:

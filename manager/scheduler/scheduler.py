@@ -6,7 +6,16 @@ from itertools import islice
 
 from covey import limits
 from covey.derived.database_servers import OWN_VOLUMES
-from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation
+from covey.model.objects import (
+    BackupSeries,
+    Cluster,
+    Node,
+    Revision,
+    Service,
+    SpareCopy,
+    Task,
+    VolumeLocation,
+)
 from covey.model.reasons import TaskReason
 from covey.model.states import TaskState
 from covey.model.volumes import local_mounts
@@ -143,6 +152,8 @@ class Scheduler:
             elif kind is VolumeLocation or kind is Cluster:
                 self._dirty.update(self._with_volumes if kind is VolumeLocation else self._pending)
                 self._dirty_bound.update(self._bound)
+            elif kind is SpareCopy or kind is BackupSeries:  # waiting tasks name these
+                self._dirty.update(self._with_volumes)
         if change is not None:  # they depend on the tasks, specs and volumes of other services
             self._dirty |= self._paired
 

@@ -16,6 +16,7 @@ A task *follows* a copy, and the copy *binds* the task, if the task has to run o
 * `held_files`: the files that a slot has now, also in folders that it does not claim.
 * `rejoined_hosts`: the copies of a host that has become a new node.
 * `data_notes`: what users are told of a service whose tasks wait for their data, or went on without it.
+* `advice_changes`: which waiting tasks need new advice after a change.
 * `inventory`: updates the locations from an agent's report of its volumes.
 * `lost_data`: which backups have the data that a slot has left on a lost node.
 * `standbys`: the standby of a copy, and what a move does to it.

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 
+from covey.derived.copy_advice import better_left
+from covey.derived.known_copies import KnownCopies
 from covey.derived.lost_data import left_backup_text, open_losses
 from covey.model.backups import unloaded_text
 from covey.model.missing_data import awaited_data, earlier_data_text, left_data, left_text
@@ -41,7 +43,8 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
         copy = view.get(VolumeLocation, id)
         if not node_exists or (copy is not None and (id in copies or task.desired_state.wants_up)):
             told.add(id)
-            texts.append((task, left_text(missing, node_exists=node_exists)))
+            better = better_left(KnownCopies(view), missing.volume, missing.node_id) if node_exists else ""
+            texts.append((task, left_text(missing, node_exists=node_exists) + better))
     earlier = sorted(_left_copy_text(view, service, copy) for id, copy in copies.items() if id not in told)
     waiting = [task.status.err for task in tasks if awaited_data(task)]
     doubts = [
@@ -64,7 +67,10 @@ def _left_copy_text(view: View, service: Service, copy: VolumeLocation) -> str:
             f"service {service.name} uses a restored backup of volume {copy.name}; changes made after that backup are "
             f"only in the old copy on node {node}"
         )
-    return f"service {service.name} started without the data of volume {copy.name}: {earlier_data_text(copy.name, node)}"
+    return (
+        f"service {service.name} started without the data of volume {copy.name}: {earlier_data_text(copy.name, node)}"
+        f"{better_left(KnownCopies(view), copy.name, copy.node_id)}"
+    )
 
 
 def _doubts(view: View, claimed: Sequence[VolumeLocation]) -> list[str]:

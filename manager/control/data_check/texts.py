@@ -148,7 +148,7 @@ def empty_beside_copies(service: str, path: str, volume: str, better: Sequence[K
     """Say that a service begins a volume of which other copies are known."""
     return (
         f"service {service} will have the empty volume {volume} at {path}, although its earlier data has a copy; to keep "
-        f"that data, first {ways_among(better)}"
+        f"that data, first {ways_among(better)}. Once it runs, `covey volume inspect {volume}` has the command"
     )
 
 

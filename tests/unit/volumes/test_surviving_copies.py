@@ -18,6 +18,7 @@ from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
 from manager.standbys.sets import node_fault
 from manager.store.draft import Draft
+from manager.volumes.data_notes import left_notes
 from manager.volumes.inventory import write_inventory
 from tests.support.planners.problems import problems_of
 from tests.support.planners.standby_cluster import StandbyCluster
@@ -189,6 +190,40 @@ def test_all_advice_names_a_copy_in_the_trash(cluster: TrashCluster) -> None:
         assert not any(each in text for each in ("no scheduled backup", "no known backup", "has no backup"))
 
 
+@pytest.mark.parametrize("is_placed", [True, False])
+def test_the_advice_of_a_waiting_task_follows_the_list(cluster: TrashCluster, is_placed: bool) -> None:
+    cluster.set_standby(cluster.id, 0)
+    cluster.keep(4)
+    cluster.turn("c", NodeState.DOWN)
+    for stopped in () if is_placed else (True, False):
+        cluster.stop(cluster.id, stopped)
+        cluster.run(2)
+    cluster.turn(cluster.keeper, NodeState.DOWN)
+    assert f"(node {cluster.keeper} is down)" in cluster.waiting(cluster.id)[0].status.err
+    cluster.turn(cluster.keeper, NodeState.READY)
+    assert "once it can be reached" not in cluster.waiting(cluster.id)[0].status.err
+    cluster.nodes[cluster.keeper].trash.clear()
+    cluster.keep(2)
+    assert "covey trash restore" not in cluster.waiting(cluster.id)[0].status.err
+
+
+def test_the_note_of_an_empty_start_names_a_copy_that_is_newer_than_the_old_one(
+    cluster: TrashCluster,
+) -> None:
+    cluster.move(cluster.third)
+    cluster.nodes[cluster.third].volumes["data"] = deepcopy(cluster.nodes["c"].volumes["data"])
+    cluster.keep(30)
+    cluster.turn(cluster.third, NodeState.DOWN)
+    cluster.remove_service()
+    cluster.remove_node(cluster.third)
+    cluster.only(cluster.keeper)
+    id = cluster.deploy("again")
+    (note,) = left_notes(cluster.tables, cluster.service(id), cluster.tasks(id))
+    for text in (note, *(each.text for each in problems_of(cluster) if each.key == "data-left:again")):
+        assert "on node c" in text
+        assert "but another copy may be newer: restore the copy of " in text
+
+
 def test_the_standby_of_data_that_was_given_up_stays_until_the_user_deletes_it(cluster: TrashCluster) -> None:
     cluster.turn("c", NodeState.DOWN)
     cluster.only(cluster.third)
@@ -228,7 +263,7 @@ def test_the_removal_of_a_node_names_the_standby_of_a_removed_service_and_so_doe
     assert (warning.endswith(command), cluster.entry().is_pinned) == (True, True)
     (risk,) = cluster.deploy_again("renamed")
     assert "will have the empty volume data" in risk
-    assert risk.endswith(command)
+    assert command in risk
 
 
 def test_the_removal_of_the_node_with_the_last_copy_is_reported(cluster: TrashCluster) -> None:
