@@ -97,6 +97,7 @@ sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} operator
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 5 + 1)) $${COVEY_SIM_FIRST:-1} files
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} standbys
+	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 20 + 1)) $${COVEY_SIM_FIRST:-1} copies
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 50 + 1)) $${COVEY_SIM_FIRST:-1} containers
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 50 + 1)) $${COVEY_SIM_FIRST:-1} releases
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 50 + 1)) $${COVEY_SIM_FIRST:-1} networks

@@ -9,7 +9,7 @@ election, and "members" adds and removes managers all the time. "slow" has far a
 
 Orchestration profiles: "rollout" updates services while nodes crash, "drain" drains and labels nodes during partitions,
 "jobs" runs jobs while leaders crash, "secrets" updates the secrets that services use, and "data" does all sorts of
-things to services with volumes. The profiles "operator", "files" and "standbys" have worlds of their own.
+things to services with volumes. The profiles "operator", "files", "standbys" and "copies" have their own worlds.
 """
 
 import warnings

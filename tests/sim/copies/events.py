@@ -1,5 +1,6 @@
 """What happens to the hosts, and what the operator does unasked. An event that has no use now returns False."""
 
+import re
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
@@ -243,6 +244,19 @@ async def restore_backup(world: "CopiesWorld") -> bool:
     return True
 
 
+async def give_up_entry(world: "CopiesWorld") -> bool:
+    """Delete a pinned entry, as a problem offers."""
+    offered = {id for text in world.problems() for id in re.findall(r"covey trash rm (\w+)", text)}
+    for disk in (world.nodes[each.name] for each in world.agents if world.is_up(each.name)):
+        for entry in (each for each in disk.trash if each.id in offered):
+            world.trace(f"$ trash rm {entry.id}")
+            disk.trash.remove(entry)
+            disk.on_trash()
+            world.seen["deleted entry"] += 1
+            return True
+    return False
+
+
 async def move_to_standby(world: "CopiesWorld") -> bool:
     await standby_commands.move_to_standby(world, world.leading)
     return True
@@ -274,6 +288,7 @@ IN_CALM_TIMES: dict[Event, float] = {
     edit_service: 3,
     remove_volumes: 0.5,
     restore_backup: 1.5,
+    give_up_entry: 2,
     move_to_standby: 1.5,
     bring_back: 3,
     remove_down_node: 2,

@@ -24,7 +24,12 @@ def draw_services(rng: Random) -> dict[str, ServiceSpec]:
 def _spec(name: str, targets: dict[str, str], wait_ns: int | None) -> ServiceSpec:
     mounts = tuple(Mount(MountKind.VOLUME, volume, target) for volume, target in targets.items())
     container = ContainerSpec(image="good:1", mounts=mounts, stop_grace_ns=10**9)
-    task = TaskSpec(container=container, placement=Placement(data_wait_ns=wait_ns))
+    task = TaskSpec(
+        container=container,
+        placement=Placement(
+            data_wait_ns=wait_ns, volume_sharing="" if "postgresql" in mounts[0].target else "shared"
+        ),
+    )
     return ServiceSpec(name=name, task=task, standby_ns=INTERVAL_NS)
 
 
@@ -45,7 +50,9 @@ def edited(rng: Random, spec: ServiceSpec) -> ServiceSpec:
         case "backups" if spec.name.startswith("app"):
             return replace(spec, backup=None, backup_database="") if spec.backup else _with_backups(rng, spec)
         case _:
-            return replace(spec, mode=replace(spec.mode, replicas=0 if spec.mode.replicas else 1))
+            counts = {0, 1} if _is_database(spec) else {0, 1, 2}
+            replicas = rng.choice(sorted(counts - {spec.mode.replicas}))
+            return replace(spec, mode=replace(spec.mode, replicas=replicas))
 
 
 def volumes_of(spec: ServiceSpec) -> list[str]:

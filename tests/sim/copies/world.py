@@ -34,7 +34,7 @@ from tests.sim.copies.storage import Backups, Disk, Image
 from tests.sim.copies.texts import mentions, names_a_copy
 from tests.sim.copies.writes import Retentions, WriteChecker
 from tests.sim.operations.destination import ADDRESS
-from tests.sim.standbys.coroutines import sleep, spawn
+from tests.sim.standbys.coroutines import abort, sleep, spawn
 from tests.sim.standbys.leader import StandbyLeader
 from tests.sim.standbys.world import LIMITS, StandbysWorld, volumes_of
 
@@ -119,9 +119,12 @@ class CopiesWorld(StandbysWorld):
             self.leader().update(self._prepare, lambda _: None)
             self._tick()
             self.destination.plan()
-            spawn(self.clock, self._play())
-            while not self._is_done:
-                self.clock.run(self.clock.now_ms + 1_000)
+            spawn(self.clock, play := self._play())
+            try:
+                while not self._is_done:
+                    self.clock.run(self.clock.now_ms + 1_000)
+            finally:
+                abort(play)
             check_valid(self.tables, at_rest=False)
 
     def _create_services(self, draft: Draft) -> None:
@@ -227,9 +230,8 @@ class CopiesWorld(StandbysWorld):
             if not (service and service.unloaded):
                 for name in volumes_of(each):
                     self.rows.write(each.node, name, self.nodes[each.node].volumes[name])
-        has_leader = self.has_leader()
         for agent in self.agents:
-            if not (has_leader and self.has_session(agent)):
+            if not self.has_session(agent):
                 self.out_of_touch_ms[agent.name] = self.clock.now_ms
             if agent.running and not self._is_resting:
                 self._empty_trash(self.nodes[agent.name])
@@ -280,8 +282,8 @@ class CopiesWorld(StandbysWorld):
 
     def has_session(self, agent: Agent) -> bool:
         stream = agent.stream
-        is_open = stream is not None and stream.has_session and stream.leading is self.leading.leading
-        return is_open and self.is_up(agent.name)
+        is_open = self.has_leader() and stream is not None and stream.has_session
+        return is_open and stream.leading is self.leading.leading and self.is_up(agent.name)
 
     def on_commit(self, commit: Commit, tables: Tables) -> None:
         if tables.index > self.history.index and any(e.kind is not BackupSeries for e in commit.changes):

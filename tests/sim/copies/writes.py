@@ -93,13 +93,15 @@ class WriteChecker:
             raise InvariantViolation(f"(a) {how} deletes {copy}, the last copy of {len(lost)} writes")
 
     def on_expired(self, node: str, entry: TrashEntry, how: str) -> None:
-        # The manual: the leader pins an entry only once it knows of the loss, and can reach the entry's node.
+        # "Pins" in the manual: the leader can pin an entry only once it knows of the loss, and reaches the entry's node.
         was_there = entry.removed_ns / 1e6 - EPOCH_MS < self.lost_ms + _NOTICE_MS
         if (
             was_there
             and self.world.clock.now_ms < max(self.lost_ms, self.world.out_of_touch_ms[node]) + _NOTICE_MS
         ):
-            self.released |= entry.rows.difference(*(each.rows for each in self.copies(entry.name)))
+            excused = (entry.rows - self.released).difference(*(e.rows for e in self.copies(entry.name)))
+            self.released |= excused
+            self.world.seen["too late to pin"] += bool(excused)
         self.on_deleted(Copy(entry.name, "trash entry", node, entry.rows), how)
 
     def on_retention(self, name: str, removed: Sequence[Snapshot]) -> None:

@@ -1,6 +1,7 @@
 """Runs coroutines on virtual time, without an event loop."""
 
 from collections.abc import Callable, Coroutine, Generator
+from contextlib import suppress
 from typing import Any
 
 from tests.sim.clock import Clock
@@ -23,6 +24,17 @@ class Suspension:
 
 def sleep(clock: Clock, ms: float) -> Suspension:
     return Suspension(lambda resume: clock.after(ms, lambda: resume(None)))
+
+
+class _AbortedError(Exception):
+    pass
+
+
+def abort(work: Coroutine[Any, Any, None]) -> None:
+    """End a coroutine whose run has failed. `close` cannot, if it waits in a `finally` block or in a generator."""
+    while work.cr_frame is not None:
+        with suppress(_AbortedError):
+            work.throw(_AbortedError())
 
 
 def spawn(

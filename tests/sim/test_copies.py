@@ -1,0 +1,111 @@
+"""A few seeds of the profile "copies", and planted bugs that its checks must find."""
+
+from collections import Counter
+
+import pytest
+
+from covey.derived.known_copies import KnownCopies
+from manager.control import node_recovery
+from manager.volumes import spares
+from tests.fakes.fake_standbys import FakeStandbys
+from tests.sim.__main__ import run_seeds
+from tests.sim.copies.storage import Disk
+from tests.sim.copies.world import CopiesWorld
+from tests.sim.planted import Plant, assert_detected
+
+
+def test_the_newest_copy_survives_and_the_advice_ends_on_it() -> None:
+    assert run_seeds(1, 2, "copies") == []
+
+
+@pytest.mark.campaign
+def test_a_seed_gives_the_same_run_again() -> None:
+    runs = [CopiesWorld(3) for _ in range(2)]
+    for world in runs:
+        world.run()
+    assert runs[0].safety.applied == runs[1].safety.applied
+
+
+@pytest.mark.campaign
+def test_each_kind_of_event_happens_in_some_run() -> None:
+    missing = {"switch after a loss", "restored backup", "restored dump", "restored entry", "volume use"}
+    missing |= {
+        "old disk",
+        "expiry",
+        "eviction",
+        "empty start",
+        "removed node",
+        "removed volume",
+        "deleted entry",
+    }
+    for seed in range(1, 201):
+        world = CopiesWorld(seed)
+        world.run()
+        if not (missing := missing - set(world.seen + Counter())):
+            return
+    pytest.fail(f"these never happened: {missing}")
+
+
+def pin_nothing(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(spares, "pin_survivors", lambda *_, **__: None)
+
+
+def prefer_any_standby(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(node_recovery, "volumes_from_backups", lambda *_: set())
+    patch.setattr(node_recovery, "switch_warnings", lambda *_: [])
+
+
+def forget_the_trash_and_backups(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(KnownCopies, "_spares", {})
+    patch.setattr(KnownCopies, "_series", {})
+
+
+def say_nothing_of_old_disks(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("covey.problems.copies.gone_back_words", lambda *_: ("", ""))
+
+
+def compare_no_stamps(patch: pytest.MonkeyPatch) -> None:
+    take = FakeStandbys._take_snapshot
+    patch.setattr(FakeStandbys, "_take_snapshot", lambda self, it: it.sent_ns.clear() or take(self, it))
+
+
+def keep_the_stamp_of_a_restored_volume_low(patch: pytest.MonkeyPatch) -> None:
+    replace_files = Disk.replace_files
+
+    def replace(self: Disk, name: str, *rest: object) -> None:
+        replace_files(self, name, *rest)
+        self.volumes[name].stamp_ns = 0
+
+    patch.setattr(Disk, "replace_files", replace)
+
+
+def never_unpin(patch: pytest.MonkeyPatch) -> None:
+    pin = FakeStandbys._pin_trash
+    patch.setattr(FakeStandbys, "_pin_trash", lambda self, it: it.ClearField("unpin") or pin(self, it))
+
+
+PLANTED: dict[Plant, str] = {
+    pin_nothing: r"\(a\) (expiry|eviction) deletes",
+    prefer_any_standby: r"\(b\) the advice ends on",
+    forget_the_trash_and_backups: r"\(b\) a text does not name",
+    say_nothing_of_old_disks: r"\(c\) a slot starts",
+    compare_no_stamps: r"\(d\) an old disk overwrites",
+    keep_the_stamp_of_a_restored_volume_low: r"\(d\) a false alarm",
+    never_unpin: r"\(d\) .* stays pinned",
+}
+QUICK = (say_nothing_of_old_disks, compare_no_stamps)  # most seeds find them, so a stale one costs little
+
+
+@pytest.mark.parametrize(
+    "plant",
+    [each if each in QUICK else pytest.param(each, marks=pytest.mark.campaign) for each in PLANTED],
+    ids=lambda each: each.__name__,
+)
+def test_a_planted_bug_is_found(plant: Plant) -> None:
+    assert_detected(plant, "copies", PLANTED[plant])
+
+
+@pytest.mark.parametrize("plant", PLANTED, ids=lambda each: each.__name__)
+def test_a_plant_finds_what_it_patches(plant: Plant) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        plant(patch)
