@@ -25,11 +25,12 @@ class BackupClient:
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
 
-    async def series(self, *, ended: bool = False) -> list[BackupSeries]:
-        """Return the series that are being written, with their last results. Managers of older releases have none.
+    async def series(self) -> list[BackupSeries]:
+        """Return the series that are being written, with their last results. Managers of older releases have none."""
+        return await self.known_series(ended=False)
 
-        With `ended`, it also returns those that have ended, as far as the managers know them.
-        """
+    async def known_series(self, *, ended: bool = True) -> list[BackupSeries]:
+        """As `series`, and also those that have `ended`, as far as the managers know them."""
 
         async def read() -> list[BackupSeries]:
             try:

@@ -114,9 +114,10 @@ class Notifications:
 
     def _look(self, now_ns: int) -> Sequence[ClusterProblem] | None:
         """List the problems. None if that fails: then nothing is sent, not even the heartbeat that says all is well."""
+        problems: Sequence[ClusterProblem] | None = None
         with call_errors.contained("the list of problems"):
-            return self._problems(now_ns) if is_notifying(get_cluster(self._store)) else ()
-        return None
+            problems = self._problems(now_ns) if is_notifying(get_cluster(self._store)) else ()
+        return problems  # noqa: RET504  the block may end with an error
 
     async def _deliver(self, notifier: Notifier, delivery: Delivery) -> None:
         receiver, result = delivery.receiver, await deliver(delivery.receiver, delivery.message)

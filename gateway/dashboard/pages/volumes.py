@@ -56,7 +56,7 @@ async def volumes(visit: Visit) -> Html:
         key=lambda each: (by_name(each.location.name), copy_state(each.location) in OLD, by_name(each.node))
     )
     series = (
-        await BackupClient(visit.client().channel).series(ended=True)
+        await BackupClient(visit.client().channel).known_series()
         if any(each.lineage for each in locations)
         else []
     )

@@ -193,7 +193,7 @@ def ls(
         async with choose_nodes(host, nodes) as chosen:
             found = await chosen.copies(sizes=sizes)
             has_backups = any(each.lineage for each in found.locations or ())
-            series = await BackupClient(chosen.channel).series(ended=True) if has_backups else []
+            series = await BackupClient(chosen.channel).known_series() if has_backups else []
             volumes = (
                 found.volumes if quiet else await _with_standbys(ClusterClient(chosen.channel), found.volumes)
             )
