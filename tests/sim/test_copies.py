@@ -79,9 +79,9 @@ def keep_the_stamp_of_a_restored_volume_low(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Disk, "replace_files", replace)
 
 
-def never_unpin(patch: pytest.MonkeyPatch) -> None:
-    pin = FakeStandbys._pin_trash
-    patch.setattr(FakeStandbys, "_pin_trash", lambda self, it: it.ClearField("unpin") or pin(self, it))
+def pin_for_ever(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(spares, "is_out_of_reach", lambda *_: True)
+    patch.setattr(spares, "_stands_for", lambda *_: False)
 
 
 PLANTED: dict[Plant, str] = {
@@ -91,7 +91,7 @@ PLANTED: dict[Plant, str] = {
     say_nothing_of_old_disks: r"\(c\) a slot starts",
     compare_no_stamps: r"\(d\) an old disk overwrites",
     keep_the_stamp_of_a_restored_volume_low: r"\(d\) a false alarm",
-    never_unpin: r"\(d\) .* stays pinned",
+    pin_for_ever: r"\(d\) .* stays pinned",
 }
 QUICK = (say_nothing_of_old_disks, compare_no_stamps)  # most seeds find them, so a stale one costs little
 
