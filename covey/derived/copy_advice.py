@@ -134,4 +134,7 @@ def gone_back_words(known: KnownCopies, copy: VolumeLocation) -> tuple[str, str]
     stay = f"keep its present files (covey volume use {copy.name} --node {names.typed(copy.node_id)})"
     if not (newer := ways_back(known, copy)):
         return cause, f"no other copy is known; mount the right disk if you have it, and {stay}"
-    return cause, f"{newer}, or {stay}; the files that you do not choose go to the trash"
+    return cause, (
+        f"{newer}, or {stay}. Their moment is unknown, so they may be newer than an early copy; the files that you "
+        "do not choose go to the trash"
+    )

@@ -167,7 +167,11 @@ class KnownCopies:
             before_ns=copy.meta.updated_at_ns,
             command=use,
             owner_id=next(owners, ""),
-            is_doubtful=copy.borrowed or copy.gone_back or copy.lost or copy.unfinished_restore is not None,
+            is_doubtful=copy.borrowed
+            or copy.gone_back
+            or copy.lost
+            or copy.unfinished_restore is not None
+            or not (copy.left_ns or copy.former_claims),  # it has turned up, as on an old disk
         )
 
     def _standby(self, row: VolumeLocation) -> KnownCopy:
@@ -316,10 +320,11 @@ def _best_first(copies: Iterable[KnownCopy]) -> list[KnownCopy]:
     found = list(copies)
     standbys = [each for each in found if each.kind == CopyKind.STANDBY]
 
-    def rank(copy: KnownCopy) -> tuple[bool, bool, int, str]:
+    def rank(copy: KnownCopy) -> tuple[bool, bool, bool, int, str]:
         at_ns = copy.at_ns if copy.is_doubtful else copy.latest_ns
         if copy.kind in BACKUP_KINDS or copy.is_doubtful:
             at_ns = min((at_ns, *(each.at_ns - 1 for each in standbys if not copy.outranks(each))))
-        return copy.is_removed, not copy.is_live, -at_ns, copy.id
+        is_whole = copy.kind == CopyKind.CURRENT and not copy.is_doubtful
+        return copy.is_removed, not copy.is_live, not is_whole, -at_ns, copy.id
 
     return sorted(found, key=rank)

@@ -69,7 +69,7 @@ def pins_on_full_disks(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemSeverity.WARNING,
                 f"Node {node_name(node)} lacks space, and keeps copies in its trash",
                 f"the copies of volume {listed(sorted({each.name for each in spares}))} may have unique writes",
-                "see `covey volume inspect VOLUME`, and delete those that you do not need: "
-                f"`covey trash rm {' '.join(each.entry_id for each in spares[:10])}`",
+                "compare each with the others (`covey volume inspect VOLUME`), and delete it if you do not need it: "
+                + ", ".join(f"`covey trash rm {each.entry_id}` for {each.name}" for each in spares[:10]),
                 node_id=node.id,
             )

@@ -19,12 +19,12 @@ def advised_services(view: View, before: Object | None, after: Object | None) ->
 
 
 def _volumes(view: View, before: Object | None, after: Object | None) -> Iterable[str]:
-    match before, after or before:
-        case _, SpareCopy(name=name) | VolumeLocation(name=name, superseded=True):
+    match after or before:
+        case SpareCopy(name=name) | VolumeLocation(name=name, superseded=True):
             return [name]
-        case _, BackupSeries() as series:
+        case BackupSeries() as series:
             return series.volumes or [series.source.volume]
-        case Node() as old, Node() as node if old.status.state is not node.status.state:
+        case Node() as node if isinstance(before, Node) and before.status.state is not node.status.state:
             standbys = (each for each in all_standbys(view) if each.node_id == node.id)
             left = (each for each in view.find(VolumeLocation, BY_NODE, node.id) if each.superseded)
             return [each.name for each in (*standbys, *left, *view.find(SpareCopy, BY_NODE, node.id))]

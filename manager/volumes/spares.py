@@ -80,7 +80,7 @@ def keep_survivors(draft: Draft, copy: VolumeLocation) -> None:
     for spare in draft.find(SpareCopy, BY_VOLUME, copy.name):
         # The next old disk would have the same `files_of`, and must not release this pin.
         is_left = copy.gone_back and spare.pinned_for == files_of(copy)
-        left = replace(spare, pinned_for=f"{spare.pinned_for} left") if is_left else spare
+        left = replace(spare, pinned_for=f"{spare.pinned_for} {copy.meta.version}") if is_left else spare
         draft.put(replace(left, source_id="") if spare.source_id == copy.id else left)
 
 
@@ -119,6 +119,18 @@ def update_pins(draft: Draft) -> None:
         for each in current_copies(draft, name):
             if each.used and is_out_of_reach(draft, each):
                 pin_survivors(draft, each)
+        _release_outranked(draft, name)
+
+
+def _release_outranked(draft: Draft, name: str) -> None:
+    """Of the pins for the same files, release those that a better one stands for: its moment may be known late."""
+    pinned = {each.id: each for each in draft.find(SpareCopy, BY_VOLUME, name) if each.pinned_for}
+    known = [each for each in KnownCopies(draft).of_volume(name) if each.id in pinned] if pinned else []
+    for each in known:
+        spare = pinned[each.id]
+        alike = (e for e in known if pinned[e.id].is_pinned and pinned[e.id].pinned_for == spare.pinned_for)
+        if spare.pinned_for != _UNKNOWN_FILES and any(_stands_for(other, each) for other in alike):
+            draft.put(replace(spare, pinned_for=""))
 
 
 # --- what nodes report ---

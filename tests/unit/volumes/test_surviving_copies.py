@@ -9,7 +9,7 @@ from covey import limits
 from covey.derived.known_copies import KnownCopies
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.conditions import DISK_LOW
-from covey.model.objects import Node, NodeCondition, SpareCopy
+from covey.model.objects import Meta, Node, NodeCondition, SpareCopy
 from covey.model.states import NodeState
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallResponse
@@ -20,6 +20,7 @@ from manager.standbys.sets import node_fault
 from manager.store.draft import Draft
 from manager.volumes.data_notes import left_notes
 from manager.volumes.inventory import write_inventory
+from manager.volumes.spares import update_pins
 from tests.support.planners.problems import problems_of
 from tests.support.planners.standby_cluster import StandbyCluster
 
@@ -350,6 +351,33 @@ def test_whoever_goes_on_with_the_older_files_keeps_the_newer_ones_in_the_trash(
     assert (cluster.entry().rows, cluster.entry().is_pinned) == ({"first", "newer"}, True)
     assert cluster.nodes[cluster.status().node_id].standby_rows("data") == {"first"}
     assert not cluster.problem("volume-gone-back")
+
+
+def test_a_pin_ends_once_a_newer_copy_of_the_same_files_is_pinned_and_can_be_reached(
+    cluster: TrashCluster,
+) -> None:
+    cluster.return_old_disk()
+    cluster.keep(4)
+    cluster.use("c")
+    cluster.keep(20)
+    (newer,) = cluster.tables.all(SpareCopy)
+    older = replace(newer, meta=Meta(), node_id="c", files_ns=newer.files_ns - 3600 * 10**9)
+    diverged = replace(older, id="c.diverged", pinned_for="c.data other files")
+
+    def pins(draft: Draft) -> None:
+        draft.put(replace(older, id="c.older"))
+        draft.put(diverged)
+        update_pins(draft)
+
+    cluster.write(pins)
+    assert {each.id for each in cluster.tables.all(SpareCopy) if each.pinned_for} == {newer.id, diverged.id}
+
+
+def test_a_copy_that_turns_up_on_an_old_disk_is_listed_last(cluster: TrashCluster) -> None:
+    cluster.turn("c", NodeState.DOWN)
+    cluster.keep(30)
+    cluster.volume(cluster.third, "data", used=True)
+    assert [kind for kind, _ in cluster.listed()] == ["current", "standby", "old"]
 
 
 def test_a_disk_from_before_the_volume_existed_is_noticed(cluster: TrashCluster) -> None:
