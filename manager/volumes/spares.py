@@ -62,10 +62,13 @@ def former_standbys(view: View) -> list[SpareCopy]:
 
 
 def awaits_successor(view: View, spare: SpareCopy) -> bool:
-    """Tell whether a former standby has to stay on its node, because the next one is not complete."""
+    """Tell whether a former standby has to stay on its node, because the next one is not complete.
+
+    If that is to be on the same node, it goes to the trash, where it may already be.
+    """
     source = view.get(VolumeLocation, spare.source_id)
     row = source and view.get(VolumeLocation, standby_id(source.node_id, source.name))
-    return row is not None and not is_complete(row)
+    return row is not None and not is_complete(row) and row.node_id != spare.node_id
 
 
 # --- pins ---

@@ -56,3 +56,14 @@ def test_a_copy_of_an_unknown_moment_is_not_the_only_one_that_advice_names() -> 
     known = KnownCopies(cluster.tables)
     text = ways_back(known, cluster.location("c"))
     assert text.index("an unknown moment") < text.index(cluster.entry().id)
+
+
+def test_a_standby_that_is_turned_on_again_is_not_said_to_have_what_is_in_the_trash() -> None:
+    cluster = TrashCluster()
+    cluster.only("c", cluster.keeper)
+    cluster._report_volumes = lambda *_: None
+    cluster.set_standby(cluster.id, 0)
+    cluster.keep(4)
+    cluster.set_standby(cluster.id, 10**9)
+    cluster.write(lambda draft: cluster.chores.planner.plan(draft, cluster.now_ms, cluster.now_ns()))
+    assert (cluster.entry().rows, cluster.status().equal_at_ns) == ({"first"}, 0)
