@@ -52,7 +52,7 @@ def ways_among(copies: Sequence[KnownCopy]) -> str:
     """
     named = list[KnownCopy]()
     for each in copies:
-        if all(other.obstacle or not other.at_ns for other in named) or (
+        if not any(other.is_at_hand and other.at_ns for other in named) or (
             each.is_pinned and not each.is_removed
         ):
             named.append(each)

@@ -70,6 +70,11 @@ class KnownCopy(Struct, frozen=True):
         """The latest moment that its files can be of."""
         return self.at_ns or self.before_ns
 
+    @property
+    def is_at_hand(self) -> bool:
+        """Whether it can be reached, now or as soon as its node has put it into the trash."""
+        return self.obstacle in ("", UNDER_WAY)
+
     def outranks(self, other: "KnownCopy") -> bool:
         """Tell whether it is certainly the newer one. Moments come from several clocks, so close ones decide nothing."""
         if self.is_removed or self.is_doubtful or other.is_live:

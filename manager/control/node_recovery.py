@@ -31,7 +31,7 @@ from manager.backups.sources import has_data, mounts_on
 from manager.orchestrator.dependency_graph import dependencies_first
 from manager.store.draft import Draft
 from manager.store.lookup import find_node, find_service, name_of_service
-from manager.store.view import BY_NAME, BY_SERVICE, BY_SLOT, BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_SLOT, BY_VOLUME, View
 from manager.volumes import copies
 from manager.volumes.inventory import mounted_volumes
 from manager.volumes.rejoined_hosts import rejoined_text
@@ -105,6 +105,10 @@ def find_lost_node(view: View, text: str) -> LostNode:
         ) from None
     name = NodeNames(view.all(Node)).typed(node.id)
     if node.status.state is not NodeState.DOWN:
+        lacking = (e for e in view.find(VolumeLocation, BY_NODE, node.id) if e.lost or e.gone_back)
+        if services := sorted({claim.service for each in lacking for claim in each.claims}):
+            commands = "; ".join(f"covey service recover {each}" for each in services)
+            raise FailedPrecondition(f"node {name} is not down, but lacks data; to get that back: {commands}")
         raise FailedPrecondition(
             f"node {name} is not down, and its data is newer than any copy; if it has just failed, wait until "
             f"`covey node ls` says Down. To retire it: covey node update --availability drain --move-volumes {name}"

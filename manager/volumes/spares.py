@@ -106,7 +106,7 @@ def pin_survivors(draft: Draft, copy: VolumeLocation, *, is_final: bool = False)
 
 
 def _stands_for(better: KnownCopy, other: KnownCopy) -> bool:
-    return not better.obstacle and better.outranks(other)
+    return better.is_at_hand and better.outranks(other)
 
 
 def update_pins(draft: Draft) -> None:

@@ -180,6 +180,19 @@ def test_an_entry_is_not_pinned_beside_a_newer_standby_unless_that_is_out_of_rea
     assert f"covey trash restore {cluster.entry().id}" in cluster.recovery().switches[0].skipped
 
 
+def test_the_removal_of_a_node_offers_no_copy_that_its_standby_supersedes(cluster: TrashCluster) -> None:
+    cluster.set_standby(cluster.id, 0)
+    cluster.keep(4)
+    cluster.only("c", cluster.third)
+    cluster.set_standby(cluster.id, 10**9)
+    cluster.keep(12)
+    cluster.turn("c", NodeState.DOWN)
+    cluster.remove_service()
+    text = " ".join(cluster.remove_node("c"))
+    assert text.count("covey trash restore") == 1
+    assert (cluster.entry().id in text, cluster.entry().is_pinned) == (False, False)
+
+
 def test_all_advice_names_a_copy_in_the_trash(cluster: TrashCluster) -> None:
     cluster.set_standby(cluster.id, 0)
     cluster.keep(4)
@@ -320,6 +333,13 @@ def test_a_deploy_onto_an_old_disk_is_reported_and_the_advice_works_without_the_
     (risk,) = cluster.deploy_again()
     assert "will have older files at" in risk
     assert not cluster.risks_of(lambda: cluster.change(cluster.id, "image=other:2"))
+
+
+def test_the_recovery_of_a_node_that_is_up_names_the_services_that_lack_data(cluster: TrashCluster) -> None:
+    cluster.return_old_disk()
+    cluster.keep(4)
+    with pytest.raises(FailedPrecondition, match=r"lacks data; to get that back: covey service recover db$"):
+        cluster.recovery()
 
 
 def test_it_is_noticed_while_the_standby_is_down(cluster: TrashCluster) -> None:
