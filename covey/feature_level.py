@@ -45,6 +45,7 @@ from covey.model.objects import (
     RouteCertificate,
     Service,
     SpareCopy,
+    Standby,
     StoredFile,
     Task,
     VolumeClaim,
@@ -160,6 +161,7 @@ NODE_RECOVERY = Feature(7, "covey node recover", instead="restore each service: 
 STANDBYS = _feature(ServiceSpec, "standby_ns", "standby", FeatureScope.ALL_NODES)
 KNOWN_COPIES = Feature(KINDS_SINCE[SpareCopy], "the list of a volume's copies")
 TRASH_PINS = Feature(KNOWN_COPIES.level, "pins in the trash", FeatureScope.NODE)
+STANDBY_MOVES = _feature(Standby, "leaves_at_ns", "moving standbys to other nodes")
 REBOOTS = _feature(Node, "reboot", "covey cluster patch")
 VOLUME_CREATION_TIMES = _feature(VolumeLocation, "created_ns", "the creation times of volumes")
 FOLDER_COPIES = _feature(VolumeLocation, "copied_from", "copies of folders", FeatureScope.NODE)

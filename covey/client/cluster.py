@@ -248,6 +248,12 @@ class ClusterClient:
         pages = await self._pages(ControlService.list_standbys, pb.ListStandbysRequest())
         return [from_message(each, StandbyStatus) for page in pages for each in page.standbys]
 
+    async def move_standbys(self, node_id: str) -> None:
+        """Have other nodes get the standbys of a drained node now. It needs managers of feature level 8."""
+        request = pb.MoveStandbysRequest(node_id=node_id)
+        await require_known_options(self._channel, request)
+        await retry_unavailable(lambda: self._channel.call(ControlService.move_standbys, request))
+
     async def list_known_copies(self, volumes: Sequence[str] = ()) -> list[KnownCopy]:
         """Return all copies of these volumes, or of all: by name, the best first. It needs a leader.
 

@@ -943,6 +943,8 @@ class Standby(Part, frozen=True):
     has_restarted: bool = False
     sent_ns: Annotated[int, Option(since=8)] = 0
     checked_boot_id: Annotated[str, Option(since=8)] = ""
+    leaves_at_ns: Annotated[int, Option(since=8)] = 0
+    """While its node has an obstacle: from when another node is to get it."""
 
 
 class Retirement(Part, frozen=True):

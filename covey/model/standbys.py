@@ -27,6 +27,8 @@ class StandbyStatus(Part, frozen=True):
     is_late: bool = False
     fault: str = ""
     no_room: str = ""
+    no_other_node: str = ""
+    """Why it stays on its node, although another one is to get it."""
 
 
 def standby_id(source_node_id: str, name: str) -> str:

@@ -3,10 +3,12 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
+from covey import limits
 from covey.derived.copy_advice import ways_back
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, VolumeLocation, location_id
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
+from covey.model.quantity import duration_text
 from covey.model.states import NodeState
 
 from .facts import ProblemFacts
@@ -43,7 +45,8 @@ def _remedy(facts: ProblemFacts, copy: VolumeLocation) -> str:
             others = lost and ways_back(facts.copies, lost)
             return f"start {node_name(source)}; if it is lost, {others or 'no other copy is known'}"
     elif keeper is not None and keeper.status.state is NodeState.DOWN:
-        return f"start {node_name(keeper)}; if it is lost, another node gets the standby once it is removed"
+        wait = duration_text(limits.standby_obstacle_ms * 10**6)
+        return f"start {node_name(keeper)}; otherwise another node that fits gets the standby within {wait}"
     return "`covey volume ls` shows its state"
 
 

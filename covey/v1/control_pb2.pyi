@@ -434,7 +434,7 @@ class ListStandbysResponse(_message.Message):
     def __init__(self, standbys: _Optional[_Iterable[_Union[StandbyStatus, _Mapping]]] = ...) -> None: ...
 
 class StandbyStatus(_message.Message):
-    __slots__ = ("volume", "source_node_id", "node_id", "services", "interval_ns", "snapshot_id", "equal_at_ns", "lag_ns", "is_late", "fault", "no_room")
+    __slots__ = ("volume", "source_node_id", "node_id", "services", "interval_ns", "snapshot_id", "equal_at_ns", "lag_ns", "is_late", "fault", "no_room", "no_other_node")
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     SOURCE_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -446,6 +446,7 @@ class StandbyStatus(_message.Message):
     IS_LATE_FIELD_NUMBER: _ClassVar[int]
     FAULT_FIELD_NUMBER: _ClassVar[int]
     NO_ROOM_FIELD_NUMBER: _ClassVar[int]
+    NO_OTHER_NODE_FIELD_NUMBER: _ClassVar[int]
     volume: str
     source_node_id: str
     node_id: str
@@ -457,7 +458,18 @@ class StandbyStatus(_message.Message):
     is_late: bool
     fault: str
     no_room: str
-    def __init__(self, volume: _Optional[str] = ..., source_node_id: _Optional[str] = ..., node_id: _Optional[str] = ..., services: _Optional[_Iterable[str]] = ..., interval_ns: _Optional[int] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., lag_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ...) -> None: ...
+    no_other_node: str
+    def __init__(self, volume: _Optional[str] = ..., source_node_id: _Optional[str] = ..., node_id: _Optional[str] = ..., services: _Optional[_Iterable[str]] = ..., interval_ns: _Optional[int] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., lag_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., no_other_node: _Optional[str] = ...) -> None: ...
+
+class MoveStandbysRequest(_message.Message):
+    __slots__ = ("node_id",)
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    node_id: str
+    def __init__(self, node_id: _Optional[str] = ...) -> None: ...
+
+class MoveStandbysResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
 
 class ListKnownCopiesRequest(_message.Message):
     __slots__ = ("volumes",)

@@ -1060,7 +1060,7 @@ class VolumeMove(_message.Message):
     def __init__(self, id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., renewals: _Optional[int] = ...) -> None: ...
 
 class Standby(_message.Message):
-    __slots__ = ("source_node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted", "sent_ns", "checked_boot_id")
+    __slots__ = ("source_node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted", "sent_ns", "checked_boot_id", "leaves_at_ns")
     SOURCE_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
     IS_LATE_FIELD_NUMBER: _ClassVar[int]
@@ -1069,6 +1069,7 @@ class Standby(_message.Message):
     HAS_RESTARTED_FIELD_NUMBER: _ClassVar[int]
     SENT_NS_FIELD_NUMBER: _ClassVar[int]
     CHECKED_BOOT_ID_FIELD_NUMBER: _ClassVar[int]
+    LEAVES_AT_NS_FIELD_NUMBER: _ClassVar[int]
     source_node_id: str
     equal_at_ns: int
     is_late: bool
@@ -1077,7 +1078,8 @@ class Standby(_message.Message):
     has_restarted: bool
     sent_ns: int
     checked_boot_id: str
-    def __init__(self, source_node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., sent_ns: _Optional[int] = ..., checked_boot_id: _Optional[str] = ...) -> None: ...
+    leaves_at_ns: int
+    def __init__(self, source_node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., sent_ns: _Optional[int] = ..., checked_boot_id: _Optional[str] = ..., leaves_at_ns: _Optional[int] = ...) -> None: ...
 
 class Retirement(_message.Message):
     __slots__ = ("unsent_since_ns",)

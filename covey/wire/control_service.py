@@ -47,6 +47,7 @@ class ControlService:
     )
     list_standbys = ServerStream(pb.ListStandbysRequest, pb.ListStandbysResponse, READERS)
     list_known_copies = ServerStream(pb.ListKnownCopiesRequest, pb.ListKnownCopiesResponse, READERS)
+    move_standbys = Unary(pb.MoveStandbysRequest, pb.MoveStandbysResponse, OPERATORS)
     transfer_standby = ServerStream(pb.TransferStandbyRequest, pb.TransferStandbyResponse, OPERATORS)
     plan_volume_moves = Unary(pb.PlanVolumeMovesRequest, pb.PlanVolumeMovesResponse, OPERATORS)
     begin_volume_move = Unary(pb.BeginVolumeMoveRequest, pb.BeginVolumeMoveResponse, OPERATORS)

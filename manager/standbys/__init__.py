@@ -1,7 +1,8 @@
 """Plans the standby copies of volumes ([ADR 71](../../docs/adr/0071-standby-copies.md)), which `manager.api` fills.
 
 * `sets`: which volumes are snapshotted together, and why their sending may have to pause.
-* `planner`: chooses the node of each set, and stores what has changed.
+* `placement`: which nodes can keep the standby of a set.
+* `planner`: gives each set such a node, and stores what has changed.
 * `restarts`: stops the tasks of a volume once, so that it can become a subvolume.
 * `progress`: what only this leader knows: the exact lags, the last errors, and when a pass is due.
 

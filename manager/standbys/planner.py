@@ -5,18 +5,16 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.copy_state import has_local_data
-from covey.model.names import node_name
-from covey.model.objects import Node, SpareCopy, VolumeLocation
+from covey.model.objects import Node, SpareCopy, VolumeLocation, location_id
 from covey.model.standbys import StandbyStatus, is_complete
-from manager.control.volumes.users import Room
 from manager.store.draft import Draft
-from manager.store.lookup import name_of_node
+from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_VOLUME, View
 from manager.volumes import copies, spares
 from manager.volumes.claims import release_outdated
-from manager.volumes.standbys import all_standbys, standby_of
+from manager.volumes.standbys import AT_ONCE, all_standbys, standby_of
 
+from .placement import StandbyNodes, standby_conflict
 from .progress import ProgressTable
 from .restarts import begin_restart, continue_restart, restart_obstacle
 from .sets import StandbySet, data_fault, find_sets, is_ready, node_fault, source_fault
@@ -24,21 +22,19 @@ from .sets import StandbySet, data_fault, find_sets, is_ready, node_fault, sourc
 CHECK_PERIOD_MS = (
     limits.volume_move_lease_ms // 4
 )  # for room, which reads all tasks, and for the leases of restarts
-_OBSTACLES_SHOWN = 3
 
 
 class StandbyPlanner:
-    """Each term has a new one, so the hour for which a node may be down begins anew."""
+    """Each term has a new one."""
 
     def __init__(self) -> None:
         self.progress = ProgressTable()
         self._sets: tuple[int, Sequence[StandbySet]] = -1, ()
-        self._down_since_ms = dict[str, int]()
+        self._unfit_until_ms = dict[tuple[str, str], int]()  # by a volume's copy, and a node
         self._check_at_ms = 0
         self._pinned_at = -1  # the index of a state in which all pins were right
-        self._checked: tuple[int, list[str]] = -1, []  # the index, and the nodes that were given up
-        self._nodes: Room | None = None  # for one plan
-        self._reserved = list[StandbySet]()  # the sets of one source, which would all switch together
+        self._checked_index = -1
+        self._checked_due = set[object]()  # what time alone changes: due moves, and nodes that are unfit
 
     def sets(self, view: View) -> Sequence[StandbySet]:
         """Return the sets of a committed state."""
@@ -61,15 +57,15 @@ class StandbyPlanner:
         """Create, place, update and delete the standbys."""
         sets, stored = self.sets(draft.base), all_standbys(draft)
         self.progress.keep_only(stored)
-        down = {each.node_id for each in stored if not is_ready(draft, each.node_id)}
-        self._down_since_ms = {id: self._down_since_ms.get(id, now_ms) for id in down}
-        given_up = sorted(
-            id for id, ms in self._down_since_ms.items() if now_ms - ms >= limits.standby_node_down_ms
-        )
+        self._unfit_until_ms = {key: ms for key, ms in self._unfit_until_ms.items() if now_ms < ms}
+        due = {*self._unfit_until_ms, *(each.id for each in stored if 0 < _leaves_at_ns([each]) <= now_ns)}
         renews = now_ms >= self._check_at_ms
-        checks = renews and self._checked != (draft.index, given_up)
+        checks = due != self._checked_due or (renews and draft.index != self._checked_index)
         if renews:
-            self._check_at_ms, self._checked = now_ms + CHECK_PERIOD_MS, (draft.index, given_up)
+            self._check_at_ms = now_ms + CHECK_PERIOD_MS
+        if checks:
+            self._checked_index, self._checked_due = draft.index, {*due}
+        nodes = StandbyNodes(draft, self._unfit_until_ms)
         wanted = {
             copies.get_or_new_standby(draft, e.node_id, e.name).id for each in sets for e in each.sources
         }
@@ -82,9 +78,8 @@ class StandbyPlanner:
             if any(source.move for source in each.sources):
                 for row in filter(None, (standby_of(draft, source) for source in each.sources)):
                     self.progress.of(row, now_ns).note_pause()
-            elif self._place(draft, each, given_up, now_ns, checks=checks):
-                self._update(draft, each, now_ns, checks=checks)
-        self._nodes, self._reserved = None, []
+            elif self._place(draft, nodes, each, now_ns, checks=checks):
+                self._update(draft, nodes, each, now_ns, checks=checks)
         _end_checks(draft)
         _return_former_standbys(draft)
         if draft.index != self._pinned_at or draft.changes():
@@ -92,11 +87,19 @@ class StandbyPlanner:
             spares.update_pins(draft)
             self._pinned_at = -1 if draft.changes() else draft.index  # the transaction may be refused
 
+    def note_fit(self, each: StandbySet, node_id: str, now_ms: int, *, has_fitted: bool) -> None:
+        """Take note of whether the disk of a node had room for the last pass of a set."""
+        for source in each.sources:
+            if has_fitted:
+                self._unfit_until_ms.pop((source.id, node_id), None)
+            else:
+                self._unfit_until_ms[source.id, node_id] = now_ms + int(limits.standby_unfit_retry_s * 1000)
+
     def _set_aside(self, draft: Draft, row: VolumeLocation, now_ns: int) -> None:
         spares.set_aside(draft, row, self.progress.of(row, now_ns).equal_at_ns or 0)
 
     def _place(
-        self, draft: Draft, each: StandbySet, given_up: Sequence[str], now_ns: int, *, checks: bool
+        self, draft: Draft, nodes: StandbyNodes, each: StandbySet, now_ns: int, *, checks: bool
     ) -> bool:
         """Give all standbys of a set one node, if possible. Returns whether they had it before."""
         rows = [copies.get_or_new_standby(draft, source.node_id, source.name) for source in each.sources]
@@ -104,13 +107,16 @@ class StandbyPlanner:
             rows, key=lambda row: (is_ready(draft, row.node_id), is_complete(row), row.node_id)
         ).node_id
         fault = next(filter(None, (source_fault(draft, source) for source in each.sources)), "")
+        if not node_id:
+            if not checks and all(row.standby and row.standby.fault for row in rows):
+                return False
+            node_id, fault = ("", fault) if fault else nodes.choose(each)
+        elif checks:
+            own = [row for row in rows if row.node_id == node_id]
+            node_id = self._next_node(draft, nodes, each, own, fault, now_ns)
         if fault and any(row.node_id for row in rows):
             return True
-        if not node_id or node_id in given_up:
-            if not checks and all(row.standby and row.standby.fault for row in rows):
-                return bool(node_id)
-            chosen, fault = ("", fault) if fault else self._choose(draft, each)
-            node_id = chosen or node_id
+        rows = [copies.get_or_new_standby(draft, source.node_id, source.name) for source in each.sources]
         changed = [row for row in rows if row.node_id != node_id or not node_id]
         for row in changed:
             self._set_aside(draft, row, now_ns)
@@ -119,37 +125,38 @@ class StandbyPlanner:
             draft.require(source)  # no move has begun meanwhile
         return not changed
 
-    def _choose(self, view: View, each: StandbySet) -> tuple[str, str]:
-        """Return the best node for a set, or else why there is none."""
-        if each.split:
-            return "", f"service {each.split} has its data on several nodes"
-        others = sorted((node for node in view.all(Node) if node.id != each.source_node_id), key=node_name)
-        obstacles = [
-            node_fault(view, node.id)
-            or _standby_conflict(view, each, node.id)
-            or _volume_conflict(view, each, node.id)
-            or self._room(view, each).obstacle(each.slots, node)
-            for node in others
-        ]
-        feasible = [node for node, obstacle in zip(others, obstacles, strict=True) if not obstacle]
-        if not feasible:
-            able_first = sorted(
-                zip(others, obstacles, strict=True), key=lambda e: bool(node_fault(view, e[0].id))
-            )
-            reasons = "; ".join(text for _, text in able_first[:_OBSTACLES_SHOWN])
-            return "", f"no other node can keep it: {reasons or 'add a node'}"
-        # `--move-volumes` drains a node only after its moves, so the one that a switch has just left comes last.
-        staying = [e for e in feasible if not copies.get_or_new(view, e.id, each.names[0]).retirement]
-        return self._room(view, each).choose(each.slots, staying or feasible).id, ""
+    def _next_node(
+        self,
+        draft: Draft,
+        nodes: StandbyNodes,
+        each: StandbySet,
+        rows: Sequence[VolumeLocation],
+        fault: str,
+        now_ns: int,
+    ) -> str:
+        """Store since when the node of these `rows` has an obstacle, and choose another once that has lasted.
 
-    def _room(self, view: View, each: StandbySet) -> Room:
-        """Return the room that is left for a set. Sets come in the order of their sources."""
-        self._nodes = self._nodes or Room(view)
-        while self._reserved and self._reserved[-1].source_node_id != each.source_node_id:
-            self._nodes.release(self._reserved.pop().slots)
-        return self._nodes
+        A source with a `fault` must not be copied, so its standby stays.
+        """
+        node = draft.get(Node, rows[0].node_id)
+        assert node is not None, "a node that is removed loses its standbys"
+        at_ns = AT_ONCE if nodes.is_unfit(each, node.id) else _leaves_at_ns(rows)
+        if not nodes.obstacle(each, node) or (at_ns != AT_ONCE and _awaits_reboot(draft, node)):
+            at_ns = 0
+        else:  # the clock of an earlier leader may have been ahead
+            at_ns = min(filter(None, (at_ns, now_ns + limits.standby_obstacle_ms * 10**6)))
+        chosen, why_not = "", ""
+        if 0 < at_ns <= now_ns:
+            chosen, why_not = ("", fault) if fault else nodes.choose(each)
+            chosen = chosen or ("" if fault else _node_of_former(draft, rows))
+        for row in rows:
+            self.progress.of(row, now_ns).no_other_node = why_not
+            draft.put(copies.standby_leaving(row, at_ns))
+        return chosen or node.id
 
-    def _update(self, draft: Draft, each: StandbySet, now_ns: int, *, checks: bool) -> None:
+    def _update(
+        self, draft: Draft, nodes: StandbyNodes, each: StandbySet, now_ns: int, *, checks: bool
+    ) -> None:
         """Store the transitions of a set's standbys, and begin the restart that a pass has asked for."""
         pause, lack = pause_of(draft, each), None
         for source in each.sources:
@@ -160,9 +167,8 @@ class StandbyPlanner:
             if pause:
                 progress.note_pause()
             if checks and is_ready(draft, row.node_id):
-                lack = progress.lack_of_room = (
-                    self._lack_of_room(draft, each, row.node_id) if lack is None else lack
-                )
+                lack = nodes.reserve(each, find_node(draft, row.node_id)) if lack is None else lack
+                progress.lack_of_room = lack
             if progress.needs_restart:
                 if waits := restart_obstacle(draft, each, source, has_restarted=stored.has_restarted):
                     progress.error, progress.needs_restart = waits, False  # the next pass asks again
@@ -174,13 +180,27 @@ class StandbyPlanner:
             )
             draft.put(copies.with_standby(row, state))
 
-    def _lack_of_room(self, view: View, each: StandbySet, node_id: str) -> str:
-        room, node = self._room(view, each), view.get(Node, node_id)
-        assert node is not None, "it is ready"
-        if not (obstacle := _volume_conflict(view, each, node_id) or room.obstacle(each.slots, node)):
-            room.reserve(each.slots, node)
-            self._reserved.append(each)
-        return obstacle
+
+def _leaves_at_ns(rows: Sequence[VolumeLocation]) -> int:
+    return min(filter(None, (row.standby.leaves_at_ns for row in rows if row.standby)), default=0)
+
+
+def _awaits_reboot(view: View, node: Node) -> bool:
+    """Tell whether a reboot may be the cause of a node's obstacle: its own, or one whose tasks have come to it."""
+    return node.reboot is not None or (
+        is_ready(view, node.id) and any(each.reboot for each in view.all(Node))
+    )
+
+
+def _node_of_former(view: View, rows: Sequence[VolumeLocation]) -> str:
+    """Return the ready node with the former standby of incomplete `rows`. If no node fits, that one is the least bad."""
+    sources = {
+        location_id(row.standby.source_node_id, row.name)
+        for row in rows
+        if row.standby and not is_complete(row)
+    }
+    former = (each.node_id for each in spares.former_standbys(view) if each.source_id in sources)
+    return next((id for id in former if not node_fault(view, id)), "")
 
 
 def _end_checks(draft: Draft) -> None:
@@ -218,25 +238,4 @@ def pause_of(view: View, each: StandbySet) -> str:
         if is_taken
         else ""
     )
-    return node_fault(view, node_id) or _standby_conflict(view, each, node_id) or taken
-
-
-def _volume_conflict(view: View, each: StandbySet, node_id: str) -> str:
-    """Say that a node has a volume that is in the way of a switch; empty if it has none."""
-    node = name_of_node(view, node_id)
-    for name in each.names:
-        there = copies.get_or_new(view, node_id, name)
-        # The target of a move is the standby itself, and the leader removes a retired copy.
-        if (there.reported or has_local_data(there)) and not (there.move or there.retirement):
-            remove = f"; if you do not need it: covey volume rm --force --node {node} {name}"
-            return f"node {node} has a volume {name} already{'' if there.claims else remove}"
-    return ""
-
-
-def _standby_conflict(view: View, each: StandbySet, node_id: str) -> str:
-    """Say that a node has the standby of another volume with one of a set's names; empty if not."""
-    for other in all_standbys(view):
-        is_foreign = other.standby is not None and other.standby.source_node_id != each.source_node_id
-        if is_foreign and other.node_id == node_id and other.name in each.names:
-            return f"node {name_of_node(view, node_id)} has the standby of another volume {other.name}"
-    return ""
+    return node_fault(view, node_id) or standby_conflict(view, each, node_id) or taken

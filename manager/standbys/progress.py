@@ -33,6 +33,7 @@ class StandbyProgress:
     error_since_ms: int = 0
     needs_restart: bool = False
     image_error: str = ""
+    no_other_node: str = ""
     lack_of_room: str | None = None  # until this leader has checked
 
     def note_held(self, snapshot_id: str, equal_at_ns: int) -> None:
@@ -95,6 +96,7 @@ class StandbyProgress:
             is_late=stored.is_late,
             fault=stored.fault or self.error,
             no_room=stored.no_room,
+            no_other_node=self.no_other_node,
         )
 
 

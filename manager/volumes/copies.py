@@ -295,6 +295,12 @@ def standby_placed(copy: VolumeLocation, node_id: str, fault: str = "") -> Volum
     return replace(copy, node_id=node_id, standby=state)
 
 
+def standby_leaving(copy: VolumeLocation, at_ns: int) -> VolumeLocation:
+    """Another node is to get a standby from that time on; 0: it stays."""
+    assert copy.standby is not None, "it is a standby"
+    return with_standby(copy, replace(copy.standby, leaves_at_ns=at_ns))
+
+
 def standby_returned(copy: VolumeLocation, former: SpareCopy) -> VolumeLocation:
     """A former standby takes the place of its incomplete successor."""
     placed = standby_placed(copy, former.node_id)

@@ -71,6 +71,17 @@ def awaits_successor(view: View, spare: SpareCopy) -> bool:
     return row is not None and not is_complete(row) and row.node_id != spare.node_id
 
 
+def is_outdated(view: View, spare: SpareCopy) -> bool:
+    """Tell whether both the source of a former standby and its successor have all its writes, and can be reached."""
+    source = view.get(VolumeLocation, spare.source_id)
+    row = source and view.get(VolumeLocation, standby_id(source.node_id, source.name))
+    if source is None or row is None or row.standby is None or spare.pinned_for:
+        return False
+    return row.standby.equal_at_ns >= spare.files_ns and not any(
+        is_out_of_reach(view, e) for e in (source, row)
+    )
+
+
 # --- pins ---
 
 

@@ -12,6 +12,9 @@ from manager.store.view import BY_STANDBY, View
 
 from . import copies
 
+AT_ONCE = 1
+"""As `Standby.leaves_at_ns`: an obstacle need not last."""
+
 
 def standby_of(view: View, source: VolumeLocation) -> VolumeLocation | None:
     """Return the standby of a copy. It may have no node, or no snapshot yet."""
@@ -61,8 +64,9 @@ def follow_move(
 ) -> None:
     """Give the standby of `source`, if it has one, to the copy that has taken its place.
 
-    If that is on the standby's node, the two nodes swap roles. With `leaves_node`, the leader chooses another instead.
-    A switch passes a `retirement` for `source`, which is superseded in the draft.
+    If that is on the standby's node, the two nodes swap roles. With `leaves_node`, the leader chooses another instead,
+    and so it does after a loss if another one fits. A switch passes a `retirement` for `source`, which is superseded in
+    the draft.
     """
     if retirement is not None and (left := draft.get(VolumeLocation, source.id)) is not None:
         draft.put(copies.retired(left, retirement))
@@ -74,7 +78,16 @@ def follow_move(
     if old.node_id != to_node_id:
         draft.put(copies.standby_taken_over(new, old))
     else:
-        draft.put(copies.standby_placed(new, "" if leaves_node else source.node_id))
+        new = copies.standby_placed(new, "" if leaves_node else source.node_id)
+        is_loss = retirement is not None and retirement.unsent_since_ns > 0
+        draft.put(copies.standby_leaving(new, AT_ONCE) if is_loss else new)
+
+
+def hasten_standbys_on(draft: Draft, node_id: str) -> None:
+    """Have other nodes get the standbys of a node at once, if it has an obstacle."""
+    for each in all_standbys(draft):
+        if each.node_id == node_id:
+            draft.put(copies.standby_leaving(each, AT_ONCE))
 
 
 def drop_standbys_on(draft: Draft, node_id: str) -> None:

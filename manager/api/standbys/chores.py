@@ -35,14 +35,15 @@ from manager.volumes import copies, spares
 from manager.volumes.standbys import all_standbys, boot_of, needs_check, standby_of
 
 from .passes import (
+    DiskFull,
     GoneBack,
     Nodes,
     Pass,
     demote,
     make_pass,
-    move_to_trash,
     read_held,
     read_standbys,
+    remove_former,
     remove_standbys,
     set_pins,
     take_snapshot,
@@ -185,9 +186,12 @@ class Chores:
         except CoveyError as error:
             for progress in job.progress.values():
                 progress.note_failure(str(error), self._leader.now_ms())
+            if isinstance(error, DiskFull) and error.node_id == job.node_id:
+                self.planner.note_fit(each, job.node_id, self._leader.now_ms(), has_fitted=False)
             if isinstance(error, GoneBack):
                 await self._leader.update(partial(_note_gone_back, each, error.names))
             raise
+        self.planner.note_fit(each, job.node_id, self._leader.now_ms(), has_fitted=True)
         for progress in job.progress.values():
             progress.note_success(begun_ms + each.interval_ns // 10**6)
             progress.image_error = progress.image_error if missing else ""
@@ -305,7 +309,7 @@ class Chores:
         view = self._leader.view
         if view.get(SpareCopy, former.id) == former and _may_go_to_trash(view, former):
             await self._demote_unused(former.node_id, former.name)
-            if not await move_to_trash(self._nodes, former):
+            if not await remove_former(self._nodes, former, keep=not spares.is_outdated(view, former)):
                 await self._leader.update(forget)
 
     def _cleanups(self, view: View) -> Iterator[Chore]:

@@ -14,6 +14,8 @@ from manager.api.node_calls import NodeCallServer
 from manager.store.lookup import name_of_node
 from manager.store.view import View
 
+from .passes import DiskFull
+
 PIECES_BUFFERED = 4  # of one stream; the source then waits for the standby's node
 
 
@@ -36,12 +38,12 @@ class NodeLink:
     async def _on(
         self, node_id: str, responses: AsyncGenerator[NodeCallResponse, None]
     ) -> AsyncIterator[AsyncIterator[NodeCallResponse]]:
-        """End a call after the block, and say whose disk is full: both nodes have their volumes at the same path."""
+        """End a call after the block, and say whose disk is full."""
         try:
             async with aclosing(responses):
                 yield responses
         except ResourceExhausted as error:
-            raise ResourceExhausted(f"node {name_of_node(self._view, node_id)}: {error}") from error
+            raise DiskFull(f"node {name_of_node(self._view, node_id)}: {error}", node_id) from error
 
     async def call(self, request: NodeCallRequest) -> NodeCallResponse:
         """Make a call without input, and return its last response."""

@@ -5,7 +5,7 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
-from covey.errors import Corrupt, FailedPrecondition, Unavailable
+from covey.errors import Corrupt, FailedPrecondition, ResourceExhausted, Unavailable
 from covey.model.names import listed
 from covey.model.objects import SpareCopy, VolumeLocation
 from covey.model.standbys import is_complete
@@ -16,7 +16,7 @@ from manager.standbys.progress import StandbyProgress
 
 
 class Nodes(Protocol):
-    """How the leader reaches nodes. Both methods raise a `CoveyError` if they fail or stall."""
+    """How the leader reaches nodes. Both methods raise a `CoveyError` if they fail or stall, such as `DiskFull`."""
 
     async def call(self, request: NodeCallRequest) -> NodeCallResponse:
         """Make a call without input, and return its last response."""
@@ -55,6 +55,14 @@ def _require_names(names: Iterable[str], job: Pass) -> None:
     """Refuse an answer that is about other volumes than those of a pass."""
     if sorted(names) != sorted(job.rows):
         raise Unavailable(f"a node's answer is not about volume {listed(sorted(job.rows))}; see its log")
+
+
+class DiskFull(ResourceExhausted):
+    """A call has failed because the disk of this node lacks room. Both nodes have their volumes at the same path."""
+
+    def __init__(self, message: str, node_id: str) -> None:
+        super().__init__(message)
+        self.node_id = node_id
 
 
 class GoneBack(FailedPrecondition):
@@ -144,11 +152,11 @@ async def remove_standbys(nodes: Nodes, node_id: str, names: Sequence[str]) -> N
     )
 
 
-async def move_to_trash(nodes: Nodes, former: SpareCopy) -> bool:
-    """Have a node put a former standby into its trash. Returns whether the trash has it."""
-    request = pb.RemoveStandbys(
-        names=[former.name], keep=True, entry_id=former.entry_id, pin=bool(former.pinned_for)
-    )
+async def remove_former(nodes: Nodes, former: SpareCopy, *, keep: bool) -> bool:
+    """Have a node put a former standby into its trash, or else delete it. Returns whether the trash has it."""
+    request = pb.RemoveStandbys(names=[former.name])
+    if keep:
+        request.keep, request.entry_id, request.pin = True, former.entry_id, bool(former.pinned_for)
     answer = await nodes.call(NodeCallRequest(node_id=former.node_id, remove_standbys=request))
     return any(each.id == former.entry_id for each in answer.removed.trashed)
 

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 
 from covey.derived.known_copies import KnownCopies
 from covey.errors import NotLeader
-from covey.feature_level import KNOWN_COPIES
+from covey.feature_level import KNOWN_COPIES, STANDBY_MOVES
 from covey.model.standbys import StandbyStatus, standby_id
 from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
@@ -16,7 +16,9 @@ from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.api.node_calls import NodeCallServer
 from manager.control.paging import split_pages
+from manager.store.lookup import find_node
 from manager.store.store import Store
+from manager.volumes.standbys import hasten_standbys_on
 
 from .standby_loop import StandbyLoop
 from .switches import catch_up, promote, read_times
@@ -35,6 +37,7 @@ class StandbyServer:
         return [
             bind(ControlService.list_standbys, self._list),
             bind(ControlService.list_known_copies, self._list_copies),
+            bind(ControlService.move_standbys, self._move),
             bind(ControlService.transfer_standby, self._transfer),
         ]
 
@@ -77,6 +80,13 @@ class StandbyServer:
         for names in split_pages(sorted(set(request.volumes)) or known.names()):
             for page in split_pages([each for name in names for each in known.of_volume(name)]):
                 yield pb.ListKnownCopiesResponse(copies=[to_message(each, pb.KnownCopy) for each in page])
+
+    async def _move(self, request: pb.MoveStandbysRequest, caller: Caller) -> pb.MoveStandbysResponse:
+        require(self._store, STANDBY_MOVES)
+        await self._store.update(
+            lambda draft: hasten_standbys_on(draft, find_node(draft, request.node_id).id)
+        )
+        return pb.MoveStandbysResponse()
 
     async def _transfer(
         self, request: pb.TransferStandbyRequest, caller: Caller

@@ -18,6 +18,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node, Retirement, VolumeLocation, VolumeMove, location_id
 from covey.model.states import NodeState
 from covey.model.volume_moves import PlannedMove
+from manager.orchestrator.slots import is_live
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_VOLUME, View
@@ -160,7 +161,11 @@ def what_waits(view: View, move: PlannedMove, *, to_end: bool = False) -> str:
         )
     is_down = bool(move.equal_at_ns) and check_lost(view, move)
     tasks = (task for each in marked for task in mounting_tasks(view, each) if task.may_run)
-    if running := sorted({e.name for e in tasks if not (is_down and e.task.node_id == move.from_node_id)}):
+    # A task on a node that is down cannot stop. But until it is told to, its slot would claim the source again.
+    awaited_tasks = (
+        e for e in tasks if not is_down or e.task.node_id != move.from_node_id or (to_end and is_live(e.task))
+    )
+    if running := sorted({each.name for each in awaited_tasks}):
         return f"{listed(running)} to stop"
     for source in () if move.equal_at_ns else (each for each in marked if each.node_id == move.from_node_id):
         check_not_gone_back(view, source)

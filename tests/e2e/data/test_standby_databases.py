@@ -17,6 +17,7 @@ from uuid import uuid4
 import pytest
 
 from agent.volumes.io.subvolumes import total_and_free
+from covey.model.names import node_name
 from devcluster import nodes, queries
 from devcluster.fabric import Fabric
 from devcluster.slow_links import SlowLink
@@ -207,3 +208,26 @@ def test_both_hosts_lose_their_power_in_mid_stream(two_hosts: Pair, tmp_path: Pa
         boot_from(image)
         assert all(named_s >= reported[name] > 0 for name, named_s in pair.recover().items())
         pair.move()
+
+
+def test_a_database_has_a_standby_again_after_a_drain_and_a_loss_and_survives_a_second_loss() -> None:
+    with btrfs_cluster(managers=1, workers=3, btrfs=("w1:2g", "w2:2g", "w3:2g")) as dev:
+        names = {each.id: node_name(each) for each in dev.call(lambda client: client.nodes())}
+        ledger, source = Ledger(dev, "postgres"), "w1"
+        create_app(dev, "postgres", source, "--standby", "on")
+        ledger.check(source)
+        drained = names[until_sent(dev)[0].node_id]
+        dev.covey("node", "update", "--availability", "drain", "--move-volumes", drained, timeout_s=600)
+        (standby,) = dev.call(lambda client: client.list_standbys())
+        assert (names[standby.node_id] != drained, standby.equal_at_ns > 0) == (True, True)
+        dev.until_none("the former standby", lambda: list(dev.paths.volumes(drained).glob(".standby/[!.]*")))
+        dev.covey("node", "update", "--availability", "active", drained)
+        for _ in range(2):
+            target = names[until_sent(dev)[0].node_id]
+            nodes.power_loss(dev.paths, source)
+            dev.until("the advice", lambda to=target: f"(standby on {to})" in dev.covey("cluster", "status"))
+            said = dev.covey("node", "recover", source, timeout_s=600)
+            (moment,) = re.findall(r"gives up what was written after (.*) UTC", said)
+            ledger.give_up(source, datetime.fromisoformat(f"{moment}Z").timestamp())
+            print(f"on {target} after the loss of {source}: {ledger.check(target)} rows")
+            source = target

@@ -43,7 +43,7 @@ _WRITE_MS = 330
 _COMMANDS_MS = 50_000
 _MEND_MS = 120_000
 _REST_MS = 4_000
-LIMITS = {"standby_node_down_ms": 8_000, "standby_late_ns_min": 5 * 10**9}
+LIMITS = {"standby_obstacle_ms": 8_000, "standby_late_ns_min": 5 * 10**9}
 
 
 def _spec(

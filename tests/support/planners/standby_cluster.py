@@ -8,13 +8,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from covey.errors import CoveyError
+from covey.errors import CoveyError, ResourceExhausted
 from covey.model.objects import Node, VolumeLocation, location_id
 from covey.model.specs import Mount
 from covey.model.standbys import StandbyStatus
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from manager.api.standbys.chores import Chores
+from manager.api.standbys.passes import DiskFull
 from manager.control.volumes.users import mounting_tasks
 from manager.store.draft import Draft
 from manager.store.view import View
@@ -52,7 +53,11 @@ class _Leader:
 
     async def transfer(self, volume: pb.SnapshotVolume, from_node_id: str, to_node_id: str) -> None:
         self._note("difference" if volume.parent_id else "whole")
-        self._cluster.nodes[to_node_id].receive(volume, self._cluster.nodes[from_node_id].send(volume))
+        stream = self._cluster.nodes[from_node_id].send(volume)
+        try:
+            self._cluster.nodes[to_node_id].receive(volume, stream)
+        except ResourceExhausted as error:
+            raise DiskFull(str(error), to_node_id) from error
 
     def _note(self, kind: str) -> None:
         self._cluster.calls[kind] += 1

@@ -25,7 +25,7 @@ from tests.support.planners.scenario import FRESH, spec_with
 from tests.support.planners.standby_cluster import INTERVAL_NS, StandbyCluster
 from tests.unit.volumes.test_data_after_a_restore import backup_of, restore
 
-HOUR_S = limits.standby_node_down_ms // 1000
+OBSTACLE_S = limits.standby_obstacle_ms // 1000
 COVERED = replace(with_mounts(FRESH, mount("data")), name="db", standby_ns=INTERVAL_NS)
 
 
@@ -219,7 +219,9 @@ def test_a_node_of_an_earlier_release_needs_an_upgrade_and_not_another_disk() ->
     assert ["upgrade" in text and "node b needs Btrfs" not in text for text in troubles(cluster)] == [True]
 
 
-@pytest.mark.parametrize(("lost", "remedy"), [("c", "no other copy is known"), ("b", "once it is removed")])
+@pytest.mark.parametrize(
+    ("lost", "remedy"), [("c", "no other copy is known"), ("b", "gets the standby within 10m")]
+)
 def test_a_loss_before_the_first_copy_is_complete_has_a_remedy(lost: str, remedy: str) -> None:
     cluster = StandbyCluster("bc")
     cluster.errors["whole"] = Unavailable("cut off")
@@ -268,20 +270,6 @@ def test_only_the_sets_of_one_source_need_room_together(second_source: str, crow
     cluster.describe("b", nano_cpus=10**9)
     cluster.keep(6)
     assert ([each.node_id for each in cluster.statuses()], len(troubles(cluster))) == (["b", "b"], crowded)
-
-
-def test_another_node_is_chosen_after_an_hour_and_the_first_one_is_cleaned_up() -> None:
-    cluster = StandbyCluster()
-    cluster.add()
-    first, second = cluster.status().node_id, cluster.spare_node()
-    cluster.set_node(first, NodeState.DOWN)
-    cluster.keep(HOUR_S - 60, step_s=60)
-    assert cluster.status().node_id == first
-    cluster.keep(240, step_s=60)
-    assert (cluster.status().node_id, troubles(cluster)) == (second, [])
-    cluster.set_node(first, NodeState.READY)
-    cluster.keep(3)
-    assert (cluster.nodes[first].standbys, len(cluster.nodes[first].trash)) == ({}, 1)
 
 
 def test_another_node_is_chosen_when_the_first_is_removed() -> None:
@@ -434,7 +422,7 @@ def test_an_unwanted_standby_goes_to_the_trash_once_its_source_is_safe(how: str)
     node = cluster.nodes[cluster.status().node_id]
     cluster.set_node("c", NodeState.DOWN)
     cluster.set_standby(id, 0) if how == "off" else cluster.remove(id)
-    cluster.keep(2 * HOUR_S, step_s=600)
+    cluster.keep(2 * OBSTACLE_S, step_s=600)
     assert (cluster.status().equal_at_ns > 0, [*node.standbys]) == (True, ["data"])
     cluster.set_node("c", NodeState.READY)
     cluster.keep(5)

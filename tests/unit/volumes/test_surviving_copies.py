@@ -24,7 +24,7 @@ from manager.volumes.spares import update_pins
 from tests.support.planners.problems import problems_of
 from tests.support.planners.standby_cluster import StandbyCluster
 
-HOUR_S = limits.standby_node_down_ms // 1000
+OBSTACLE_S = limits.standby_obstacle_ms // 1000
 
 
 class TrashCluster(StandbyCluster):
@@ -105,7 +105,7 @@ def test_a_standby_stays_until_its_successor_is_complete_and_returns_if_the_sour
 ) -> None:
     cluster.errors["whole"] = Unavailable("too slow")
     cluster.set_node(cluster.keeper, NodeState.DOWN)
-    cluster.keep(HOUR_S + 600, step_s=300)
+    cluster.keep(OBSTACLE_S + 600, step_s=300)
     assert cluster.status().node_id == cluster.third
     cluster.turn(cluster.keeper, NodeState.READY)
     assert cluster.nodes[cluster.keeper].standby_rows("data") == {"first"}

@@ -293,7 +293,8 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
 @click.option(
     "--move-volumes",
     is_flag=True,
-    help="With --availability drain: first move the volumes that bind tasks to the node, as `covey volume move` does.",
+    help="With --availability drain: first move the volumes that bind tasks to the node, as `covey volume move` does. "
+    "Then wait until other nodes have its standbys.",
 )
 @click.option(
     "--routes",
@@ -327,12 +328,13 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
             raise click.UsageError("--plan does not show what --move-volumes does; leave one of them out")
         print_node_plan(host, name, lambda spec: update_node_spec(spec, chosen))
         return
+    moved = list[str]()
     if move_volumes:
         from ..volume.moves import move_volumes_off
 
         if not drains:
             raise click.UsageError("--move-volumes needs --availability drain")
-        move_volumes_off(host, name, lambda spec: update_node_spec(spec, chosen), detach=detach)
+        moved = move_volumes_off(host, name, lambda spec: update_node_spec(spec, chosen), detach=detach)
 
     async def work() -> None:
         async with connect(host) as cluster:
@@ -346,6 +348,10 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
                 await _follow_drain(cluster, changed, name, detach)
 
     run(work)
+    if move_volumes:
+        from .drained_standbys import move_standbys_off
+
+        run(lambda: move_standbys_off(host, name, moved, detach=detach))
 
 
 async def _change(

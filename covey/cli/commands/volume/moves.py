@@ -151,8 +151,10 @@ def move(host: Host, names: Sequence[str], target: str, source: str, quiet: bool
             wait_for(host, waited, quiet)
 
 
-def move_volumes_off(host: Host, node: str, change: Callable[[NodeSpec], NodeSpec], *, detach: bool) -> None:
-    """Move all volumes that bind tasks to a node, which is to be drained by this `change`.
+def move_volumes_off(
+    host: Host, node: str, change: Callable[[NodeSpec], NodeSpec], *, detach: bool
+) -> list[str]:
+    """Move all volumes that bind tasks to a node, which is to be drained by this `change`. Returns their names.
 
     The node stays as it is meanwhile. So whenever the command ends, each task can run where its data is.
     """
@@ -175,14 +177,16 @@ def move_volumes_off(host: Host, node: str, change: Callable[[NodeSpec], NodeSpe
             )
 
     run(prepare)
+    moved = list[str]()
     for _ in range(DRAIN_ROUNDS_MAX):
         try:
             plan = run(lambda: _plan(host, (), "", node))
             if not plan.moves:
                 run(name_the_rest)
-                return
+                return moved
             for each in plan.moves:
                 waited = _carry_out(host, each, plan.disks, quiet=False)
+                moved += each.volumes
                 wait_for(host, () if detach else waited, quiet=False)
         except CoveyError as error:
             if not isinstance(error, SomeFailedError):

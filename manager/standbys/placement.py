@@ -1,0 +1,99 @@
+"""The one rule for the node of a standby: it is up, could run the tasks, and has the disk space. Pure."""
+
+from collections.abc import Collection, Sequence
+
+from covey.derived.copy_state import has_local_data
+from covey.model.names import node_name
+from covey.model.objects import Node
+from manager.control.volumes.users import Room
+from manager.store.lookup import name_of_node
+from manager.store.view import View
+from manager.volumes import copies
+from manager.volumes.standbys import all_standbys
+
+from .sets import StandbySet, node_fault
+
+_OBSTACLES_SHOWN = 3
+
+
+class StandbyNodes:
+    """Judges the nodes during one plan. `unfit` has the pairs of a volume's copy and a node on which it did not fit.
+
+    Sets must come in the order of their sources: those of one source would all switch together, and need room for that.
+    """
+
+    def __init__(self, view: View, unfit: Collection[tuple[str, str]]) -> None:
+        self._view, self._unfit = view, unfit
+        self._room: Room | None = None
+        self._reserved = list[StandbySet]()
+
+    def obstacle(self, each: StandbySet, node: Node) -> str:
+        """Say why a node should not keep the standby of a set; empty if it should."""
+        return (
+            node_fault(self._view, node.id)
+            or standby_conflict(self._view, each, node.id)
+            or self._lack_of_room(each, node)
+            or (
+                f"the copy does not fit on the disk of node {node_name(node)}"
+                if self.is_unfit(each, node.id)
+                else ""
+            )
+        )
+
+    def is_unfit(self, each: StandbySet, node_id: str) -> bool:
+        """Tell whether a copy of a set has recently not fitted on a node."""
+        return any((source.id, node_id) in self._unfit for source in each.sources)
+
+    def choose(self, each: StandbySet) -> tuple[str, str]:
+        """Return the best node for a set, or else why there is none."""
+        view = self._view
+        if each.split:
+            return "", f"service {each.split} has its data on several nodes"
+        others = sorted((node for node in view.all(Node) if node.id != each.source_node_id), key=node_name)
+        obstacles = {node.id: self.obstacle(each, node) for node in others}
+        if not (feasible := [node for node in others if not obstacles[node.id]]):
+            able_first = sorted(obstacles, key=lambda id: bool(node_fault(view, id)))
+            reasons = "; ".join(obstacles[id] for id in able_first[:_OBSTACLES_SHOWN])
+            return "", f"no other node can keep it: {reasons or 'add a node'}"
+        # `--move-volumes` drains a node only after its moves, so the one that a switch has just left comes last.
+        staying = [e for e in feasible if not copies.get_or_new(view, e.id, each.names[0]).retirement]
+        return self._room_for(each).choose(each.slots, staying or feasible).id, ""
+
+    def reserve(self, each: StandbySet, node: Node) -> str:
+        """Count a set's tasks on the node of its standby, or else say why it could not run them."""
+        if not (obstacle := self._lack_of_room(each, node)):
+            self._room_for(each).reserve(each.slots, node)
+            self._reserved.append(each)
+        return obstacle
+
+    def _lack_of_room(self, each: StandbySet, node: Node) -> str:
+        return _volume_conflict(self._view, each.names, node.id) or self._room_for(each).obstacle(
+            each.slots, node
+        )
+
+    def _room_for(self, each: StandbySet) -> Room:
+        self._room = self._room or Room(self._view)
+        while self._reserved and self._reserved[-1].source_node_id != each.source_node_id:
+            self._room.release(self._reserved.pop().slots)
+        return self._room
+
+
+def _volume_conflict(view: View, names: Sequence[str], node_id: str) -> str:
+    """Say that a node has a volume that is in the way of a switch; empty if it has none."""
+    node = name_of_node(view, node_id)
+    for name in names:
+        there = copies.get_or_new(view, node_id, name)
+        # The target of a move is the standby itself, and the leader removes a retired copy.
+        if (there.reported or has_local_data(there)) and not (there.move or there.retirement):
+            remove = f"; if you do not need it: covey volume rm --force --node {node} {name}"
+            return f"node {node} has a volume {name} already{'' if there.claims else remove}"
+    return ""
+
+
+def standby_conflict(view: View, each: StandbySet, node_id: str) -> str:
+    """Say that a node has the standby of another volume with one of a set's names; empty if not."""
+    for other in all_standbys(view):
+        is_foreign = other.standby is not None and other.standby.source_node_id != each.source_node_id
+        if is_foreign and other.node_id == node_id and other.name in each.names:
+            return f"node {name_of_node(view, node_id)} has the standby of another volume {other.name}"
+    return ""

@@ -1,0 +1,134 @@
+"""A standby goes to another node when its own no longer fits: at once for some causes, else after ten minutes."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey import limits
+from covey.errors import FailedPrecondition
+from covey.model.objects import Node, NodeReboot
+from covey.model.states import Availability, NodeState
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.standbys_pb2 import PromoteStandbys
+from manager.volumes.standbys import hasten_standbys_on
+from tests.unit.volumes.test_surviving_copies import TrashCluster
+
+OBSTACLE_S = limits.standby_obstacle_ms // 1000
+OBSTACLES = {"down": {"state": NodeState.DOWN}, "drained": {"availability": Availability.DRAIN}}
+
+
+@pytest.fixture
+def cluster() -> TrashCluster:
+    return TrashCluster()
+
+
+def rows_on(cluster: TrashCluster, node_id: str) -> object:
+    return cluster.nodes[node_id].standby_rows("data")
+
+
+@pytest.mark.parametrize("obstacle", OBSTACLES)
+def test_an_obstacle_must_last_ten_minutes_also_across_leaders(cluster: TrashCluster, obstacle: str) -> None:
+    cluster.set_node(cluster.keeper, **OBSTACLES[obstacle])
+    cluster.keep(6)
+    cluster.keep(OBSTACLE_S - 60, step_s=60)
+    cluster.new_leader()
+    cluster.keep(30, step_s=30)
+    assert cluster.status().node_id == cluster.keeper
+    cluster.keep(60, step_s=20)
+    assert (cluster.status().node_id, rows_on(cluster, cluster.third)) == (cluster.third, {"first"})
+    cluster.turn(cluster.keeper, NodeState.READY)
+    assert (rows_on(cluster, cluster.keeper), cluster.nodes[cluster.keeper].trash) == (None, [])
+    assert cluster.listed() == [("current", "c"), ("standby", cluster.third)]
+
+
+def test_the_time_begins_again_once_an_obstacle_has_ended(cluster: TrashCluster) -> None:
+    for _ in range(2):
+        cluster.set_node(cluster.keeper, NodeState.DOWN)
+        cluster.keep(OBSTACLE_S - 60, step_s=60)
+        cluster.set_node(cluster.keeper, NodeState.READY)
+        cluster.keep(6)
+    assert (cluster.status().node_id, cluster.calls["whole"]) == (cluster.keeper, 1)
+
+
+def test_a_reboot_causes_no_new_copy(cluster: TrashCluster) -> None:
+    cluster.set_node(cluster.keeper, NodeState.DOWN)
+    node = cluster.tables.get(Node, cluster.keeper)
+    cluster.write(lambda draft: draft.put(replace(node, reboot=NodeReboot())))
+    cluster.keep(2 * OBSTACLE_S, step_s=120)
+    assert cluster.status().node_id == cluster.keeper
+
+
+@pytest.mark.parametrize("fault", ["down", "gone back"])
+def test_no_copy_is_made_from_a_source_that_is_lost_or_has_gone_back(
+    cluster: TrashCluster, fault: str
+) -> None:
+    if fault == "down":
+        cluster.set_node("c", NodeState.DOWN)
+    else:
+        cluster.return_old_disk()
+    cluster.keep(4)
+    cluster.set_node(cluster.keeper, availability=Availability.DRAIN)
+    cluster.write(lambda draft: hasten_standbys_on(draft, cluster.keeper))
+    cluster.keep(2 * OBSTACLE_S, step_s=120)
+    assert (cluster.status().node_id, cluster.calls["whole"]) == (cluster.keeper, 1)
+    assert cluster.status().no_other_node
+
+
+def test_a_drain_that_moves_volumes_moves_the_standby_at_once_or_learns_why_not(
+    cluster: TrashCluster,
+) -> None:
+    cluster.set_node(cluster.keeper, availability=Availability.DRAIN)
+    cluster.set_node(cluster.third, availability=Availability.PAUSE)
+    cluster.write(lambda draft: hasten_standbys_on(draft, cluster.keeper))
+    cluster.keep(2)
+    assert cluster.status().no_other_node.startswith("no other node can keep it: ")
+    cluster.set_node(cluster.third, availability=Availability.ACTIVE)
+    cluster.keep(8)
+    assert (rows_on(cluster, cluster.third), rows_on(cluster, cluster.keeper)) == ({"first"}, None)
+
+
+@pytest.mark.parametrize("has_third", [True, False])
+def test_after_a_loss_a_free_node_gets_the_standby_at_once(cluster: TrashCluster, has_third: bool) -> None:
+    cluster.set_node(cluster.third, NodeState.READY if has_third else NodeState.DOWN)
+    cluster.turn("c", NodeState.DOWN)
+    move = cluster.begin_planned(cluster.recovery().switches[0].move)
+    cluster.nodes[cluster.keeper].answer(promotion(cluster.keeper))
+    cluster.volume(cluster.keeper, "data", used=True)
+    with pytest.raises(FailedPrecondition, match=r"waits for db\.1 to stop"):
+        cluster.end(move)
+    cluster.run(1)
+    assert cluster.end(move)
+    cluster.keep(4)
+    assert cluster.status().node_id == (cluster.third if has_third else "c")
+    assert rows_on(cluster, cluster.third) == ({"first"} if has_third else None)
+
+
+def promotion(node_id: str) -> NodeCallRequest:
+    return NodeCallRequest(node_id=node_id, promote_standbys=PromoteStandbys(names=["data"]))
+
+
+def test_a_copy_that_does_not_fit_goes_to_another_node_at_once(cluster: TrashCluster) -> None:
+    cluster.nodes[cluster.keeper].is_full = True
+    cluster.add_row("large")
+    cluster.keep(15)
+    assert (rows_on(cluster, cluster.third), rows_on(cluster, cluster.keeper)) == ({"first", "large"}, None)
+
+
+def test_if_it_fits_nowhere_the_former_standby_stays_and_goes_on_once_there_is_room(
+    cluster: TrashCluster,
+) -> None:
+    cluster.nodes[cluster.keeper].is_full = cluster.nodes[cluster.third].is_full = True
+    cluster.add_row("large")
+    cluster.keep(30)
+    assert (cluster.status().node_id, rows_on(cluster, cluster.keeper)) == (cluster.keeper, {"first"})
+    index = cluster.tables.index
+    cluster.keep(20)
+    assert cluster.tables.index == index
+    cluster.nodes[cluster.keeper].is_full = False
+    cluster.keep(35)
+    assert rows_on(cluster, cluster.keeper) == {"first", "large"}
+
+
+def test_a_full_disk_of_the_source_moves_no_standby(cluster: TrashCluster) -> None:
+    cluster.nodes["c"].is_full = True
+    cluster.keep(2 * OBSTACLE_S, step_s=120)
+    assert cluster.status().node_id == cluster.keeper
