@@ -29,7 +29,7 @@ def test_a_seed_gives_the_same_run_again() -> None:
 @pytest.mark.campaign
 def test_each_kind_of_event_happens_in_some_run() -> None:
     missing = {"whole copy", "difference", "restart", "planned switch", "switch after a loss", "cancel"}
-    missing |= {"rows given up", "removed node"}
+    missing |= {"rows given up", "removed node", "standby while a node is away"}
     for seed in range(1, 201):
         world = StandbysWorld(seed)
         world.run()
@@ -70,10 +70,15 @@ def end_a_switch_on_any_report(patch: pytest.MonkeyPatch) -> None:
     patch.setattr("manager.api.standbys.switches.is_reported", lambda *_: True)
 
 
+def leave_standbys_where_they_are(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("manager.standbys.planner._awaits_reboot", lambda *_: True)
+
+
 PLANTED: dict[Plant, str] = {
     understate_the_lag: "older than reported",
     switch_before_the_tasks_stop: "starts without|older than reported",
     end_a_switch_on_any_report: "the managers forget",
+    leave_standbys_where_they_are: "has no standby while",
     let_data_waits_end: "start empty, although",
     let_unsent_writes_expire: "have vanished",
     accept_a_cut_stream: "starts without|of different moments",

@@ -10,6 +10,7 @@ from covey.model.standbys import StandbyStatus
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from manager.api.standbys.chores import Chore, Chores
+from manager.api.standbys.passes import DiskFull
 from manager.store.draft import Draft
 from tests.fakes.fake_standbys import FakeStandbys
 from tests.sim.leader import SimulatedLeader
@@ -96,7 +97,10 @@ class StandbyLeader:
             await sleep(self.world.clock, self._rng.uniform(0, self.world.whole_copy_ms))
         if volume.parent_id and not self.world.faults_stopped and self._rng.random() < 0.03:
             raise errors.Corrupt("the difference cannot be applied")
-        await self._on(to_node_id, lambda node: node.receive(volume, stream))
+        try:
+            await self._on(to_node_id, lambda node: node.receive(volume, stream))
+        except errors.ResourceExhausted as error:
+            raise DiskFull(str(error), to_node_id) from error
 
     async def _on(self, node_id: str, act: Callable[[FakeStandbys], object]) -> Any:
         world, agent = self.world, self.world.agent(node_id)

@@ -3,6 +3,7 @@
 1. Clients write, and the operator types commands, while nodes, links and leaders fail.
 2. Faults and commands stop. All services must run, with standbys that are up to date, and no other snapshots be left.
 3. The writes go on, and their passes must commit nothing.
+4. A node is off or drained for a while, and the others must get its standbys. Then steps 2 and 3 are repeated.
 
 `db` has two volumes, and shares one with the replicas of `web`. `notes` gets its standby later, and has a data wait.
 """
@@ -43,6 +44,7 @@ _WRITE_MS = 330
 _COMMANDS_MS = 50_000
 _MEND_MS = 120_000
 _REST_MS = 4_000
+_AWAY_MS = 32_000  # until the node is down, its obstacle has lasted, and the new copy is complete
 LIMITS = {"standby_obstacle_ms": 8_000, "standby_late_ns_min": 5 * 10**9}
 
 
@@ -129,6 +131,8 @@ class StandbysWorld(OperatorWorld):
             self.faults_stopped = True
             self.faults.heal_all()
             self._come_to_rest()
+            self._take_a_node_away()
+            self._come_to_rest()
             self.rows.check_nothing_has_vanished()
             check_valid(self.tables, at_rest=False)
 
@@ -205,6 +209,25 @@ class StandbysWorld(OperatorWorld):
                 ):
                     return
         raise InvariantViolation(f"{_MEND_MS // 1000} s after the last fault, {problem}")
+
+    def _take_a_node_away(self) -> None:
+        """Whenever a fitting node has been up for long enough, each volume that can be reached has a complete standby."""
+        away = self.choices.choice(self.agents)
+        if is_off := self.choices.random() < 0.5:
+            away.power_off()
+        else:
+            self.leader().update(commands.set_availability(away.name, Availability.DRAIN), lambda _: None)
+        self.clock.run(self.clock.now_ms + _AWAY_MS)
+        up = [self.nodes[each.name] for each in self.agents if each is not away]
+        for source, name in ((node, name) for node in up for name in node.volumes if node.in_use(name)):
+            if others := [each for each in up if each is not source]:
+                old_ns = (EPOCH_MS + self.clock.now_ms - 5_000) * 10**6
+                rows = {row for row in source.volumes[name].rows if row.at_ns < old_ns}
+                if not any(name in each.standbys and rows <= each.standby_rows(name) for each in others):
+                    raise InvariantViolation(f"volume {name} has no standby while {away.name} is away")
+                self.seen["standby while a node is away"] += 1
+        if is_off:
+            away.boot()
 
     def _mend(self) -> str:
         """Undo drains and constraints, ask for all standbys, reunite the volumes of `db`, and remove old copies."""
