@@ -163,6 +163,7 @@ KNOWN_COPIES = Feature(KINDS_SINCE[SpareCopy], "the list of a volume's copies")
 TRASH_PINS = Feature(KNOWN_COPIES.level, "pins in the trash", FeatureScope.NODE)
 STANDBY_MOVES = _feature(Standby, "leaves_at_ns", "moving standbys to other nodes")
 REBOOTS = _feature(Node, "reboot", "covey cluster patch")
+MOVES_BACK = Feature(8, "--move-back")  # it needs `NodeReboot.moves`
 VOLUME_CREATION_TIMES = _feature(VolumeLocation, "created_ns", "the creation times of volumes")
 FOLDER_COPIES = _feature(VolumeLocation, "copied_from", "copies of folders", FeatureScope.NODE)
 RISKY_CHANGES = _feature(ClusterSpec, "refuse_risky_changes", "--risky-changes")

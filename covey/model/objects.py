@@ -343,17 +343,28 @@ class NodeStatus(Part, frozen=True):
     reason: Annotated[str, Option(since=4)] = ""
 
 
+class RebootMove(Part, frozen=True):
+    """Volumes that `covey cluster patch` moves to their standby, and the node that had them before its first move."""
+
+    first_node_id: str = ""
+    to_node_id: str = ""
+    volumes: tuple[str, ...] = ()
+    service_ids: tuple[str, ...] = ()
+
+
 class NodeReboot(Part, frozen=True):
     """A reboot that `covey cluster patch` has begun. Until it ends, all tasks with data on the node wait for it.
 
     The rest is what a second run must know: the node's `availability` and the kernel's `boot_id` from before, how many
-    tasks were `serving`, by the ids of their services, and whether a reboot `of_all_hosts` was asked for.
+    tasks were `serving`, by the ids of their services, whether a reboot `of_all_hosts` was asked for, and the `moves`
+    that the run has begun, also for earlier hosts.
     """
 
     availability: Availability = Availability.ACTIVE
     boot_id: str = ""
     serving: dict[str, int] = {}
     of_all_hosts: bool = False
+    moves: Annotated[tuple[RebootMove, ...], Option(since=8)] = ()
 
 
 class NetworkReservation(Part, frozen=True):

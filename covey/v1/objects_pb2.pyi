@@ -388,8 +388,20 @@ class NetworkReservation(_message.Message):
     stop_ns: int
     def __init__(self, vnis: _Optional[_Iterable[int]] = ..., addresses: _Optional[_Iterable[str]] = ..., stop_ns: _Optional[int] = ...) -> None: ...
 
+class RebootMove(_message.Message):
+    __slots__ = ("first_node_id", "to_node_id", "volumes", "service_ids")
+    FIRST_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_IDS_FIELD_NUMBER: _ClassVar[int]
+    first_node_id: str
+    to_node_id: str
+    volumes: _containers.RepeatedScalarFieldContainer[str]
+    service_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, first_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class NodeReboot(_message.Message):
-    __slots__ = ("availability", "boot_id", "serving", "of_all_hosts")
+    __slots__ = ("availability", "boot_id", "serving", "of_all_hosts", "moves")
     class ServingEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -401,11 +413,13 @@ class NodeReboot(_message.Message):
     BOOT_ID_FIELD_NUMBER: _ClassVar[int]
     SERVING_FIELD_NUMBER: _ClassVar[int]
     OF_ALL_HOSTS_FIELD_NUMBER: _ClassVar[int]
+    MOVES_FIELD_NUMBER: _ClassVar[int]
     availability: _types_pb2.Availability
     boot_id: str
     serving: _containers.ScalarMap[str, int]
     of_all_hosts: bool
-    def __init__(self, availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., boot_id: _Optional[str] = ..., serving: _Optional[_Mapping[str, int]] = ..., of_all_hosts: _Optional[bool] = ...) -> None: ...
+    moves: _containers.RepeatedCompositeFieldContainer[RebootMove]
+    def __init__(self, availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., boot_id: _Optional[str] = ..., serving: _Optional[_Mapping[str, int]] = ..., of_all_hosts: _Optional[bool] = ..., moves: _Optional[_Iterable[_Union[RebootMove, _Mapping]]] = ...) -> None: ...
 
 class VirtualIp(_message.Message):
     __slots__ = ("network_id", "address")

@@ -9,7 +9,8 @@
 * `options` has the flags that the commands share.
 * `system_updates` lists and installs a host's updates, and tells it to reboot.
 * `reboot_rules` says what stands against a reboot, and what serves. Pure.
-* `standby_moves` moves services to their standbys before a reboot.
+* `standby_moves` moves services to their standbys before a reboot, and back.
+* `moved_services` says which services are still on their standbys' nodes, and what moves them back. Pure.
 * `node_reboot` drains a node, reboots it, and brings it back; `any_manager` answers meanwhile.
 
 Rules: scripts for hosts are constants, and all that varies is an argument. Tokens and keys are never arguments: they

@@ -7,10 +7,11 @@ repeated, so a second run calls `finish` for a node that has one.
 import time
 from collections.abc import AsyncIterator, Collection, Mapping
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from click import echo
+from msgspec.structs import replace
 
 from covey import limits
 from covey.cli.app import print_warnings
@@ -19,12 +20,13 @@ from covey.client.node_reboots import store_reboot
 from covey.errors import FailedPrecondition
 from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, NodeReboot
+from covey.model.objects import Node, NodeReboot, RebootMove
 from covey.model.quantity import counted, duration_text
 from covey.model.states import Availability
 from covey.wording.nodes import end_reboot_command
 
 from .any_manager import AnyManager
+from .moved_services import with_move
 from .node_return import wait_until_back
 from .reboot_rules import (
     ClusterState,
@@ -35,23 +37,29 @@ from .reboot_rules import (
     tasks_left,
 )
 from .remote_host import RemoteHost
-from .standby_moves import StandbyMoves
+from .standby_moves import STEADY_S, StandbyMoves, moves_in_effect
 from .system_updates import start_reboot
 from .upgrade_order import is_manager, why_not_back
 
 POLL_S = 1.0
-STEADY_S = 5.0  # a task whose database was away may only now be found unhealthy
 _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 @dataclass(frozen=True, slots=True)
 class Rebooter:
-    """Reboots nodes. The services in `accepted_losses` may lose their databases."""
+    """Reboots nodes. The services in `accepted_losses` may lose their databases.
+
+    `moves` are those of this run, and of the one that it continues. They are stored with each reboot. With `moves_back`,
+    they are undone before the reboot ends: so a service pauses twice, whichever host is next.
+    """
 
     managers: AnyManager
     timeout_ns: int
     accepted_losses: Collection[str] = ()
     of_all_hosts: bool = False
+    moves_back: bool = False
+    moves: list[RebootMove] = field(default_factory=list[RebootMove])
+    _tried_back: set[RebootMove] = field(default_factory=set[RebootMove])
 
     def refusals(self, state: ClusterState, node: Node, remote: RemoteHost) -> list[str]:
         """Say why a node must not be rebooted now, each time with the remedy."""
@@ -89,7 +97,8 @@ class Rebooter:
         moves = StandbyMoves(self.managers, node, self.timeout_ns)
         for move in await moves.plan():
             async with self._still_allowed(node, remote, reboot):
-                pass
+                self.moves[:] = with_move(await moves_in_effect(self.managers, self.moves), move)
+                await self._store(node, reboot.availability, reboot)
             await moves.carry_out(move, reboot.serving)
         async with self._still_allowed(node, remote, reboot) as state:
             lost = lost_databases(state, node)
@@ -136,7 +145,19 @@ class Rebooter:
         ):  # a paused node would not take all of its tasks back
             await self._store(node, Availability.ACTIVE, reboot)
         await self.until_serving(node, reboot.serving)
+        if self.moves_back:
+            await self._move_back(node, reboot)
         await self._end(node, reboot)
+
+    async def _move_back(self, node: Node, reboot: NodeReboot) -> None:
+        """Try each move back once. A node that was paused is still active, so it can take its services."""
+        moves = [e for e in await moves_in_effect(self.managers, self.moves) if e not in self._tried_back]
+        for move in moves:
+            _require_reboot((await self.managers.look()).node(node))
+            self._tried_back.add(move)
+            await StandbyMoves(self.managers, node, self.timeout_ns).move_back(move, reboot.serving)
+        if moves:
+            await self.until_serving(node, reboot.serving)
 
     async def _until_drained(self, node: Node, reboot: NodeReboot) -> ClusterState:
         """Wait until the node has no tasks. If a quorum loses another member meanwhile, undo the drain."""
@@ -187,8 +208,9 @@ class Rebooter:
         )
 
     async def _store(self, node: Node, availability: Availability, reboot: NodeReboot | None) -> None:
+        stored = None if reboot is None else replace(reboot, moves=tuple(self.moves))
         print_warnings(
-            await self.managers.call(lambda each: store_reboot(each, node.id, availability, reboot))
+            await self.managers.call(lambda each: store_reboot(each, node.id, availability, stored))
         )
 
 

@@ -1,6 +1,7 @@
 """`covey cluster patch` with real nodes, whose ssh, apt and systemd are fakes. `tests/hosts` has real ones."""
 
 import json
+import shlex
 import sys
 from pathlib import Path
 
@@ -8,6 +9,7 @@ import pytest
 
 from tests.fakes.fake_hosts import FakeHosts
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.data.standbys import until_sent
 from tests.support.releases.released import ROOT
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
@@ -35,9 +37,13 @@ REBOOT = """
 import sys
 from devcluster import nodes
 from devcluster.paths import ClusterPaths
-nodes.power_loss(ClusterPaths(sys.argv[1]), "w1")
-nodes.boot(ClusterPaths(sys.argv[1]), "w1")
+nodes.power_loss(ClusterPaths(sys.argv[1]), sys.argv[2])
+nodes.boot(ClusterPaths(sys.argv[1]), sys.argv[2])
 """
+INHIBITED = "echo 'Operation inhibited' >&2; exit 1"
+# It notes its starts and stops, and fails on a node for which its volume has a file.
+NOTES = """[ ! -e /data/not-$NODE ] || exit 1
+echo $NODE >> /data/log; trap 'echo stop >> /data/log; exit' TERM; while sleep 0.2; do :; done"""
 
 
 def fake_hosts(dev: DevCluster, folder: Path) -> FakeHosts:
@@ -50,6 +56,11 @@ def fake_hosts(dev: DevCluster, folder: Path) -> FakeHosts:
     return hosts
 
 
+def reboot_script(dev: DevCluster, folder: Path, node: str) -> str:
+    (folder / "reboot.py").write_text(REBOOT)
+    return f"PYTHONPATH={ROOT} {sys.executable} {folder}/reboot.py {dev.paths.name} {node}"
+
+
 def test_a_host_is_rebooted_and_its_data_is_waited_for(dev: DevCluster, tmp_path: Path) -> None:
     hosts = fake_hosts(dev, tmp_path)
     patch = ("-H", f"unix://{dev.paths.socket('m1')}", "cluster", "patch", "m1", "w1", "--skip", "w2")
@@ -58,7 +69,7 @@ def test_a_host_is_rebooted_and_its_data_is_waited_for(dev: DevCluster, tmp_path
     dev.create("files", "--mount", "source=patched,target=/data", "--data-wait", "0s", dev.tools, "idle")
     dev.covey("node", "update", "--availability", "active", "w2")
     dev.covey("node", "update", "--availability", "pause", "w1")
-    hosts.set("w1", offered="", reboot="echo 'Operation inhibited' >&2; exit 1")
+    hosts.set("w1", offered="", reboot=INHIBITED)
 
     told = hosts.covey(*patch, "--plan")
     assert "w1: install 1 package (linux-image)" in told
@@ -69,10 +80,122 @@ def test_a_host_is_rebooted_and_its_data_is_waited_for(dev: DevCluster, tmp_path
     assert "has begun to reboot w1" in dev.covey("cluster", "status")
     assert dev.running("files") == []
 
-    (tmp_path / "reboot.py").write_text(REBOOT)
-    hosts.set("w1", reboot=f"PYTHONPATH={ROOT} {sys.executable} {tmp_path}/reboot.py {dev.paths.name}")
+    hosts.set("w1", reboot=reboot_script(dev, tmp_path, "w1"))
     assert "w1: continuing its reboot" in hosts.covey(*patch)
     assert hosts.installations() == ["w1"]
     assert [task.node for task in dev.running("files")] == ["w1"]
     assert json.loads(dev.covey("node", "inspect", "w1"))[0]["spec"]["availability"] == "pause"
     assert "reboot" not in dev.covey("cluster", "status")
+
+
+def with_standbys(dev: DevCluster, *names: str) -> None:
+    """Start services on w1, with their standbys on w2. Then pause w1."""
+    dev.covey("node", "update", "--availability", "pause", "w2")
+    for name in names:
+        dev.create(
+            *(
+                name,
+                "--standby",
+                "1s",
+                "--constraint",
+                "node.role==worker",
+                "--env",
+                "NODE={{.Node.Hostname}}",
+            ),
+            *("--mount", f"source={name},target=/data", dev.tools, "sh", "-c", NOTES),
+        )
+    dev.covey("node", "update", "--availability", "active", "w2")
+    dev.until("the standbys", lambda: len(until_sent(dev)) == len(names))
+    dev.covey("node", "update", "--availability", "pause", "w1")
+
+
+def starts(dev: DevCluster, node: str, volume: str) -> list[str]:
+    """List the nodes on which a service has started, and check that no move has lost its last write."""
+    words = (dev.paths.volumes(node) / volume / "data/log").read_text().split()
+    assert set(words[1::2]) == {"stop"}
+    return words[::2]
+
+
+def run_as_printed(hosts: FakeHosts, told: str) -> None:
+    for line in told.partition("To move them back")[2].splitlines():
+        if line.startswith("  covey "):
+            hosts.covey(*shlex.split(line)[1:])
+
+
+@pytest.mark.campaign
+def test_services_move_back_also_in_a_second_run_unless_they_fail_there(
+    btrfs_dev: DevCluster, tmp_path: Path
+) -> None:
+    dev, hosts = btrfs_dev, fake_hosts(btrfs_dev, tmp_path)
+    patch = ("-H", f"unix://{dev.paths.socket('m1')}", "cluster", "patch", "--move-back", "m1", "w1", "w2")
+    with_standbys(dev, "db", "picky")
+    hosts.set("w1", offered="", reboot=INHIBITED)
+    assert "after the reboot, move db back to w1, with a second pause" in hosts.covey(*patch, "--plan")
+
+    told = hosts.covey(*patch, code=1)
+    assert ("db: now on w2, moved from w1" in told, "volume move" in told) == (True, False), told
+    assert "move db back to w1" in hosts.covey(*patch, "--plan")
+
+    obstacle = dev.paths.volumes("w2") / "picky/data/not-w1"
+    obstacle.touch()
+    hosts.set("w1", reboot=reboot_script(dev, tmp_path, "w1"))
+    print(told := hosts.covey(*patch, code=1))
+    assert "picky does not start on w1" in told
+    assert "Patched 3 of 3 nodes" in told
+    assert ("picky: now on w2" in told, "db: now on" in told) == (True, False)
+    assert starts(dev, "w1", "db")[-3:] == ["w1", "w2", "w1"]
+    assert [task.node for task in dev.running("picky")] == ["w2"]
+
+    obstacle.unlink()
+    run_as_printed(hosts, told)
+    assert [task.node for name in ("db", "picky") for task in dev.running(name)] == ["w1", "w1"]
+    assert json.loads(dev.covey("node", "inspect", "w1"))[0]["spec"]["availability"] == "pause"
+
+
+@pytest.mark.campaign
+def test_the_result_names_the_services_that_are_not_on_their_first_node(
+    btrfs_dev: DevCluster, tmp_path: Path
+) -> None:
+    """Both workers reboot. So db leaves w1 and returns, and only wiki ends on another node."""
+    dev, hosts = btrfs_dev, fake_hosts(btrfs_dev, tmp_path)
+    patch = ("-H", f"unix://{dev.paths.socket('m1')}", "cluster", "patch", "m1", "w1", "w2")
+    with_standbys(dev, "db", "wiki")
+    dev.covey("node", "update", "--availability", "active", "w1")
+    dev.covey("volume", "move", "wiki", "--to", "w2")
+    until_sent(dev)
+    for node in ("w1", "w2"):
+        hosts.set(node, offered="", reboot=reboot_script(dev, tmp_path, node))
+    plan = hosts.covey(*patch, "--plan")
+    assert ("if it has come here" in plan, "second pause" in plan) == (True, False)
+    plan = hosts.covey(*patch, "--plan", "--move-back")
+    assert ("if it has come here" in plan, plan.count("second pause")) == (False, 2)
+
+    print(told := hosts.covey(*patch))
+    assert ("wiki: now on w1, moved from w2" in told, "db: now on" in told) == (True, False)
+    run_as_printed(hosts, told)
+    assert [task.node for name in ("db", "wiki") for task in dev.running(name)] == ["w1", "w2"]
+    assert starts(dev, "w1", "db")[-3:] == ["w1", "w2", "w1"]
+
+
+@pytest.mark.campaign
+def test_a_service_keeps_serving_if_its_standby_cannot_catch_up(
+    btrfs_dev: DevCluster, tmp_path: Path
+) -> None:
+    """During the reboot, db writes more than the disk of w1 has room for."""
+    dev, hosts = btrfs_dev, fake_hosts(btrfs_dev, tmp_path)
+    patch = ("-H", f"unix://{dev.paths.socket('m1')}", "cluster", "patch", "--move-back", "m1", "w1", "w2")
+    with_standbys(dev, "db")
+    filler, written = dev.paths.volumes("w1") / ".filler", dev.paths.volumes("w2") / "db/data/large"
+    fill = f"""
+        fallocate -l $(($(df -m --output=avail {filler.parent} | tail -n 1) - 40))M {filler}
+        head -c 64M /dev/urandom >{written}
+    """
+    hosts.set("w1", offered="", reboot=fill + reboot_script(dev, tmp_path, "w1"))
+    print(told := hosts.covey(*patch, code=1))
+    assert "cannot move db back to w1" in told
+    assert starts(dev, "w2", "db")[-2:] == ["w1", "w2"]
+
+    filler.unlink()
+    run_as_printed(hosts, told)
+    assert [task.node for task in dev.running("db")] == ["w1"]
+    assert (dev.paths.volumes("w1") / "db/data/large").stat().st_size == 64 * 2**20

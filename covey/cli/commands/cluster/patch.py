@@ -1,17 +1,19 @@
 """`covey cluster patch`: updates the system of one host after another through ssh, and reboots those that need it."""
 
-from collections import defaultdict
-from collections.abc import Sequence
-from contextlib import aclosing
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 
 import click
 from click import echo
+from click.core import ParameterSource
 
 from covey import limits
 from covey.cli.app import OK, REFUSED, print_notes, print_warnings, run
 from covey.cli.hosts.any_manager import AnyManager
+from covey.cli.hosts.moved_services import place_text, return_commands, return_text
 from covey.cli.hosts.node_logins import find_hosts
 from covey.cli.hosts.node_reboot import POLL_S, Rebooter
 from covey.cli.hosts.options import TIMEOUT, logins_argument, skip_option
@@ -24,6 +26,7 @@ from covey.cli.hosts.reboot_rules import (
     serving,
 )
 from covey.cli.hosts.remote_host import RemoteHost
+from covey.cli.hosts.standby_moves import moves_in_effect
 from covey.cli.hosts.system_updates import SystemUpdates, ask_for_reboot, install_updates, list_updates
 from covey.cli.hosts.upgrade_order import in_order, why_not_back
 from covey.cli.interrupts import sigterm_interrupts
@@ -34,15 +37,17 @@ from covey.client.host import Host
 from covey.client.node_reboots import plan_reboot, plan_standby_moves
 from covey.client.remote_address import RemoteAddress
 from covey.client.ssh_logins import one_login_per_host
-from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
-from covey.feature_level import REBOOTS
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavailable
+from covey.feature_level import MOVES_BACK, REBOOTS
 from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
-from covey.model.objects import Node
+from covey.model.objects import Node, RebootMove
 from covey.model.quantity import counted
 from covey.model.volume_moves import PlannedMove
 from covey.version_gate import older_managers, refusal
 from covey.wording.nodes import unfinished_reboot_text
+
+_LAST_LOOK_S = 10.0  # after an error or Ctrl-C
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +68,12 @@ class _HostPatch:
 @skip_option
 @click.option(
     "--reboot", "of_all_hosts", is_flag=True, help="Reboot each host, even if it does not need that."
+)
+@click.option(
+    "--move-back",
+    "moves_back",
+    is_flag=True,
+    help="After a host's reboot, return the services that have moved to their standbys; they pause a second time.",
 )
 @click.option(
     "--accept-loss",
@@ -86,6 +97,7 @@ def patch(
     logins: Sequence[RemoteAddress],
     skipped: Sequence[str],
     of_all_hosts: bool,
+    moves_back: bool,
     accepted_losses: Sequence[str],
     timeout_ns: int,
     planned: bool,
@@ -96,7 +108,8 @@ def patch(
     release stay as they are.
 
     A host is drained for its reboot. Before that, a service moves to its standby, if that is up to date and has all its
-    data. Other tasks with data there wait for the host, and --plan names the services that will be down.
+    data. Other tasks with data there wait for the host, and --plan names the services that will be down. A service
+    that has moved stays there unless you give --move-back; the result has the commands that return it.
 
     The next host follows when all that served before serves again. The command stops rather than take a quorum
     that has lost a member, lose a database's files, or reboot the machine on which it runs. Run it again to continue.
@@ -105,29 +118,72 @@ def patch(
 
     async def work() -> int:
         async with aclosing(AnyManager([host, *others], timeout_ns / 1e9)) as managers:
-            rebooter = Rebooter(managers, timeout_ns, accepted_losses, of_all_hosts)
+            rebooter = Rebooter(managers, timeout_ns, accepted_losses, of_all_hosts, moves_back)
             state = await _check_cluster(rebooter)
             begun = next((each for each in state.nodes if each.reboot is not None), None)
+            rebooter.moves.extend(begun.reboot.moves if begun and begun.reboot else ())
             hosts = await _find_hosts(rebooter, logins, skipped, begun)
-            if begun is not None and not planned:
-                await _resume(rebooter, begun, hosts)
-                hosts = await _find_hosts(rebooter, logins, skipped, None)
-            _warn_of_lacking(await managers.look())
             is_asked = of_all_hosts and not (begun and begun.reboot and begun.reboot.of_all_hosts)
-            patches = [await _survey(node, remote, is_asked=is_asked) for node, remote in hosts]
             if planned:
-                return await _print_plan(rebooter, patches)
-            await _patch_all(rebooter, patches, is_asked=is_asked)
+                return await _print_plan(rebooter, await _survey_all(rebooter, hosts, is_asked=is_asked))
+            async with _reporting_moves(rebooter, host):
+                if begun is not None:
+                    await _resume(rebooter, begun, hosts)
+                    hosts = await _find_hosts(rebooter, logins, skipped, None)
+                await _patch_all(
+                    rebooter, await _survey_all(rebooter, hosts, is_asked=is_asked), is_asked=is_asked
+                )
             return OK
 
     with one_login_per_host(), sigterm_interrupts():
         return run(work)
 
 
+@asynccontextmanager
+async def _reporting_moves(rebooter: Rebooter, host: Host) -> AsyncIterator[None]:
+    """Say which services are away from their nodes, however the block ends. With --move-back, that is a failure."""
+    try:
+        yield
+    except (CoveyError, asyncio.CancelledError):
+        try:
+            async with asyncio.timeout(_LAST_LOOK_S):
+                await _print_moves(rebooter, host)
+        except (CoveyError, TimeoutError):
+            print_warnings(["cannot tell which services have moved to their standbys; see `covey volume ls`"])
+        raise
+    if await _print_moves(rebooter, host) and rebooter.moves_back:
+        raise FailedPrecondition(
+            "the hosts are patched, but not all services have moved back; correct the cause, and run the commands above"
+        )
+
+
+async def _print_moves(rebooter: Rebooter, host: Host) -> bool:
+    """Returns whether there are any. While a reboot is stored, the next run goes on with them."""
+    if not (moves := await moves_in_effect(rebooter.managers, rebooter.moves)):
+        return False
+    state = await rebooter.managers.look()
+    echo(
+        "\n  ".join(["These services have moved to their standbys:", *(place_text(state, e) for e in moves)])
+    )
+    if all(each.reboot is None for each in state.nodes):
+        commands = return_commands(state, moves, _program(host, rebooter.managers.host))
+        echo("\n  ".join(["To move them back, which pauses them again:", *commands]))
+    return True
+
+
+def _program(given: Host, answering: Host) -> list[str]:
+    """Return how a command begins that reaches the manager which has answered, from the same shell."""
+    source = click.get_current_context().find_root().get_parameter_source("host")
+    if answering == given and source is not ParameterSource.COMMANDLINE:
+        return ["covey"]
+    return ["covey", "-H", str(answering.remote or f"unix://{answering.daemon_socket}")]
+
+
 async def _check_cluster(rebooter: Rebooter) -> ClusterState:
     state = await rebooter.managers.look()
-    if (await rebooter.managers.call(ClusterClient.cluster)).feature_level < REBOOTS.level:
-        raise refusal(REBOOTS, older_managers(REBOOTS, state.nodes))
+    needed = MOVES_BACK if rebooter.moves_back else REBOOTS
+    if (await rebooter.managers.call(ClusterClient.cluster)).feature_level < needed.level:
+        raise refusal(needed, older_managers(needed, state.nodes))
     names = await rebooter.managers.call(ClusterClient.service_names)
     if unknown := sorted(set(rebooter.accepted_losses) - names):
         raise InvalidArgument(
@@ -178,6 +234,13 @@ async def _resume(rebooter: Rebooter, begun: Node, hosts: Sequence[tuple[Node, R
         echo(f"{node_name(node)}: all serves again")
 
 
+async def _survey_all(
+    rebooter: Rebooter, hosts: Sequence[tuple[Node, RemoteHost]], *, is_asked: bool
+) -> list[_HostPatch]:
+    _warn_of_lacking(await rebooter.managers.look())
+    return [await _survey(node, remote, is_asked=is_asked) for node, remote in hosts]
+
+
 async def _survey(node: Node, remote: RemoteHost, *, is_asked: bool) -> _HostPatch:
     updates = await list_updates(remote)
     return _HostPatch(node, remote, updates._replace(needs_reboot=updates.needs_reboot or is_asked))
@@ -192,9 +255,8 @@ def _in_order(state: ClusterState, patches: Sequence[_HostPatch]) -> list[_HostP
 async def _print_plan(rebooter: Rebooter, patches: Sequence[_HostPatch]) -> int:
     """Returns `REFUSED` if the command would stop at a reboot that is certain."""
     state, code = await rebooter.managers.look(), OK
-    returns = defaultdict[str, list[PlannedMove]](
-        list
-    )  # by node: the moves back of what earlier hosts send there
+    begun = await moves_in_effect(rebooter.managers, rebooter.moves)
+    sent = list[RebootMove]()  # what earlier hosts leave on later ones
     for each in _in_order(state, patches):
         node, (packages, kept, needs_reboot) = each.node, each.updates
         installs = (
@@ -205,21 +267,30 @@ async def _print_plan(rebooter: Rebooter, patches: Sequence[_HostPatch]) -> int:
             reboots = "first finish the reboot that has begun"
         else:
             reboots = "reboot" if needs_reboot else "reboot if they need it" if packages else "no reboot"
+        away = list[RebootMove]()
         if needs_reboot or packages:
             plan = await rebooter.managers.call(partial(plan_reboot, node_id=node.id))
             moves, unused = await rebooter.managers.call(partial(plan_standby_moves, node_id=node.id))
             lines += [*(f"before the reboot, move {move_text(state, move)}" for move in moves), *unused]
+            returns = (
+                PlannedMove(to_node_id=e.first_node_id, service_ids=e.service_ids)
+                for e in sent
+                if e.to_node_id == node.id
+            )
             lines += [
-                f"before the reboot, move {move_text(state, move)}, if it has come here"
-                for move in returns[node.id]
+                f"before the reboot, move {move_text(state, move)}, if it has come here" for move in returns
             ]
-            for move in moves:
-                returns[move.to_node_id].append(PlannedMove(to_node_id=node.id, service_ids=move.service_ids))
+            away = [RebootMove(node.id, e.to_node_id, e.volumes, e.service_ids) for e in moves]
             harms = harms_after(state, plan, moves)
             lines += [f"during the reboot, {text}" for text in (*quorum_pauses(state, node), *harms)]
             refusals = rebooter.refusals(state, node, each.remote)
             lines += [f"the command would stop before the reboot: {text}" for text in refusals]
             code = REFUSED if refusals and needs_reboot else code
+        if rebooter.moves_back:
+            away += begun if node.reboot is not None else []
+            lines += [f"after the reboot, move {return_text(state, e)}, with a second pause" for e in away]
+        else:
+            sent += away
         echo("\n  ".join([f"{node_name(node)}: {installs}; {reboots}", *lines]))
     echo("This is only a plan; only the hosts' lists of packages were refreshed.")
     return code

@@ -295,6 +295,8 @@ async def switch_to_standby(cluster: ClusterClient, move: PlannedMove, *, quiet:
         mover = VolumeMover(cluster.channel, move, nodes, {}, (), display.show)
         try:
             await mover.run((await moved_services(cluster, move.service_ids))[1], warn=print_warnings)
+        except StandbyNotUpdated:
+            raise
         except CoveyError as error:
             raise FailedPrecondition(f"{error}\n{mover.outcome}".strip()) from error
 
