@@ -28,6 +28,7 @@ STEADY_S = (
     5.0  # a task may fail just after its start, or be found unhealthy only now that its database was away
 )
 _POLL_S = 1.0
+_RETRY_S = 5.0  # each attempt to update a standby may send much
 _FAULT_S = 45.0  # the leader repeats a failed pass within 30 s
 _KILLED_MOVE_S = 2 * limits.volume_move_lease_ms / 1000
 
@@ -106,7 +107,7 @@ class StandbyMoves:
             raise FailedPrecondition(
                 f"the standby of volume {listed(behind)} is not up to date; see `covey cluster status`"
             )
-        patience = Poll(_POLL_S, min(_FAULT_S, self.timeout_ns / 1e9))
+        patience = Poll(_RETRY_S, min(_FAULT_S, self.timeout_ns / 1e9))
         while True:
             try:
                 await self._switch(move.volumes, move.from_node_id, move.to_node_id)

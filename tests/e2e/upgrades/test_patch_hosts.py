@@ -196,6 +196,7 @@ def test_a_service_keeps_serving_if_its_standby_cannot_catch_up(
     assert starts(dev, "w2", "db")[-2:] == ["w1", "w2"]
 
     filler.unlink()
+    until_sent(dev)  # Btrfs frees the space only after a while
     run_as_printed(hosts, told)
     assert [task.node for task in dev.running("db")] == ["w1"]
     assert (dev.paths.volumes("w1") / "db/data/large").stat().st_size == 64 * 2**20
