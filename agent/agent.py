@@ -450,7 +450,8 @@ class Agent:
             remarks += self._parts.runtime.remarks()
             snapshots = (standbys := self._parts.standbys) is not None and not await standbys.fault()
             facts = networks.interfaces(), networks.last_repair(), snapshots
-            current = session_events.RemarksChanged(remarks, *facts)
+            unfit = standbys.second_copy.unfit if standbys else ""
+            current = session_events.RemarksChanged(remarks, *facts, unfit)
             if current != reported:
                 reported = current
                 self._inbox.put_nowait(current)

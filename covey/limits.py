@@ -518,6 +518,11 @@ standby_freeze_s = 10.0  # how long a task with several volumes may be frozen fo
 standby_unfit_retry_s = 900.0  # until a snapshot that did not fit is sent again, unless there is more room
 standby_free_percent = 10  # with less of its disk free, a node takes and receives no snapshots
 standby_free_bytes_max = 5 * 1024**3  # on a large disk, this much is enough
+standby_freeing_s = (
+    5.0  # snapshots also give way if the disk would be full so soon, at the present rate of writing
+)
+standby_sizes_period_s = 600.0  # at least, until a node measures its volumes with a standby again
+standby_time_written_s = 600.0  # how long the time of an unchanged standby may be only in its node's memory
 volume_node_answer_s = 15.0  # for one node to answer; the others do not wait for it
 
 # --- tasks -------------------------------------------------------------------------------------------

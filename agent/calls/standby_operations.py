@@ -43,6 +43,8 @@ class StandbyOperations:
     async def read(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Describe the standbys, and name the images that are missing."""
         request = call.request.read_standbys
+        if request.durable:
+            await self._standbys.write_times()
         answer = await self._answer(request.names)
         present = (await self._node.images.list()).images if request.images else ()
         answer.standbys.missing_images.extend(e for e in request.images if not used_images(present, [e]))

@@ -39,7 +39,7 @@ def description_after(
             return replace(before, resources=resources)
         case RebootNeedChanged(is_needed):
             return replace(before, needs_reboot=is_needed)
-        case RemarksChanged(remarks, interfaces, last_repair, takes_snapshots):
+        case RemarksChanged(remarks, interfaces, last_repair, takes_snapshots, unfit):
             every = (*probed.remarks, *remarks)[: limits.node_remarks_max]
             networking = replace(
                 before.networking,
@@ -47,7 +47,9 @@ def description_after(
                 interfaces=interfaces[: limits.node_interfaces_max],
                 last_repair=last_repair if last_repair.at_ns else None,
             )
-            return replace(before, networking=networking, takes_snapshots=takes_snapshots)
+            return replace(
+                before, networking=networking, takes_snapshots=takes_snapshots, no_room_to_rewrite=unfit
+            )
         case ConditionsChanged(conditions):
             return replace(before, conditions=conditions)
         case RouteFaultsChanged(faults):

@@ -116,12 +116,13 @@ class RebootNeedChanged(Struct, frozen=True):
 
 
 class RemarksChanged(Struct, frozen=True):
-    """The problems that this host has with networks, its interfaces, and whether it takes snapshots, are these now."""
+    """The problems that this host has with networks, its interfaces, and what it says of snapshots, are these now."""
 
     remarks: tuple[str, ...]
     interfaces: tuple[str, ...] = ()
     last_repair: NetworkRepair = NetworkRepair()
     takes_snapshots: bool = False
+    no_room_to_rewrite: str = ""
 
 
 class ConditionsChanged(Struct, frozen=True):

@@ -1,7 +1,7 @@
 """The snapshots and standby copies of this node. `proto/covey/v1/standbys.proto` says what each call does.
 
 A standby is only replaced by a snapshot that is complete and on the disk, and only `commit`, `release` and `remove` end
-one. All other snapshots can be made again, so they are given up as soon as the disk has too little room.
+one. All other snapshots can be made again, so they are given up as soon as the disk has too little room, or is about to.
 """
 
 # shell: takes, sends and deletes snapshots, and watches the free space
@@ -43,6 +43,7 @@ from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, TrashKind, TrashNo
 from covey.trash.folders import FILES, is_disk_full
 from covey.v1 import standbys_pb2 as pb
 
+from .disk_forecast import DiskForecast, fixed_reserve
 from .io import subvolumes
 from .io.snapshot_folders import DATA, CommittedSnapshot, SnapshotFolders, SnapshotNote, delete_folder
 from .io.snapshot_streams import SnapshotStreams
@@ -50,9 +51,10 @@ from .io.trash import Trash
 from .io.volume_trash import RemovalTerms
 from .node_trash import Disposal
 from .node_volumes import check_receives
+from .second_copy import SecondCopyCheck
 from .snapshot_volumes import SnapshotVolumes
 
-_SPACE_CHECK_S = 1.0
+_SECOND_COPY_CHECK_S = 30.0
 _ID = re.compile("[0-9a-f]{24}")  # the time, so that ids sort by age, and a random part
 _log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -64,6 +66,7 @@ class Standbys:
     def __init__(self, volumes: SnapshotVolumes, trash: Trash) -> None:
         self._volumes, self._trash = volumes, trash
         self._folders = SnapshotFolders(volumes.directory)
+        self.second_copy, self._forecast = SecondCopyCheck(volumes), DiskForecast()
         self._streams = SnapshotStreams()
         self._changing = asyncio.Lock()  # held for no stream
         self._busy = list[Path]()  # the folders that streams read
@@ -101,6 +104,11 @@ class Standbys:
         await self._check(names)
         return await self._locked(lambda: list(read()))
 
+    async def write_times(self) -> None:
+        """Make the times of the standbys durable. If that fails, they are earlier after a crash."""
+        with self._logged("the times of the standbys cannot be written"):
+            await self._locked(self._folders.write_times)
+
     # --- on the source ---
 
     async def take(self, request: pb.TakeSnapshot) -> pb.TakenSnapshot:
@@ -111,6 +119,7 @@ class Standbys:
         if (gone_back := await self._gone_back(compared, request.sent_ns)) or request.only_check:
             return pb.TakenSnapshot(gone_back=gone_back)
         await self._check(names)
+        self.second_copy.note_asked(names)
         await self._require_room()
         with _disk_errors():
             if in_use := [name for name in names if not await self._volumes.make_subvolume(name)]:
@@ -196,6 +205,8 @@ class Standbys:
     async def release(self, names: Collection[str], keep_id: str) -> None:
         """See `ReleaseSnapshots`."""
         await self._check(names)
+        if not keep_id:
+            self.second_copy.forget(names)
         await self._locked(partial(self._release, names, keep_id, self._busy))
 
     def _release(self, names: Collection[str], keep_id: str, busy: Collection[Path]) -> bool:
@@ -224,7 +235,7 @@ class Standbys:
                     f"snapshot {volume.parent_id} has other data of the name {name}; send all files"
                 )
             if self._folders.prune(name, [volume.parent_id, id], self._busy):
-                subvolumes.flush(self._folders.root)
+                self._folders.reclaim()
             folders.append(self._folders.new_folder())
 
         def add() -> None:
@@ -233,8 +244,8 @@ class Standbys:
                 self._folders.add(folders[0], name, id, note)
 
         def end() -> None:
-            for each in folders:
-                delete_folder(each)
+            for each in filter(Path.exists, folders):
+                self._folders.delete(each)
 
         folders = list[Path]()
         try:
@@ -256,6 +267,7 @@ class Standbys:
             nonlocal received
             async for piece in pieces:
                 received += len(piece)
+                self._forecast.note_received(len(piece))
                 yield piece
 
         self._unfit = {k: e for k, e in self._unfit.items() if time.monotonic() < e[1]}
@@ -311,6 +323,7 @@ class Standbys:
                 raise AlreadyExists(f"trash entry {entry_id} has other files; choose another id")
             kept = [Disposal(earlier.note, entry=earlier)] if earlier else []
             for name, each in gone.items() if keep or pin or entry_id else ():
+                self._folders.write_times()  # a repeated call knows its entry by the time
                 # A standby that was committed after an interrupted call has other files, and gets an entry of its own.
                 if earlier is None or earlier.note.files_ns != each.equal_at_ns:
                     note = replace(each.trash_note(name, "remove-standby"), is_marked=pin)
@@ -355,6 +368,7 @@ class Standbys:
         least_ns = 0 if request.snapshot_id else request.not_before_ns
         if any(standbys[name].snapshot_id != id or standbys[name].equal_at_ns < least_ns for name in names):
             raise Conflict(f"the standby of volume {listed(names)} is not of the expected moment; try again")
+        await asyncio.to_thread(self._folders.write_times)  # a repeated call asks for the same moment
         found = await asyncio.to_thread(lambda: list(filter(None, map(self._volumes.record, names))))
         for name in [check_receives(each.name, each).name for each in found]:
             is_spare = await asyncio.to_thread(self._volumes.is_promoted, name, standbys[name].note.data_id)
@@ -388,39 +402,64 @@ class Standbys:
                 await self._check(())
 
     async def run(self) -> None:
-        """Keep snapshots from filling the disk, until cancelled. They hold each block that was overwritten since."""
+        """Watch the disk, and write the times of the standbys now and then, until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._check_second_copy())
+            await self._watch_space()
+
+    async def _check_second_copy(self) -> None:
+        while True:
+            with self._logged("volumes cannot be measured"):
+                await self.second_copy.check()
+            await asyncio.sleep(aligned_s(_SECOND_COPY_CHECK_S))
+
+    async def _watch_space(self) -> None:
+        """Keep snapshots from filling the disk. They hold each block that was overwritten since."""
         while True:
             self._was_used.clear()
             has_any = True
             with self._logged():
                 if has_any := await asyncio.to_thread(self._has_snapshots):
                     await self._free_space()
-            if has_any:
-                await asyncio.sleep(aligned_s(_SPACE_CHECK_S))
+                elif self._folders.reclaims_due:
+                    await asyncio.to_thread(self._folders.reclaim)
+            if self._folders.are_times_due():
+                await self.write_times()
+            if has_any or self._folders.reclaims_due:
+                await asyncio.sleep(aligned_s(self._forecast.pause_s()))
             else:
+                self._forecast = DiskForecast()  # its rate would never be updated
                 await self._was_used.wait()
 
     def _has_snapshots(self) -> bool:
         return self._is_open and bool(self._busy or self._folders.names() or self._changing.locked())
 
     async def _free_space(self) -> None:
-        def give_up() -> None:
-            if self._release(self._folders.names(), "", ()):
+        total, free = await asyncio.to_thread(subvolumes.total_and_free, self._volumes.directory)
+        self._forecast.note_free(free, time.monotonic())
+        reserve = self._forecast.reserve(total)
+        if free < reserve:
+            await self._streams.abort(lack := self._no_room(total, free))
+            if await self._locked(lambda: self._release(self._folders.names(), "", ())):
                 _log.warning("snapshots were deleted: %s", lack)
-                subvolumes.flush(self._folders.root)
-
-        if (lack := await asyncio.to_thread(self._lack)) is not None:
-            await self._streams.abort(lack)
-            await self._locked(give_up)
+        # Each pass deletes a snapshot. With plenty of room, freeing it early is not worth a sync.
+        if self._folders.reclaims_due and free < 2 * reserve:
+            await asyncio.to_thread(self._folders.reclaim)
 
     def _lack(self, needed: int = 0) -> ResourceExhausted | None:
         total, free = subvolumes.total_and_free(self._volumes.directory)
-        reserve = min(total * limits.standby_free_percent // 100, limits.standby_free_bytes_max)
-        if free - needed >= reserve:
-            return None
+        return self._no_room(total, free - needed) if free - needed < self._forecast.reserve(total) else None
+
+    def _no_room(self, total: int, free: int) -> ResourceExhausted:
+        is_low = free < (reserve := fixed_reserve(total))
+        state = (
+            f"has less than {data_size(reserve)} free"
+            if is_low
+            else "is being filled fast, and has little room"
+        )
         return ResourceExhausted(
-            f"the disk of {self._volumes.directory} has less than {data_size(reserve)} free, which snapshots leave to "
-            "tasks; free some space, or enlarge it"
+            f"the disk of {self._volumes.directory} {state}, which snapshots leave to tasks; free some space, or "
+            "enlarge it"
         )
 
     async def _require_room(self) -> None:
@@ -460,7 +499,7 @@ class Standbys:
         }
 
     def _save(self, standbys: Mapping[str, CommittedSnapshot]) -> None:
-        self._folders.commit(standbys)
+        self._folders.commit_lazily(standbys)
         self._images = frozenset(image for each in standbys.values() for image in each.images)
 
     def _require_held(self, name: str, *ids: str) -> Mapping[str, SnapshotNote]:
@@ -480,12 +519,12 @@ class Standbys:
                 self._busy.remove(each)
 
     @contextmanager
-    def _logged(self) -> Iterator[None]:
+    def _logged(self, what: str = "snapshots cannot be cleaned up") -> Iterator[None]:
         try:
             yield
         except (CoveyError, OSError) as error:
             if self._failures.is_new(str(error)):
-                _log.warning("snapshots cannot be cleaned up: %s", error)
+                _log.warning("%s: %s", what, error)
 
 
 def snapshot_fault(volumes: Path) -> str:

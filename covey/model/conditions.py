@@ -129,6 +129,7 @@ def for_planners(description: NodeDescription) -> NodeDescription:
         conditions=tuple(filter(_has_effect, description.conditions)),
         route_faults=(),
         needs_reboot=False,
+        no_room_to_rewrite="",
         audit=AuditSummary(),
         trust=NodeTrust(),
         networking=replace(description.networking, tunnel_keys=(), remarks=(), last_repair=None),

@@ -298,7 +298,7 @@ class NodeDescription(Part, frozen=True):
 
     `boot_id` changes when the host boots: then all its containers have ended. `allowed` is the access to the node
     that tasks may have (`covey.model.node_access`). `takes_snapshots`: its volumes are on Btrfs, and btrfs-progs is
-    installed.
+    installed. `no_room_to_rewrite` names a volume with a standby that is larger than the free space of its disk.
     """
 
     hostname: str = ""
@@ -317,6 +317,7 @@ class NodeDescription(Part, frozen=True):
     route_faults: Annotated[tuple[RouteFault, ...], Option(since=4)] = ()
     takes_snapshots: Annotated[bool, Option(since=7)] = False
     needs_reboot: Annotated[bool, Option(since=7)] = False
+    no_room_to_rewrite: Annotated[str, Option(since=8)] = ""
 
 
 class NodeHost(Part, frozen=True):

@@ -64,6 +64,7 @@ class ProblemKind(StrEnum):
     STANDBY_MISSING = "standby-missing"
     STANDBY_LATE = "standby-late"
     STANDBY_NO_ROOM = "standby-no-room"
+    STANDBY_DISK_SMALL = "standby-disk-small"
     ROOT_EXPIRING = "root-expiring"
     IMAGE_COPIES = "image-copies"
     REBOOT_UNFINISHED = "reboot-unfinished"

@@ -62,6 +62,7 @@ FINDERS: tuple[Finder, ...] = (
     backups.without_series,
     backups.unloaded_dumps,
     standbys.of_standbys,
+    standbys.small_disks,
 )
 
 _SEVERITIES: Mapping[str, int] = {each: rank for rank, each in enumerate(ProblemSeverity)}

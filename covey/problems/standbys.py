@@ -1,4 +1,4 @@
-"""Standbys that are missing or late, or whose node could not run their tasks."""
+"""Standbys that are missing or late, whose node could not run their tasks, or whose snapshots may fill a disk."""
 
 from collections import defaultdict
 from collections.abc import Iterator
@@ -9,6 +9,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, VolumeLocation, location_id
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import duration_text
+from covey.model.standbys import standby_id
 from covey.model.states import NodeState
 
 from .facts import ProblemFacts
@@ -34,6 +35,23 @@ def of_standbys(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             by_service[names[0]].append(copy)
     for service, copies in by_service.items():
         yield _problem(facts, service, copies)
+
+
+def small_disks(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Name the nodes on which a task that rewrites a volume fast may find the disk full of its snapshot."""
+    for node in facts.nodes:
+        name = node.description.no_room_to_rewrite
+        if name and node.id not in facts.down and facts.view.get(VolumeLocation, standby_id(node.id, name)):
+            yield ClusterProblem(
+                f"{ProblemKind.STANDBY_DISK_SMALL}:{node.id}",
+                ProblemKind.STANDBY_DISK_SMALL,
+                ProblemSeverity.ADVICE,
+                f"Node {node_name(node)} has little room for snapshots",
+                f"the disk of {node_name(node)} lacks room for a second copy of volume {name}, which has a standby, "
+                "so a task that rewrites it fast may find the disk full",
+                "free some space there, or enlarge the disk",
+                node_id=node.id,
+            )
 
 
 def _remedy(facts: ProblemFacts, copy: VolumeLocation) -> str:

@@ -277,7 +277,7 @@ class AuditSummary(_message.Message):
     def __init__(self, at_ns: _Optional[int] = ..., compared: _Optional[int] = ..., counts: _Optional[_Iterable[_Union[AuditCount, _Mapping]]] = ..., unused_images: _Optional[int] = ..., unused_image_bytes: _Optional[int] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "data_address", "networking", "audit", "feature_level", "boot_id", "trust", "conditions", "allowed", "route_faults", "takes_snapshots", "needs_reboot")
+    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "data_address", "networking", "audit", "feature_level", "boot_id", "trust", "conditions", "allowed", "route_faults", "takes_snapshots", "needs_reboot", "no_room_to_rewrite")
     class EngineLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -301,6 +301,7 @@ class NodeDescription(_message.Message):
     ROUTE_FAULTS_FIELD_NUMBER: _ClassVar[int]
     TAKES_SNAPSHOTS_FIELD_NUMBER: _ClassVar[int]
     NEEDS_REBOOT_FIELD_NUMBER: _ClassVar[int]
+    NO_ROOM_TO_REWRITE_FIELD_NUMBER: _ClassVar[int]
     hostname: str
     platform: _specs_pb2.Platform
     resources: _specs_pb2.Resources
@@ -317,7 +318,8 @@ class NodeDescription(_message.Message):
     route_faults: _containers.RepeatedCompositeFieldContainer[RouteFault]
     takes_snapshots: bool
     needs_reboot: bool
-    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., resources: _Optional[_Union[_specs_pb2.Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., data_address: _Optional[str] = ..., networking: _Optional[_Union[NodeNetworking, _Mapping]] = ..., audit: _Optional[_Union[AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., boot_id: _Optional[str] = ..., trust: _Optional[_Union[NodeTrust, _Mapping]] = ..., conditions: _Optional[_Iterable[_Union[NodeCondition, _Mapping]]] = ..., allowed: _Optional[_Iterable[str]] = ..., route_faults: _Optional[_Iterable[_Union[RouteFault, _Mapping]]] = ..., takes_snapshots: _Optional[bool] = ..., needs_reboot: _Optional[bool] = ...) -> None: ...
+    no_room_to_rewrite: str
+    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., resources: _Optional[_Union[_specs_pb2.Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., data_address: _Optional[str] = ..., networking: _Optional[_Union[NodeNetworking, _Mapping]] = ..., audit: _Optional[_Union[AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., boot_id: _Optional[str] = ..., trust: _Optional[_Union[NodeTrust, _Mapping]] = ..., conditions: _Optional[_Iterable[_Union[NodeCondition, _Mapping]]] = ..., allowed: _Optional[_Iterable[str]] = ..., route_faults: _Optional[_Iterable[_Union[RouteFault, _Mapping]]] = ..., takes_snapshots: _Optional[bool] = ..., needs_reboot: _Optional[bool] = ..., no_room_to_rewrite: _Optional[str] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
     __slots__ = ("state", "message", "address", "keeps_tasks", "lost_after", "clones", "reason")

@@ -7,12 +7,14 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ReadStandbys(_message.Message):
-    __slots__ = ("names", "images")
+    __slots__ = ("names", "images", "durable")
     NAMES_FIELD_NUMBER: _ClassVar[int]
     IMAGES_FIELD_NUMBER: _ClassVar[int]
+    DURABLE_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     images: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ...) -> None: ...
+    durable: bool
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., durable: _Optional[bool] = ...) -> None: ...
 
 class StandbyList(_message.Message):
     __slots__ = ("standbys", "missing_images")

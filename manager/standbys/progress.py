@@ -40,6 +40,15 @@ class StandbyProgress:
         """The node has said what it has."""
         self.snapshot_id, self.equal_at_ns = snapshot_id, equal_at_ns
 
+    def known_ns(self, stored: Standby, snapshot_id: str, stamp_ns: int) -> int:
+        """Return until when a snapshot that the node has from the source is known to have all writes; else 0.
+
+        The stored time holds for each snapshot from the stored stamp on.
+        """
+        if self.equal_at_ns is not None:
+            return self.equal_at_ns if snapshot_id == self.snapshot_id else 0
+        return stored.equal_at_ns if 0 < stored.sent_ns <= stamp_ns else 0
+
     def note_success(self, due_ms: int) -> None:
         """A pass is complete."""
         self.due_ms, self.failures, self.error, self.needs_restart = due_ms, 0, "", False

@@ -191,6 +191,7 @@ class OciRuntime:
     async def close(self) -> None:
         """Finish what is under way, then let go of the containers. They and their conmons keep running."""
         await self._executor.close()
+        await self.standbys.write_times()
         await self.trash.close()
         while self._under_way:
             await asyncio.wait(self._under_way)

@@ -3,6 +3,7 @@
 * `NAME/ID/data` is a read-only snapshot of volume NAME, taken or received, with `snapshot.json` beside it. It is made in
   a folder `.new-*`, and gets its name when it is complete.
 * `.committed.json` says which snapshots are the standbys. It is one file, so that several volumes change at once.
+  Their times may be later in memory than there, so that passes without a change write nothing.
 
 No volume's name begins with a dot, so no release takes these for volumes. Only root can enter, as streams carry devices
 and setuid programs. It is a subvolume, without which the `btrfs receive` of 0.7.0 finds no parents.
@@ -10,6 +11,7 @@ and setuid programs. It is a subvolume, without which the `btrfs receive` of 0.7
 
 import errno
 import os
+import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -17,6 +19,7 @@ from uuid import uuid4
 
 import msgspec
 
+from covey import limits
 from covey.io import files
 from covey.io.trees import remove_tree
 from covey.model.volumes import is_volume_name
@@ -27,6 +30,7 @@ from . import subvolumes
 
 DATA = "data"
 _NOTE = "snapshot.json"
+_RECLAIMS = 3  # the first sync starts the cleaner, and only later ones show what it has freed
 
 
 class SnapshotNote(msgspec.Struct, frozen=True):
@@ -50,6 +54,11 @@ class CommittedSnapshot(msgspec.Struct, frozen=True):
     images: tuple[str, ...] = ()
     is_promoted: bool = False
 
+    def only_follows(self, earlier: "CommittedSnapshot") -> bool:
+        """Tell whether it is the same standby at a later time."""
+        is_same = msgspec.structs.replace(earlier, equal_at_ns=self.equal_at_ns) == self
+        return is_same and self.equal_at_ns > earlier.equal_at_ns
+
     def trash_note(self, name: str, cause: str, kind: TrashKind = TrashKind.VOLUME) -> TrashNote:
         """Describe its files for the trash."""
         return TrashNote(kind, name, cause, name, self.note.labels, files_ns=self.equal_at_ns)
@@ -61,6 +70,9 @@ class SnapshotFolders:
     def __init__(self, volumes: Path) -> None:
         self.root = volumes / ".standby"
         self._committed = self.root / ".committed.json"
+        self._unwritten = dict[str, CommittedSnapshot]()  # the standbys whose times are later than the file's
+        self._written_s = time.monotonic()
+        self.reclaims_due = 0
 
     def names(self) -> Sequence[str]:
         """The volumes that have snapshots."""
@@ -84,6 +96,10 @@ class SnapshotFolders:
 
     def standbys(self) -> dict[str, CommittedSnapshot]:
         """The standbys, by the names of their volumes."""
+        written = self._read()
+        return written | _later(self._unwritten, written)
+
+    def _read(self) -> dict[str, CommittedSnapshot]:
         try:
             return msgspec.json.decode(self._committed.read_bytes(), type=dict[str, CommittedSnapshot])
         except FileNotFoundError:
@@ -96,6 +112,24 @@ class SnapshotFolders:
     def commit(self, standbys: Mapping[str, CommittedSnapshot]) -> None:
         """Replace all standbys, durably."""
         files.write_atomic(self._committed, msgspec.json.encode(standbys))
+        self._unwritten, self._written_s = {}, time.monotonic()
+
+    def commit_lazily(self, standbys: Mapping[str, CommittedSnapshot]) -> None:
+        """Do as `commit`, but if only times have advanced, keep them in memory. A crash makes them earlier again."""
+        written = self._read()
+        if written | (later := _later(standbys, written)) == standbys:
+            self._unwritten = later
+        else:
+            self.commit(standbys)
+
+    def are_times_due(self) -> bool:
+        """Tell whether it is time for `write_times`. It does not block."""
+        return bool(self._unwritten) and time.monotonic() - self._written_s >= limits.standby_time_written_s
+
+    def write_times(self) -> None:
+        """Write the times that are only in memory."""
+        if self._unwritten:
+            self.commit(self.standbys())
 
     def new_folder(self) -> Path:
         """Make a folder in which `DATA` can be made."""
@@ -130,16 +164,33 @@ class SnapshotFolders:
         ids = set(names_in(self.root / name)) - {*keep, standby.snapshot_id if standby else ""}
         doomed = {self.root / name / id for id in ids} - {*busy}
         for each in doomed:
-            delete_folder(each)
+            self.delete(each)
         if (self.root / name).exists() and not names_in(self.root / name):
             (self.root / name).rmdir()
         return bool(doomed)
+
+    def delete(self, folder: Path) -> None:
+        """Delete the folder of a snapshot."""
+        delete_folder(folder)
+        self.reclaims_due = _RECLAIMS
+
+    def reclaim(self) -> None:
+        """Have the space of deleted snapshots freed now. Repeat it after a pause while `reclaims_due`."""
+        self.reclaims_due = max(self.reclaims_due - 1, 0)
+        subvolumes.reclaim(self.root.parent)
 
     def delete_leftovers(self) -> None:
         """Delete what an earlier agent has left unfinished."""
         for each in self.root.glob(".new-*"):
             delete_folder(each)
         files.remove_leftovers(self.root)
+
+
+def _later(
+    standbys: Mapping[str, CommittedSnapshot], written: Mapping[str, CommittedSnapshot]
+) -> dict[str, CommittedSnapshot]:
+    """Select the standbys that differ from the written ones only by a later time."""
+    return {name: e for name, e in standbys.items() if name in written and e.only_follows(written[name])}
 
 
 def pin_standbys(state: Path, cause: str) -> None:

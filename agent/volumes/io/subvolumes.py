@@ -16,7 +16,7 @@ from covey.io.syscalls import ioctl, syncfs
 
 _CREATE, _DESTROY, _SNAPSHOT = 0x5000940E, 0x5000940F, 0x50009417
 _FS_INFO, _INFO, _CHILDREN = 0x8400941F, 0x81F8943C, 0xD000943D
-_PATH_OF_INODE = 0xD0009412
+_PATH_OF_INODE, _SYNC = 0xD0009412, 0x9408
 _READ_ONLY = 2
 _TOP_INODE = 256
 
@@ -88,7 +88,7 @@ def snapshot(source: Path, target: Path, *, writable: bool) -> None:
 
 
 def destroy(path: Path) -> None:
-    """Delete a subvolume, even a read-only one. The kernel frees its space after the next `flush`."""
+    """Delete a subvolume, even a read-only one. The kernel frees its space within a minute, or on `reclaim`."""
     _call(path.parent, _DESTROY, bytes(8) + os.fsencode(path.name))
 
 
@@ -96,6 +96,11 @@ def flush(path: Path) -> None:
     """Write all changes of a file system to its disk."""
     with _opened(path) as fd:
         syncfs(fd)
+
+
+def reclaim(path: Path) -> None:
+    """Do as `flush`, and have the kernel begin to free the space of deleted subvolumes now."""
+    _call(path, _SYNC)
 
 
 def total_and_free(path: Path) -> tuple[int, int]:

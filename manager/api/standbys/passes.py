@@ -2,7 +2,7 @@
 
 # shell: calls nodes
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 from covey.errors import Corrupt, FailedPrecondition, ResourceExhausted, Unavailable
@@ -37,11 +37,23 @@ class Pass(NamedTuple):
     images: Sequence[str]
 
 
-async def read_standbys(nodes: Nodes, job: Pass) -> pb.StandbyList:
-    """Learn what the standby's node has. A snapshot that is older than the stored standby is of other data."""
-    read = pb.ReadStandbys(names=job.rows, images=job.images)
-    held = (await nodes.call(NodeCallRequest(node_id=job.node_id, read_standbys=read))).standbys
-    _require_names((each.name for each in held.standbys), job)
+async def read_standbys(nodes: Nodes, job: Pass, *, durable: bool = True) -> pb.StandbyList:
+    """Learn what the standby's node has. A snapshot that is older than the stored standby is of other data.
+
+    If the node has lost a time in a crash, it is told that time again.
+    """
+
+    async def read() -> pb.StandbyList:
+        request = pb.ReadStandbys(names=job.rows, images=job.images, durable=durable)
+        held = (await nodes.call(NodeCallRequest(node_id=job.node_id, read_standbys=request))).standbys
+        _require_names((each.name for each in held.standbys), job)
+        return held
+
+    held = await read()
+    if lost := list(_lost_times(held, job)):
+        for commit in lost:
+            await nodes.call(NodeCallRequest(node_id=job.node_id, commit_standbys=commit))
+        held = await read()
     for each in held.standbys:
         progress = job.progress[each.name]
         if is_complete(job.rows[each.name]):
@@ -49,6 +61,22 @@ async def read_standbys(nodes: Nodes, job: Pass) -> pb.StandbyList:
             if each.source_node_id == job.source_node_id:
                 progress.sent_ns = max(progress.sent_ns, each.stamp_ns)
     return held
+
+
+def _lost_times(held: pb.StandbyList, job: Pass) -> Iterator[pb.CommitStandbys]:
+    """Yield a commit for each standby of which the leader knows a later time than its node."""
+    for each in held.standbys:
+        row = job.rows[each.name]
+        if row.standby and is_complete(row) and each.source_node_id == job.source_node_id:
+            known_ns = job.progress[each.name].known_ns(row.standby, each.snapshot_id, each.stamp_ns)
+            if known_ns > each.equal_at_ns:
+                yield pb.CommitStandbys(
+                    snapshot_id=each.snapshot_id,
+                    expected={each.name: each.snapshot_id},
+                    equal_at_ns=known_ns,
+                    source_node_id=job.source_node_id,
+                    images=job.images,
+                )
 
 
 def _require_names(names: Iterable[str], job: Pass) -> None:
@@ -88,10 +116,10 @@ async def take_snapshot(nodes: Nodes, job: Pass, request: pb.TakeSnapshot) -> pb
 
 async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Sequence[str]:
     """Bring the standbys of a set up to date. Returns the images that their node lacks."""
-    held = await read_standbys(nodes, job)
+    held = await read_standbys(nodes, job, durable=False)
     if foreign := [each.name for each in held.standbys if _is_foreign(each, job)]:
         await remove_standbys(nodes, job.node_id, foreign)
-        held = await read_standbys(nodes, job)
+        held = await read_standbys(nodes, job, durable=False)
     equal_at_ns = clock_ns()  # before the snapshot, so that no lag is understated
     taken = await take_snapshot(nodes, job, pb.TakeSnapshot(standbys=held.standbys))
     for name, progress in job.progress.items():

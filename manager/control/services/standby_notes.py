@@ -53,7 +53,11 @@ def _of_new_standby(view: View, spec: ServiceSpec) -> list[str]:
             f"{spec.name} runs without one until its constraints ({listed(wanted)}) allow two nodes with Btrfs; it "
             "needs no constraint to stay with its data"
         ]
-    texts = [f"the tasks that use the volumes of {spec.name} may restart once, in a moment"] if nodes else []
+    restart = (
+        f"the tasks that use the volumes of {spec.name} may restart once, in a moment; that pause grows with the "
+        "number of files, and can be a minute for 100,000"
+    )
+    texts = [restart] if nodes else []
     service = next(iter(view.find(Service, BY_NAME, spec.name)), Service(name=spec.name))
     sharing, covered = VolumeSharing(view, service, spec), {each.source for each in covered_mounts(spec)}
     partners = {each.id: each for name in sorted(covered) for each in sharing.partners(name)}

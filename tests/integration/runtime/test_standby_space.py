@@ -3,7 +3,10 @@
 import asyncio
 import errno
 import os
+import time
+from collections.abc import Iterator
 from contextlib import aclosing
+from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
@@ -14,9 +17,11 @@ from covey import limits
 from covey.errors import (
     ResourceExhausted,
 )
+from covey.io.waiting import cancel_and_wait
 from tests.support.agents.container_bed import ContainerBed
 from tests.support.data.standby_bed import (
     MB,
+    btrfs_bed,
     data_of,
     files_in,
     make_pass,
@@ -29,6 +34,8 @@ from tests.support.data.standby_bed import (
     with_agents,
     write,
 )
+from tests.support.faults.small_disk import run
+from tests.support.runs.leftovers import prefix
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
@@ -127,3 +134,80 @@ async def test_a_standby_stays_if_the_disk_is_too_full_for_an_entry(
     with pytest.raises(ResourceExhausted):
         await b.runtime.standbys.remove(["db"], keep=True)
     assert await standby_files(b) == {"f": "last"}
+
+
+def write_at(path: Path, megabytes: int, each_second: int) -> None:
+    """Write at a steady rate. Time that was lost is not made up for."""
+    block = os.urandom(MB)
+    with path.open("wb", buffering=0) as file:
+        for _ in range(megabytes):
+            due_s = time.monotonic() + 1 / each_second
+            assert file.write(block) == MB
+            time.sleep(max(due_s - time.monotonic(), 0))
+
+
+@pytest.fixture
+def large(tmp_path: Path) -> Iterator[ContainerBed]:
+    with btrfs_bed(tmp_path / "large", f"{prefix()}sl", tmp_path / "large.img", "1G") as bed:
+        yield bed
+
+
+@with_agents
+async def test_a_file_of_half_the_disk_can_be_written_again(large: ContainerBed, b: ContainerBed) -> None:
+    await task(b, "echo kept > /other/f", ["other"])
+    await make_pass(b, large, ["other"])
+    await task(large, "true")
+    write_at(data_of(large) / "file", 500, 10_000)
+    await take(large, b)
+    watching = asyncio.create_task(large.runtime.standbys.run())
+    try:
+        (data_of(large) / "file").unlink()
+        await asyncio.to_thread(write_at, data_of(large) / "file", 500, 50)
+    finally:
+        await cancel_and_wait(watching)
+    assert (len(snapshots_of(large)), await standby_files(large, "other")) == (1, {"f": "kept"})
+
+
+@with_agents
+async def test_the_space_of_a_snapshot_shows_as_free_without_a_commit_by_the_clock(
+    a: ContainerBed, b: ContainerBed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def free() -> int:
+        return subvolumes.total_and_free(volumes_of(a))[1]
+
+    run("mount", "-o", "remount,commit=300", volumes_of(a))
+    await task(a, "true")
+    write_at(data_of(a) / "file", 60, 10_000)
+    await take(a, b)
+    (data_of(a) / "file").unlink()
+    subvolumes.flush(volumes_of(a))
+    monkeypatch.setattr(limits, "standby_free_percent", 100)
+    before, watching = free(), asyncio.create_task(a.runtime.standbys.run())
+    try:
+        await wait_until_async("the space to be free", lambda: free() > before + 50 * MB)
+    finally:
+        await cancel_and_wait(watching)
+
+
+@with_agents
+async def test_a_volume_that_would_not_fit_twice_is_named(
+    a: ContainerBed, b: ContainerBed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def unfit() -> str:
+        subvolumes.flush(volumes_of(a))
+        await a.runtime.standbys.second_copy.check()
+        return a.runtime.standbys.second_copy.unfit
+
+    await task(a, "true", ["db", "small", "plain"])
+    write_at(data_of(a, "plain") / "file", 150, 10_000)
+    await take(a, b, ["db", "small"])
+    assert await unfit() == ""
+    write_at(data_of(a) / "file", 110, 10_000)
+    assert await unfit() == "", "its size is not measured again so soon"
+    monkeypatch.setattr(limits, "standby_sizes_period_s", 0)
+    assert await unfit() == "db"
+    with monkeypatch.context() as patch:
+        patch.setenv("PATH", "")
+        assert await unfit() == "db", "a disk at rest needs no du"
+    await a.runtime.standbys.release(["db"], "")
+    assert await unfit() == ""

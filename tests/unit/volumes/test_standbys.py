@@ -67,7 +67,7 @@ def test_what_is_not_covered_and_members_get_warnings() -> None:
 
 @pytest.mark.parametrize(
     ("btrfs", "text"),
-    [("ab", "until node c, which has its data"), ("c", "until two nodes"), ("bc", "restart once")],
+    [("ab", "until node c, which has its data"), ("c", "until two nodes"), ("bc", "number of files")],
 )
 def test_a_new_option_says_what_will_happen(btrfs: str, text: str) -> None:
     cluster = StandbyCluster(btrfs)

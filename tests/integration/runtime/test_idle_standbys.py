@@ -1,0 +1,103 @@
+"""What a standby at rest writes to its disk, and which time its node answers, on real Btrfs."""
+
+import asyncio
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from agent.volumes.io import subvolumes
+from agent.volumes.io.snapshot_folders import SnapshotFolders
+from covey import limits
+from covey.io.waiting import cancel_and_wait
+from covey.v1 import standbys_pb2 as pb
+from tests.support.agents.container_bed import ContainerBed
+from tests.support.data.standby_bed import make_pass, promote, task, volumes_of, with_agents
+from tests.support.waiting import wait_until_async
+
+from .test_trash_pins import call
+
+pytestmark = pytest.mark.root
+
+
+def bytes_written(bed: ContainerBed) -> int:
+    subvolumes.flush(volumes_of(bed))
+    device = subprocess.check_output(["findmnt", "-no", "SOURCE", volumes_of(bed)], text=True).strip()
+    return int(Path("/sys/block", Path(device).name, "stat").read_text().split()[6]) * 512
+
+
+def changes(bed: ContainerBed) -> dict[Path, int]:
+    """When each file of a node was last changed, also outside the disk of its volumes."""
+    return {each: each.lstat().st_ctime_ns for each in (bed.directory / "state").rglob("*")}
+
+
+@with_agents
+async def test_idle_passes_write_to_neither_disk(a: ContainerBed, b: ContainerBed) -> None:
+    async def after_passes(number: int) -> object:
+        for _ in range(number):
+            await a.runtime.standbys.take(pb.TakeSnapshot(names=["db"], sent_ns={"db": 1}, only_check=True))
+            await make_pass(a, b)
+        return [(changes(each), bytes_written(each)) for each in (a, b)]
+
+    await task(a, "echo 1 > /db/f")
+    await after_passes(1)  # the first reads, also those of this test, set times of access
+    assert await after_passes(2) == await after_passes(10)
+
+
+async def answered_ns(bed: ContainerBed) -> int:
+    return (await bed.runtime.standbys.read(["db"]))[0].equal_at_ns
+
+
+def written_ns(bed: ContainerBed) -> int:
+    """The time that an agent finds after a crash."""
+    return SnapshotFolders(volumes_of(bed)).standbys()["db"].equal_at_ns
+
+
+@with_agents
+async def test_the_time_is_written_whenever_something_relies_on_it(
+    a: ContainerBed, b: ContainerBed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def idle_pass() -> int:
+        assert await make_pass(a, b) == 0
+        at_ns = await answered_ns(b)
+        assert written_ns(b) < at_ns
+        return at_ns
+
+    for row in "12":
+        await task(a, f"echo {row} > /db/f")
+        await make_pass(a, b)
+        assert written_ns(b) == await answered_ns(b)
+        await idle_pass()
+
+    at_ns = await idle_pass()
+    await call(b, read_standbys=pb.ReadStandbys(names=["db"], durable=True))
+    assert written_ns(b) == at_ns
+
+    at_ns = await idle_pass()
+    await b.restart()
+    assert await answered_ns(b) == at_ns
+
+    at_ns = await idle_pass()
+    with monkeypatch.context() as patch:
+        patch.setattr(limits, "standby_time_written_s", 0.5)
+        watching = asyncio.create_task(b.runtime.standbys.run())
+        await wait_until_async("the time to be written", lambda: written_ns(b) == at_ns)
+        await cancel_and_wait(watching)
+
+    at_ns = await idle_pass()
+    await promote(b, not_before_ns=at_ns)
+    assert written_ns(b) == at_ns
+
+    at_ns = await idle_pass()
+    await b.runtime.standbys.remove(["db"], keep=True)
+    assert [each.note.files_ns for each in await b.runtime.trash.list()] == [at_ns]
+
+
+@with_agents
+async def test_a_time_that_goes_back_is_written_at_once(a: ContainerBed, b: ContainerBed) -> None:
+    await task(a, "echo 1 > /db/f")
+    for _ in range(2):
+        await make_pass(a, b)
+    id = (await b.runtime.standbys.read(["db"]))[0].snapshot_id
+    await b.runtime.standbys.commit(pb.CommitStandbys(snapshot_id=id, expected={"db": id}, equal_at_ns=7))
+    assert (written_ns(b), await answered_ns(b)) == (7, 7)
