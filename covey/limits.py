@@ -514,6 +514,7 @@ standby_whole_copies_at_once = 2  # that the leader carries
 standby_differences_at_once = 8  # that it carries beside those
 standby_stall_s = 120.0  # a call for a standby fails if nothing moves for so long
 standby_first_snapshot_s = 900.0  # the same for taking a snapshot, which may first have to copy the volume
+switch_outcomes_kept = 64  # of earlier switches after a loss, when new ones are requested
 standby_freeze_s = 10.0  # how long a task with several volumes may be frozen for their snapshot
 standby_unfit_retry_s = 900.0  # until a snapshot that did not fit is sent again, unless there is more room
 standby_free_percent = 10  # with less of its disk free, a node takes and receives no snapshots

@@ -49,6 +49,7 @@ from manager.api.registries.logins import find_login
 from manager.api.registries.tag_digests import TagDigests
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.standbys.standby_server import StandbyServer
+from manager.api.standbys.switch_server import SwitchServer
 from manager.api.status.cluster_facts import describe_managers
 from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.log_room import keeping_log_room
@@ -169,6 +170,7 @@ class _Manager:
             self._rng,
             self._standbys.read_times,
         )
+        self._switches = SwitchServer(store, self._standbys.leading_loop, self._backups.restore)
         self._status = self._status_server()
         self._notifications = Notifications(
             store, config.node_id, self._status.problems, self._describe_managers, self._ask_status
@@ -223,6 +225,7 @@ class _Manager:
         bindings += [
             *CertificateServer(self._store, self._config.node_id).bindings(),
             *self._standbys.bindings(),
+            *self._switches.bindings(),
         ]
         bindings += autoscaling_bindings(
             lambda id: self._planner.autoscaler.explain(id) if self._planner else ()
@@ -331,6 +334,7 @@ class _Manager:
                 parts.create_task(self._cluster_images.run_copies(), name="copies of images")
                 parts.create_task(self._backups.make_backups(), name="backups")
                 parts.create_task(self._standbys.keep_standbys(), name="standbys")
+                parts.create_task(self._switches.run(), name="switches")
                 issuing = IssuingLoop(self._store, dispatcher.has_all_applied_ingress)
                 parts.create_task(issuing.run(), name="certificates of routes")
                 parts.create_task(self._audit.run_periodically(), name="audits")

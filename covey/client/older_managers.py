@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from google.protobuf.message import Message
 from msgspec.structs import replace
 
-from covey.feature_level import FIXED_ADDRESSES
+from covey.feature_level import FIXED_ADDRESSES, Feature
 from covey.model.fixed_addresses import not_upgraded_text, with_plain_networks
 from covey.model.objects import Node
 from covey.model.stacks import StackSpecs
@@ -46,6 +46,11 @@ async def without_unknown_keys(channel: "Channel", specs: StackSpecs) -> tuple[S
         return specs, []
     plain = replace(specs, services=tuple(map(with_plain_networks, specs.services)))
     return plain, [not_upgraded_text(name, "all nodes") for name in names]
+
+
+async def has_feature(channel: "Channel", feature: Feature) -> bool:
+    """Tell whether all managers know a feature."""
+    return await _cluster_level(channel) >= feature.level
 
 
 async def _cluster_level(channel: "Channel") -> int:

@@ -2,6 +2,7 @@
 
 from msgspec import Struct
 
+from covey.model.objects import SwitchRecord
 from covey.model.volume_moves import PlannedMove
 
 
@@ -34,13 +35,17 @@ class RecoveryStep(Struct, frozen=True):
 
 
 class RecoverySwitch(Struct, frozen=True):
-    """A move to the standbys of some slots, on the node `node_name`. If it is `skipped`, that text says why."""
+    """A move to the standbys of some slots, on the node `node_name`. If it is `skipped`, that text says why.
+
+    If the standbys were late at the time of the loss, `late_ns` is how far they were behind.
+    """
 
     move: PlannedMove = PlannedMove()
     slots: tuple[str, ...] = ()
     node_name: str = ""
     skipped: str = ""
     warnings: tuple[str, ...] = ()
+    late_ns: int = 0
 
 
 class RecoveryPlan(Struct, frozen=True):
@@ -55,3 +60,20 @@ class RecoveryPlan(Struct, frozen=True):
     steps: tuple[RecoveryStep, ...] = ()
     switches: tuple[RecoverySwitch, ...] = ()
     down_at_ns: int = 0
+
+
+def record_of(plan: RecoveryPlan, switch: RecoverySwitch) -> SwitchRecord:
+    """Return the record of a planned switch, without its restores."""
+    move = switch.move
+    return SwitchRecord(
+        move.id,
+        from_node_id=move.from_node_id,
+        to_node_id=move.to_node_id,
+        volumes=move.volumes,
+        service_ids=move.service_ids,
+        equal_at_ns=move.equal_at_ns,
+        slots=switch.slots,
+        from_node_name=plan.node,
+        to_node_name=switch.node_name,
+        down_at_ns=plan.down_at_ns,
+    )

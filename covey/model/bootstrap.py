@@ -105,7 +105,10 @@ class _Head(Struct):
 
 
 def content_of(cluster: Cluster, objects: Sequence[Object]) -> ClusterContent:
-    """Sort objects by kind, and replace the cluster among them by `cluster`."""
+    """Sort objects by kind, and replace the cluster among them by `cluster`.
+
+    Switches are left out: a restored cluster must not make one that was confirmed at another time.
+    """
 
     def of(kind: type[T]) -> tuple[T, ...]:
         return tuple(item for item in objects if isinstance(item, kind))

@@ -1053,6 +1053,62 @@ class SpareCopy(Part, frozen=True):
     is_permanent: bool = False
 
 
+class SwitchRestore(Part, frozen=True):
+    """A restore that belongs to a switch, with the arguments of its `RecoveryStep`. It brings back the `volumes`.
+
+    It was begun `attempts` times. The services `stopped` (ids) are started again at its end. Once it `has_ended`, it has
+    an `error`, or else the `results` and `notes` that `covey backup restore` would have printed.
+    """
+
+    service: str = ""
+    place: str = ""
+    backups: tuple[str, ...] = ()
+    node_id: str = ""
+    force: bool = False
+    stop: tuple[str, ...] = ()
+    volumes: tuple[str, ...] = ()
+    attempts: int = 0
+    stopped: tuple[str, ...] = ()
+    has_ended: bool = False
+    error: str = ""
+    results: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def slot(self) -> str:
+        """The name of the slot."""
+        return f"{self.service}.{self.place}"
+
+
+class SwitchRecord(Part, frozen=True):
+    """A switch after a loss that the leader carries out, and then its outcome. Its id is that of its move.
+
+    The fields up to `equal_at_ns` are as in `PlannedMove`. The names of the nodes and `down_at_ns` are as the plan showed
+    them. Once it `is_begun`, its volumes have the marks of the move. Once it `is_switched`, the move is complete, and the
+    `restores` follow. If it `has_ended` before its last step, `error` says why.
+    """
+
+    id: str = ""
+    meta: Meta = Meta()
+    from_node_id: str = ""
+    to_node_id: str = ""
+    volumes: tuple[str, ...] = ()
+    service_ids: tuple[str, ...] = ()
+    equal_at_ns: int = 0
+    slots: tuple[str, ...] = ()
+    from_node_name: str = ""
+    to_node_name: str = ""
+    down_at_ns: int = 0
+    accepts_risk: bool = False
+    restores: tuple[SwitchRestore, ...] = ()
+    is_begun: bool = False
+    is_switched: bool = False
+    has_ended: bool = False
+    error: str = ""
+    warnings: tuple[str, ...] = ()
+
+
 def location_id(node_id: str, name: str) -> str:
     """Return the id of a volume's location."""
     return f"{node_id}.{name}"
@@ -1392,6 +1448,7 @@ Object = (
     | NotificationReceiver
     | Release
     | SpareCopy
+    | SwitchRecord
 )
 
 KINDS: tuple[type[Object], ...] = (
@@ -1412,4 +1469,5 @@ KINDS: tuple[type[Object], ...] = (
     NotificationReceiver,
     Release,
     SpareCopy,
+    SwitchRecord,
 )

@@ -177,18 +177,20 @@ class RecoveryPlan(_message.Message):
     def __init__(self, node: _Optional[str] = ..., is_removed: _Optional[bool] = ..., is_manager: _Optional[bool] = ..., steps: _Optional[_Iterable[_Union[RecoveryStep, _Mapping]]] = ..., switches: _Optional[_Iterable[_Union[RecoverySwitch, _Mapping]]] = ..., down_at_ns: _Optional[int] = ...) -> None: ...
 
 class RecoverySwitch(_message.Message):
-    __slots__ = ("move", "slots", "node_name", "skipped", "warnings")
+    __slots__ = ("move", "slots", "node_name", "skipped", "warnings", "late_ns")
     MOVE_FIELD_NUMBER: _ClassVar[int]
     SLOTS_FIELD_NUMBER: _ClassVar[int]
     NODE_NAME_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    LATE_NS_FIELD_NUMBER: _ClassVar[int]
     move: _control_pb2.PlannedMove
     slots: _containers.RepeatedScalarFieldContainer[str]
     node_name: str
     skipped: str
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, move: _Optional[_Union[_control_pb2.PlannedMove, _Mapping]] = ..., slots: _Optional[_Iterable[str]] = ..., node_name: _Optional[str] = ..., skipped: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    late_ns: int
+    def __init__(self, move: _Optional[_Union[_control_pb2.PlannedMove, _Mapping]] = ..., slots: _Optional[_Iterable[str]] = ..., node_name: _Optional[str] = ..., skipped: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., late_ns: _Optional[int] = ...) -> None: ...
 
 class RecoveryStep(_message.Message):
     __slots__ = ("service", "place", "backups", "backup_at_ns", "node_id", "node_name", "force", "stop", "skipped", "is_note", "warnings")
@@ -215,6 +217,42 @@ class RecoveryStep(_message.Message):
     is_note: bool
     warnings: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, service: _Optional[str] = ..., place: _Optional[str] = ..., backups: _Optional[_Iterable[str]] = ..., backup_at_ns: _Optional[int] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., force: _Optional[bool] = ..., stop: _Optional[_Iterable[str]] = ..., skipped: _Optional[str] = ..., is_note: _Optional[bool] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RequestSwitchesRequest(_message.Message):
+    __slots__ = ("plan",)
+    PLAN_FIELD_NUMBER: _ClassVar[int]
+    plan: RecoveryPlan
+    def __init__(self, plan: _Optional[_Union[RecoveryPlan, _Mapping]] = ...) -> None: ...
+
+class RequestSwitchesResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListSwitchesRequest(_message.Message):
+    __slots__ = ("ids", "node", "service")
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    ids: _containers.RepeatedScalarFieldContainer[str]
+    node: str
+    service: str
+    def __init__(self, ids: _Optional[_Iterable[str]] = ..., node: _Optional[str] = ..., service: _Optional[str] = ...) -> None: ...
+
+class ListSwitchesResponse(_message.Message):
+    __slots__ = ("switches",)
+    SWITCHES_FIELD_NUMBER: _ClassVar[int]
+    switches: _containers.RepeatedCompositeFieldContainer[_objects_pb2.SwitchRecord]
+    def __init__(self, switches: _Optional[_Iterable[_Union[_objects_pb2.SwitchRecord, _Mapping]]] = ...) -> None: ...
+
+class CancelSwitchRequest(_message.Message):
+    __slots__ = ("switch_id",)
+    SWITCH_ID_FIELD_NUMBER: _ClassVar[int]
+    switch_id: str
+    def __init__(self, switch_id: _Optional[str] = ...) -> None: ...
+
+class CancelSwitchResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
 
 class RemoveBackupsRequest(_message.Message):
     __slots__ = ("names",)

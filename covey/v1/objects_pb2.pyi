@@ -1201,6 +1201,78 @@ class SpareCopy(_message.Message):
     is_permanent: bool
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., entry_id: _Optional[str] = ..., files_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., is_standby: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., source_id: _Optional[str] = ..., pinned_for: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ...) -> None: ...
 
+class SwitchRestore(_message.Message):
+    __slots__ = ("service", "place", "backups", "node_id", "force", "stop", "volumes", "attempts", "stopped", "has_ended", "error", "results", "notes", "warnings")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    PLACE_FIELD_NUMBER: _ClassVar[int]
+    BACKUPS_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    STOP_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    STOPPED_FIELD_NUMBER: _ClassVar[int]
+    HAS_ENDED_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    service: str
+    place: str
+    backups: _containers.RepeatedScalarFieldContainer[str]
+    node_id: str
+    force: bool
+    stop: _containers.RepeatedScalarFieldContainer[str]
+    volumes: _containers.RepeatedScalarFieldContainer[str]
+    attempts: int
+    stopped: _containers.RepeatedScalarFieldContainer[str]
+    has_ended: bool
+    error: str
+    results: _containers.RepeatedScalarFieldContainer[str]
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, service: _Optional[str] = ..., place: _Optional[str] = ..., backups: _Optional[_Iterable[str]] = ..., node_id: _Optional[str] = ..., force: _Optional[bool] = ..., stop: _Optional[_Iterable[str]] = ..., volumes: _Optional[_Iterable[str]] = ..., attempts: _Optional[int] = ..., stopped: _Optional[_Iterable[str]] = ..., has_ended: _Optional[bool] = ..., error: _Optional[str] = ..., results: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class SwitchRecord(_message.Message):
+    __slots__ = ("id", "meta", "from_node_id", "to_node_id", "volumes", "service_ids", "equal_at_ns", "slots", "from_node_name", "to_node_name", "down_at_ns", "accepts_risk", "restores", "is_begun", "is_switched", "has_ended", "error", "warnings")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_IDS_FIELD_NUMBER: _ClassVar[int]
+    EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    SLOTS_FIELD_NUMBER: _ClassVar[int]
+    FROM_NODE_NAME_FIELD_NUMBER: _ClassVar[int]
+    TO_NODE_NAME_FIELD_NUMBER: _ClassVar[int]
+    DOWN_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTS_RISK_FIELD_NUMBER: _ClassVar[int]
+    RESTORES_FIELD_NUMBER: _ClassVar[int]
+    IS_BEGUN_FIELD_NUMBER: _ClassVar[int]
+    IS_SWITCHED_FIELD_NUMBER: _ClassVar[int]
+    HAS_ENDED_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    from_node_id: str
+    to_node_id: str
+    volumes: _containers.RepeatedScalarFieldContainer[str]
+    service_ids: _containers.RepeatedScalarFieldContainer[str]
+    equal_at_ns: int
+    slots: _containers.RepeatedScalarFieldContainer[str]
+    from_node_name: str
+    to_node_name: str
+    down_at_ns: int
+    accepts_risk: bool
+    restores: _containers.RepeatedCompositeFieldContainer[SwitchRestore]
+    is_begun: bool
+    is_switched: bool
+    has_ended: bool
+    error: str
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ..., equal_at_ns: _Optional[int] = ..., slots: _Optional[_Iterable[str]] = ..., from_node_name: _Optional[str] = ..., to_node_name: _Optional[str] = ..., down_at_ns: _Optional[int] = ..., accepts_risk: _Optional[bool] = ..., restores: _Optional[_Iterable[_Union[SwitchRestore, _Mapping]]] = ..., is_begun: _Optional[bool] = ..., is_switched: _Optional[bool] = ..., has_ended: _Optional[bool] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class UnfinishedRestore(_message.Message):
     __slots__ = ("finish", "undo", "pending_undo")
     FINISH_FIELD_NUMBER: _ClassVar[int]

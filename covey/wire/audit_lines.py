@@ -23,7 +23,13 @@ from covey.v1 import control_pb2, node_calls_pb2
 
 from .authorization import VIEWER_NODE_CALLS
 from .method import Caller, Method, Role, Unary
-from .services import ControlService, NodeAgentService, NodeDaemonService, RouteCertificatesService
+from .services import (
+    BackupsService,
+    ControlService,
+    NodeAgentService,
+    NodeDaemonService,
+    RouteCertificatesService,
+)
 
 log = logging.getLogger(__name__)
 
@@ -41,6 +47,7 @@ _UNRECORDED = frozenset(
         NodeDaemonService.info,
         RouteCertificatesService.get_acme,
         # Signs of life of a command that has its line.
+        BackupsService.list_switches,
         ControlService.renew_volume_move,
         ControlService.lease_one_off,
         # Between the processes of one node.
@@ -61,7 +68,7 @@ _UNRECORDED_NODE_CALLS = frozenset(
 _LAST_RESPONSES = (None, "archive_written", "volumes", "removed", "images", "missing_blobs", "processes")
 """They say that a call to a node has succeeded, so its caller may hang up before the end."""
 _SHOWN = re.compile(
-    r"(\w+_)?(service|task|node|network|file)_id|names?|kind|role|availability|registry|image|references?|digest|host"
+    r"(\w+_)?(service|task|node|network|file|switch)_id|names?|kind|role|availability|registry|image|references?|digest|host"
     r"|stack"
     r"|address|path|port|slot|revision|force|rotate|revoke|prune|repair|verified|revoke_clients|service|node|(dns_)?secret"
     r"|refuse_risky_changes|closed_ingress|autolock|(new_node_)?routes_denied|trusted_proxies|allow_from"

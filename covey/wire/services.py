@@ -216,6 +216,11 @@ class BackupsService:
     run_backups = Unary(backups_pb2.RunBackupsRequest, backups_pb2.RunBackupsResponse, OPERATORS)
     restore_backups = ServerStream(backups_pb2.RestoreBackupsRequest, backups_pb2.BackupProgress, OPERATORS)
     plan_recovery = ServerStream(backups_pb2.PlanRecoveryRequest, backups_pb2.PlanRecoveryResponse, OPERATORS)
+    request_switches = Unary(
+        backups_pb2.RequestSwitchesRequest, backups_pb2.RequestSwitchesResponse, OPERATORS
+    )
+    list_switches = ServerStream(backups_pb2.ListSwitchesRequest, backups_pb2.ListSwitchesResponse, OPERATORS)
+    cancel_switch = Unary(backups_pb2.CancelSwitchRequest, backups_pb2.CancelSwitchResponse, OPERATORS)
     remove_backups = ServerStream(backups_pb2.RemoveBackupsRequest, backups_pb2.BackupProgress, OPERATORS)
 
 

@@ -5,6 +5,7 @@ from collections.abc import Collection
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
 from covey.model.backups import moment_text
 from covey.model.names import listed
+from covey.model.objects import SwitchRecord
 from covey.model.quantity import elapsed_text
 
 from .text import ago, table
@@ -20,6 +21,9 @@ def plan_text(plan: RecoveryPlan, now_ns: int) -> str:
         lines = [
             f"Node {plan.node} has lost a volume, or its newest files. If you can mount their disk, do that instead."
         ]
+    late = sorted((each for each in plan.switches if each.late_ns), key=lambda each: -each.late_ns)
+    if late:
+        lines = [*map(_late_text, late), "", *lines]
     if not plan.steps and not plan.switches:
         return "\n".join([*lines, "There is nothing to restore."])
     rows = [
@@ -43,17 +47,34 @@ def plan_text(plan: RecoveryPlan, now_ns: int) -> str:
         for each in plan.steps
     ]
     lines += ["", table(("SERVICE", "FROM", "CREATED", "NODE", "ACTION"), rows)]
-    texts = [f"{listed(each.slots)}: {each.skipped or _given_up(plan, each)}" for each in plan.switches]
+    texts = [f"{listed(each.slots)}: {each.skipped or _gives_up(plan, each)}" for each in plan.switches]
     texts += [f"{each.slot}: {each.skipped}" for each in plan.steps if each.skipped]
     return "\n".join([*lines, *([""] if texts else []), *texts])
 
 
-def _given_up(plan: RecoveryPlan, switch: RecoverySwitch) -> str:
-    at_ns = switch.move.equal_at_ns
-    text = f"gives up what was written after {moment_text(at_ns)}"
-    if plan.down_at_ns <= at_ns:
+def _late_text(switch: RecoverySwitch) -> str:
+    return (
+        f"The standby of {listed(switch.slots)} is late: a switch gives up the last "
+        f"{elapsed_text(switch.late_ns // 10**6)} of writes."
+    )
+
+
+def _gives_up(plan: RecoveryPlan, switch: RecoverySwitch) -> str:
+    return f"gives up {_writes_after(switch.move.equal_at_ns, plan.node, plan.down_at_ns)}"
+
+
+def _writes_after(at_ns: int, node: str, down_at_ns: int) -> str:
+    text = f"what was written after {moment_text(at_ns)}"
+    if down_at_ns <= at_ns:
         return text
-    return f"{text}, {elapsed_text((plan.down_at_ns - at_ns) // 10**6)} before {plan.node} was marked as down"
+    return f"{text}, {elapsed_text((down_at_ns - at_ns) // 10**6)} before {node} was marked as down"
+
+
+def question_text(plan: RecoveryPlan) -> str:
+    """Return the question by which people confirm a plan."""
+    if late_ns := max((each.late_ns for each in plan.switches), default=0):
+        return f"Go on, and give up as much as {elapsed_text(late_ns // 10**6)} of writes?"
+    return "Go on, and give up the later writes?" if plan.switches else "Restore these backups?"
 
 
 def switch_warnings(plan: RecoveryPlan) -> list[str]:
@@ -73,11 +94,13 @@ def switch_warnings(plan: RecoveryPlan) -> list[str]:
     ]
 
 
-def switched_text(plan: RecoveryPlan, switch: RecoverySwitch) -> str:
-    """Say that a switch is complete, and what becomes of the old copies."""
-    once = f"If {plan.node} returns, its tasks stop, and its" if plan.down_at_ns else "Any old"
+def switched_text(switch: SwitchRecord) -> str:
+    """Say that a switch is complete, what it has given up, and what becomes of the old copies."""
+    node = switch.from_node_name
+    once = f"If {node} returns, its tasks stop, and its" if switch.down_at_ns else "Any old"
     return (
-        f"Switched volume {listed(switch.move.volumes)} to node {switch.node_name}. {once} files go to `covey trash ls`, "
+        f"Switched volume {listed(switch.volumes)} to node {switch.to_node_name}, and gave up "
+        f"{_writes_after(switch.equal_at_ns, node, switch.down_at_ns)}. {once} files go to `covey trash ls`, "
         "where they stay until you delete them."
     )
 

@@ -22,6 +22,7 @@ from covey.model.objects import (
     Service,
     SpareCopy,
     StoredFile,
+    SwitchRecord,
     Task,
     UnlockKeys,
     VolumeLocation,
@@ -42,6 +43,7 @@ HIDDEN_KINDS = (
     BackupSeries,
     Release,
     SpareCopy,
+    SwitchRecord,
 )
 """What the feed leaves out: the data of secrets and configs, keys, and kinds that released readers cannot skip."""
 
@@ -90,6 +92,7 @@ def _visible_fields(item: Object) -> dict[str, Any]:
             | BackupSeries()
             | Release()
             | SpareCopy()
+            | SwitchRecord()
         ):
             raise AssertionError("the hidden kinds are left out")
 

@@ -19,6 +19,7 @@ from covey.model.objects import (
     Service,
     SpareCopy,
     StoredFile,
+    SwitchRecord,
     Task,
     VolumeLocation,
 )
@@ -45,6 +46,7 @@ TAGS: dict[ObjectKind, int] = {
     NotificationReceiver: 15,
     Release: 16,
     SpareCopy: 17,
+    SwitchRecord: 18,
 }
 KIND_OF_TAG: dict[int, ObjectKind] = {tag: kind for kind, tag in TAGS.items()}
 

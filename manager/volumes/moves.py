@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from covey import limits
-from covey.model.objects import VolumeLocation, VolumeMove
+from covey.model.objects import SwitchRecord, VolumeLocation, VolumeMove
 from manager.store.draft import Draft
 
 from . import copies
@@ -44,10 +44,11 @@ class MoveLeases:
         return iter(self._until_ms.values())
 
     def call_off_expired(self, draft: Draft, now_ms: int) -> None:
-        """Call off the moves that have not been renewed in time."""
+        """Call off the moves that have not been renewed in time. A switch that the leader carries out needs no lease."""
         for id, move in self._moves.items():
             if self._until_ms.setdefault(id, now_ms + limits.volume_move_lease_ms) <= now_ms:
                 self._until_ms[id] = now_ms + CALL_OFF_RETRY_MS
                 location = draft.get(VolumeLocation, id)
-                if location is not None and location.move == move:
+                switch = draft.get(SwitchRecord, move.id)
+                if location is not None and location.move == move and (switch is None or switch.has_ended):
                     call_off(draft, location)

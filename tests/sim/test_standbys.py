@@ -29,7 +29,7 @@ def test_a_seed_gives_the_same_run_again() -> None:
 @pytest.mark.campaign
 def test_each_kind_of_event_happens_in_some_run() -> None:
     missing = {"whole copy", "difference", "restart", "planned switch", "switch after a loss", "cancel"}
-    missing |= {"rows given up", "removed node", "standby while a node is away"}
+    missing |= {"rows given up", "removed node", "standby while a node is away", "switch under a new leader"}
     for seed in range(1, 201):
         world = StandbysWorld(seed)
         world.run()
@@ -67,7 +67,7 @@ def accept_a_cut_stream(patch: pytest.MonkeyPatch) -> None:
 
 
 def end_a_switch_on_any_report(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("manager.api.standbys.switches.is_reported", lambda *_: True)
+    patch.setattr(moves, "is_reported", lambda *_: True)
 
 
 def leave_standbys_where_they_are(patch: pytest.MonkeyPatch) -> None:

@@ -219,6 +219,12 @@ class SeriesServer:
     async def _restore(
         self, request: pb.RestoreBackupsRequest, caller: Caller
     ) -> AsyncIterator[pb.BackupProgress]:
+        async with aclosing(self.restore(request)) as steps:
+            async for step in steps:
+                yield step
+
+    async def restore(self, request: pb.RestoreBackupsRequest) -> AsyncGenerator[pb.BackupProgress, None]:
+        """Carry out a restore, for a command or for a switch. For the leader."""
         if request.into:
             require(self._store, RESTORE_INTO)
         catalog, names = self._access.catalog(), list(request.names)

@@ -4,6 +4,7 @@
 * `chores`: decides which of these calls are due.
 * `switches`: the passes and the promotion of a move to a standby.
 * `standby_loop` runs all this, and `standby_server` answers the requests.
+* `switch_server`: takes requests for switches after a loss, and runs `manager.control.volumes.switch_planner`.
 
 Invariants:
 

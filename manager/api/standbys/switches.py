@@ -2,6 +2,7 @@
 
 # shell: calls nodes, and waits for their reports
 
+import asyncio
 import logging
 import time
 from collections.abc import Callable, Sequence
@@ -11,14 +12,13 @@ from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.io.waiting import Poll
 from covey.model.names import listed
 from covey.model.objects import VolumeLocation, location_id
-from covey.model.volume_moves import PlannedMove, is_reported
+from covey.model.volume_moves import PlannedMove
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.standbys_pb2 import PromoteStandbys, StandbyList
-from manager.control.volumes.moves import what_waits
+from manager.control.volumes.moves import what_waits, what_waits_to_end
 from manager.standbys.sets import node_fault
 from manager.store.lookup import name_of_node
 from manager.store.view import View
-from manager.volumes import copies
 
 from .standby_loop import StandbyLoop
 
@@ -26,6 +26,7 @@ SHORT_PASS_S = (
     2.0  # a longer pass is followed by another, so that little is left to send while the tasks are stopped
 )
 PASSES_MAX = 3
+READS_AT_ONCE = 16  # of standbys, for the plan of a recovery
 REPORT_POLL_S = 0.02  # it only reads memory, and the tasks are stopped
 
 log = logging.getLogger(__name__)
@@ -58,6 +59,12 @@ async def promote(view: View, loop: StandbyLoop, move: PlannedMove) -> None:
 
     The tasks are stopped before that pass, and a move in which they could start again cannot end. So it has all.
     """
+    promoted = await call_promotion(view, loop, move)
+    await _wait(lambda: what_waits_after_promotion(view, move, promoted))
+
+
+async def call_promotion(view: View, loop: StandbyLoop, move: PlannedMove) -> StandbyList:
+    """Do what `promote` does, without waiting for the target's report. Returns its answer."""
     _require_ready(view, move)
     wanted = PromoteStandbys(names=move.standby_volumes, not_before_ns=move.equal_at_ns)
     if not move.equal_at_ns:
@@ -65,29 +72,35 @@ async def promote(view: View, loop: StandbyLoop, move: PlannedMove) -> None:
     async with loop.holding(move.standby_volumes):
         _require_ready(view, move)
         answer = await loop.nodes.call(NodeCallRequest(node_id=move.to_node_id, promote_standbys=wanted))
-    await _wait(lambda: what_waits_after_promotion(view, move, answer.standbys))
+    return answer.standbys
 
 
 def what_waits_after_promotion(view: View, move: PlannedMove, promoted: StandbyList) -> str:
     """Say what a switch waits for once its target has answered with `promoted`. Empty if it can end."""
-    if waits_for := what_waits(view, move, to_end=True):
-        return waits_for
-    for each in promoted.standbys:
-        if not is_reported(copies.get_or_new(view, move.to_node_id, each.name), each.volume_created_ns):
-            return f"node {name_of_node(view, move.to_node_id)} to report volume {each.name}"
-    return ""
+    return what_waits_to_end(view, move, created_times(promoted))
+
+
+def created_times(promoted: StandbyList) -> dict[str, int]:
+    """Return when the target of a switch has created each volume."""
+    return {each.name: each.volume_created_ns for each in promoted.standbys}
 
 
 async def read_times(view: View, loop: StandbyLoop, moves: Sequence[PlannedMove]) -> dict[str, int]:
     """Ask the ready targets of switches until when their standbys have all writes, by the names of the volumes."""
-    found = dict[str, int]()
-    for move in (each for each in moves if not node_fault(view, each.to_node_id)):
+    found, turns = dict[str, int](), asyncio.Semaphore(READS_AT_ONCE)
+
+    async def read(move: PlannedMove) -> None:
         try:
-            statuses = await loop.read_now(move.from_node_id, move.volumes[0])
+            async with turns:
+                statuses = await loop.read_now(move.from_node_id, move.volumes[0])
         except CoveyError as error:  # the plan says so, and has the other switches
             log.warning("cannot read the standby of %s: %s", listed(move.volumes), error)
         else:
-            found |= {each.volume: each.equal_at_ns for each in statuses}
+            found.update((each.volume, each.equal_at_ns) for each in statuses)
+
+    async with asyncio.TaskGroup() as group:
+        for move in (each for each in moves if not node_fault(view, each.to_node_id)):
+            group.create_task(read(move), name="read a standby")
     return found
 
 

@@ -11,7 +11,7 @@ from covey.derived.known_copies import KnownCopies
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import VOLUME_MOVES
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Service, Task, VolumeLocation, location_id
+from covey.model.objects import Node, Service, SwitchRecord, Task, VolumeLocation, location_id
 from covey.model.one_offs import deciding_task
 from covey.model.quantity import plural
 from covey.model.standbys import is_complete, is_restarting
@@ -333,6 +333,11 @@ def check_not_moving(view: View, name: str) -> None:
         if is_restarting(each):
             raise FailedPrecondition(
                 f"the tasks of volume {name} are restarting for its standby; wait for that"
+            )
+        if each.move is not None and (switch := view.get(SwitchRecord, each.move.id)):
+            raise FailedPrecondition(
+                f"volume {name} is switching to its standby on node {switch.to_node_name}; wait for that, or cancel it: "
+                f"covey node recover --cancel {switch.from_node_name}"
             )
         if each.move is not None:
             raise FailedPrecondition(

@@ -8,8 +8,11 @@ Until step 3 the sources are the current copies. Tasks can only write to them ag
 its marks a move cannot be completed. So the copied files never replace newer data.
 
 A *switch* is a move whose files come from their standbys (`manager.api.standbys.switches`). After a loss, its source is
-not asked, and nothing waits for the tasks on a node that is down.
+not asked, and nothing waits for the tasks on a node that is down. The leader then takes these steps itself, and
+needs no lease (`switch_planner`).
 """
+
+from collections.abc import Mapping
 
 from covey import limits
 from covey.derived.known_copies import down_at_ns
@@ -17,7 +20,7 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Retirement, VolumeLocation, VolumeMove, location_id
 from covey.model.states import NodeState
-from covey.model.volume_moves import PlannedMove
+from covey.model.volume_moves import PlannedMove, is_reported
 from manager.orchestrator.slots import is_live
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
@@ -188,3 +191,13 @@ def what_waits(view: View, move: PlannedMove, *, to_end: bool = False) -> str:
         if missing is None
         else f"node {name_of_node(view, missing.node_id)} to report volume {missing.name}"
     )
+
+
+def what_waits_to_end(view: View, move: PlannedMove, created_ns: Mapping[str, int]) -> str:
+    """Say what a switch waits for once its target has made the volumes, at these times. Empty if it can end."""
+    if waits_for := what_waits(view, move, to_end=True):
+        return waits_for
+    for name, at_ns in created_ns.items():
+        if not is_reported(copies.get_or_new(view, move.to_node_id, name), at_ns):
+            return f"node {name_of_node(view, move.to_node_id)} to report volume {name}"
+    return ""

@@ -5,13 +5,13 @@ from collections.abc import Collection, Iterator, Mapping
 from msgspec.structs import replace
 
 from covey.derived.copy_advice import ways_among
-from covey.derived.known_copies import CopyKind, KnownCopies
+from covey.derived.known_copies import CopyKind, KnownCopies, down_at_ns
 from covey.derived.lost_data import is_scaled_away, services_needing
 from covey.derived.recovery_plan import RecoverySwitch
 from covey.errors import FailedPrecondition
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation, location_id
-from covey.model.standbys import is_complete
+from covey.model.standbys import is_complete, late_after_ns
 from covey.model.states import NodeState
 from covey.model.volume_doubts import NodeNames
 from covey.model.volume_moves import PlannedMove
@@ -62,8 +62,18 @@ def plan_switches(
             switch = replace(switch, skipped=str(refusal))
         else:
             room.reserve(bundle.slots, target)
+            switch = replace(switch, late_ns=_late_ns(view, bundle, at_ns))
         found.append(switch)
     return found
+
+
+def _late_ns(view: View, bundle: VolumeBundle, equal_at_ns: int) -> int:
+    """Return how far standbys were behind at the loss, or 0 if they were not late. They all are some time after it."""
+    down_ns = down_at_ns(view.get(Node, bundle.sources[0].node_id))
+    lost_ns = down_ns or min((each.emptied_ns for each in bundle.sources if each.lost), default=0)
+    intervals = filter(None, (slot.group.revision.spec.standby_ns for slot in bundle.slots))
+    lag_ns = lost_ns - equal_at_ns
+    return lag_ns if lag_ns > late_after_ns(min(intervals, default=0)) else 0
 
 
 def _left_out(bundle: VolumeBundle, move: PlannedMove, restored: Collection[str]) -> Iterator[str]:

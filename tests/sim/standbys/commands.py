@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from covey import errors
+from covey.derived.recovery_plan import RecoveryPlan, RecoverySwitch
 from covey.derived.stable_revision import current_revision
 from covey.model.objects import Node, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
@@ -21,6 +22,7 @@ from manager.control.services.changes import update_service
 from manager.control.volumes.move_plan import plan_drain, plan_moves
 from manager.control.volumes.moves import begin_move, end_move, renew_move, what_waits
 from manager.control.volumes.switch_plan import plan_switches
+from manager.control.volumes.switch_records import cancel_switch, request_switches
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NODE
 from tests.fakes.fake_standbys import FakeVolume
@@ -68,7 +70,21 @@ async def recover(world: "StandbysWorld", leader: StandbyLeader) -> None:
                 await sleep(world.clock, world.choices.choice((0, 0, 1_500)))  # the question
                 if any("different moments" in each for each in switch.warnings):
                     world.rows.partial_ns.add(switch.move.equal_at_ns)
-                await make_switch(world, leader, switch.move)
+                await _request(world, leader, switch)
+
+
+async def _request(world: "StandbysWorld", leader: StandbyLeader, planned: RecoverySwitch) -> None:
+    """Ask for a switch, which this leader or a later one carries out. Some are cancelled, or lose a manager."""
+    switch = replace(planned, move=replace(planned.move, id=world.new_name("move")))
+    world.trace(f"$ recover {switch.move}")
+    world.rows.on_switch(switch.move)
+    plan = RecoveryPlan(switch.move.from_node_id, switches=(switch,))
+    await leader.update(lambda draft: request_switches(draft, plan, accepts_risk=True))
+    await sleep(world.clock, world.choices.uniform(0, 400))
+    if (chance := world.choices.random()) < 0.15:
+        await leader.update(lambda draft: cancel_switch(draft, switch.move.id))
+    elif chance < 0.5 and not world.faults_stopped:
+        world.faults.crash()
 
 
 async def _pass(leader: StandbyLeader, move: PlannedMove) -> str:

@@ -15,6 +15,7 @@ from manager.store.draft import Draft
 from tests.fakes.fake_standbys import FakeStandbys
 from tests.sim.leader import SimulatedLeader
 from tests.sim.standbys.coroutines import Resume, Suspension, sleep, spawn
+from tests.sim.standbys.switches import carry_out_switches
 
 if TYPE_CHECKING:
     from tests.sim.standbys.world import StandbysWorld
@@ -32,6 +33,7 @@ class StandbyLeader:
         self._rng = Random(f"{world.seed} {world.new_name('standbys')}")
         self._locked = set[str]()
         spawn(world.clock, self._run(), self.has_ended)
+        spawn(world.clock, carry_out_switches(self), self.has_ended)
 
     def has_ended(self) -> bool:
         return self.leading.ended or self.manager.leading is not self.leading

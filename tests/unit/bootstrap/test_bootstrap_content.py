@@ -11,7 +11,7 @@ from covey.errors import Corrupt, FailedPrecondition
 from covey.model import bootstrap, recovery
 from covey.model.bootstrap import ClusterBootstrap, content_of
 from covey.model.node_config import NodeConfig
-from covey.model.objects import KINDS, Cluster, Network, Node, NodeDescription, Object, Task
+from covey.model.objects import KINDS, Cluster, Network, Node, NodeDescription, Object, SwitchRecord, Task
 from covey.model.recovery import RecoveryOrder
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
@@ -109,11 +109,11 @@ def test_a_restored_object_keeps_its_age_and_all_else() -> None:
     assert (task.slot, task.meta.created_at_ns, task.meta.updated_at_ns) == (3, 42, 1000)
 
 
-def test_content_has_a_place_for_every_kind() -> None:
+def test_content_has_a_place_for_every_kind_except_switches() -> None:
     objects = [kind(id=kind.__name__) for kind in KINDS]
     content = content_of(Cluster(id="c"), objects)
-    assert {type(item) for item in content.objects()} == set(KINDS)
-    assert len(list(content.objects())) == len(KINDS)
+    assert {type(item) for item in content.objects()} == set(KINDS) - {SwitchRecord}
+    assert len(list(content.objects())) == len(KINDS) - 1
 
 
 def test_batches_fit_and_keep_the_order() -> None:

@@ -1,4 +1,7 @@
-"""`covey node recover`: brings back the data of a lost node. The leader plans, and this takes the steps."""
+"""`covey node recover`: brings back the data of a lost node.
+
+The leader plans, and carries out the switches with their restores. This takes the other steps.
+"""
 
 import time
 from collections.abc import Sequence
@@ -16,15 +19,25 @@ from covey.cli.wait_for import WaitTarget, wait_for
 from covey.client.backups import BackupClient
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
+from covey.client.switches import SwitchClient
 from covey.client.volume_changes import REPORT_POLL_S, REPORT_WAIT_S
-from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
+from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch, record_of
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.waiting import poll_until
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed
-from covey.wording.node_recovery import plan_text, switch_warnings, switched_text, to_do_text
+from covey.model.objects import SwitchRecord
+from covey.wording.node_recovery import plan_text, question_text, switch_warnings, switched_text, to_do_text
 
 from ..volume.moves import moved_services, switch_to_standby
+from .switches import (
+    SwitchWatch,
+    cancel_option,
+    cancel_switches,
+    say_how_to_cancel,
+    say_switching,
+    watch_earlier,
+)
 
 STOP_POLL_S = 0.2
 STOP_WAIT_S = 60.0  # for the leader to tell the tasks; the restore waits until they have ended
@@ -45,10 +58,11 @@ STOP_WAIT_S = 60.0  # for the leader to tell the tasks; the restore waits until 
     "present files are set aside.",
 )
 @click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
+@cancel_option
 @accept_risk_option
 @plan_option
 @click.pass_obj
-def recover(host: Host, name: str, replaced: tuple[str, ...], yes: bool, planned: bool) -> None:
+def recover(host: Host, name: str, replaced: tuple[str, ...], yes: bool, cancel: bool, planned: bool) -> None:
     """Bring back the data of a node that is down, or was removed: from standbys, or else from the newest backups.
 
     If you can start the node again, do that instead. A recovery loses what was written after the standby's last
@@ -57,12 +71,18 @@ def recover(host: Host, name: str, replaced: tuple[str, ...], yes: bool, planned
     The plan is shown first, and on a terminal you confirm it. Services are restored in the order of their
     dependencies, also after one has failed. For each that is skipped, the next step is printed. The exit code is 1
     while a service still lacks its data; you can run the command again.
+
+    The managers carry out the switches to standbys, also after Ctrl-C. Run the command again to watch them.
     """
+    if cancel:
+        cancel_recovery(host, planned, node=name)
+        return
 
     async def ask() -> RecoveryPlan:
         async with connect(host) as cluster:
             return await BackupClient(cluster.channel).plan_recovery(name, replaced)
 
+    earlier = [] if planned else run(lambda: watch_earlier(host, node=name))
     plan = run(ask)
     if not confirm_plan(plan, yes=yes, planned=planned):
         return
@@ -71,11 +91,18 @@ def recover(host: Host, name: str, replaced: tuple[str, ...], yes: bool, planned
     is_done = not (failed or left.switches) and all(each.is_note for each in left.steps)
     try:
         if is_done:
-            wait_for_switched(host, plan)
+            wait_for_switched(host, plan, earlier)
     finally:
         echo(to_do_text(left, failed))
     if not is_done:
         raise SomeFailedError
+
+
+def cancel_recovery(host: Host, planned: bool, node: str = "", service: str = "") -> None:
+    """Carry out `--cancel`."""
+    if planned:
+        raise click.UsageError("--cancel and --plan cannot be combined; leave out one")
+    run(lambda: cancel_switches(host, node, service))
 
 
 def confirm_plan(plan: RecoveryPlan, *, yes: bool, planned: bool) -> bool:
@@ -85,8 +112,7 @@ def confirm_plan(plan: RecoveryPlan, *, yes: bool, planned: bool) -> bool:
     if planned:
         echo("This is only a plan; nothing was changed.")
         return False
-    question = "Go on, and give up the later writes?" if plan.switches else "Restore these backups?"
-    if _has_work(plan) and not yes and is_terminal(0) and not click.confirm(question, err=True):
+    if _has_work(plan) and not yes and is_terminal(0) and not click.confirm(question_text(plan), err=True):
         raise click.ClickException("nothing was restored")
     return True
 
@@ -95,33 +121,56 @@ def _has_work(plan: RecoveryPlan) -> bool:
     return not (all(e.skipped for e in plan.switches) and all(e.skipped for e in plan.steps))
 
 
-async def carry_out(host: Host, plan: RecoveryPlan) -> list[str]:
-    """Make the switches and take the steps that are not skipped. Returns the slots for which that has failed."""
-    failed = list[str]()
-    for switch in plan.switches:
-        if not switch.skipped and not await _switch(host, plan, switch):
-            failed += switch.slots
+async def carry_out(host: Host, plan: RecoveryPlan, service: str = "") -> list[str]:
+    """Make the switches and take the steps that are not skipped. Returns the slots for which that has failed.
+
+    The leader's restores go on beside the others, since the task that loads a dump may depend on any of them.
+    """
+    switches, failed = [each for each in plan.switches if not each.skipped], list[str]()
+    if switches and not await _request(host, plan, switches, service):
+        for switch in switches:
+            if not await _switch(host, plan, switch):
+                failed += switch.slots
+        switches = []
+    watch = SwitchWatch(host, [each.move.id for each in switches])
+    await watch.until_moved()
+    left_out = {*failed, *watch.failed, *(e.slot for each in watch.records for e in each.restores)}
     for step in plan.steps:
-        if not step.skipped and step.slot not in failed and not await _take(host, step):
+        if not step.skipped and step.slot not in left_out and not await _take(host, step):
             failed.append(step.slot)
-    return failed
+    await watch.until_ended()
+    return [*watch.failed, *failed]
 
 
-def wait_for_switched(host: Host, plan: RecoveryPlan) -> None:
+async def _request(host: Host, plan: RecoveryPlan, switches: Sequence[RecoverySwitch], service: str) -> bool:
+    """Ask the leader for the switches of a plan. Returns False if the managers are too old for that."""
+    async with connect(host) as cluster:
+        client = SwitchClient(cluster.channel)
+        if not await client.is_offered():
+            return False
+        echo()
+        say_how_to_cancel(plan.node, service)
+        await client.request(plan)
+    for each in switches:
+        say_switching(each.slots, each.node_name)
+    return True
+
+
+def wait_for_switched(host: Host, plan: RecoveryPlan, earlier: Sequence[SwitchRecord]) -> None:
     """Wait until the services that have switched run again. Not earlier, since they may depend on restored ones."""
+    records = (*earlier, *(record_of(plan, each) for each in plan.switches))
+    ids = [id for each in records for id in each.service_ids]
 
     async def find() -> list[WaitTarget]:
         async with connect(host) as cluster:
-            return (await moved_services(cluster, [id for e in plan.switches for id in e.move.service_ids]))[
-                0
-            ]
+            return (await moved_services(cluster, list(dict.fromkeys(ids))))[0]
 
-    if plan.switches:
+    if ids:
         wait_for(host, run(find), quiet=False)
 
 
 async def _switch(host: Host, plan: RecoveryPlan, switch: RecoverySwitch) -> bool:
-    """Make one switch, and tell whether it has succeeded."""
+    """Make one switch for managers of release 0.7.0, and tell whether it has succeeded."""
     move = switch.move
 
     async def have_left() -> bool:
@@ -131,11 +180,12 @@ async def _switch(host: Host, plan: RecoveryPlan, switch: RecoverySwitch) -> boo
             each and each.volume in move.volumes and each.node_id == move.from_node_id for each in awaited
         )
 
-    echo(f"\nSwitching {listed(switch.slots)} to the standby on node {switch.node_name}")
+    echo()
+    say_switching(switch.slots, switch.node_name)
     try:
         async with connect(host) as cluster:
             await switch_to_standby(cluster, move, quiet=True)
-            echo(switched_text(plan, switch))
+            echo(switched_text(record_of(plan, switch)))
             await poll_until(
                 have_left, REPORT_POLL_S, REPORT_WAIT_S
             )  # if they have not, the next plan says so

@@ -11,23 +11,33 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.derived.recovery_plan import RecoveryPlan
 
-from ..node.recover import carry_out, confirm_plan, wait_for_switched
+from ..node.recover import cancel_recovery, carry_out, confirm_plan, wait_for_switched
+from ..node.switches import cancel_option, watch_earlier
 
 
 @click.command(epilog=example("covey service recover --plan db", "covey service recover db"))
 @click.argument("name", metavar="SERVICE")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
+@cancel_option
 @accept_risk_option
 @plan_option
 @click.pass_obj
-def recover(host: Host, name: str, yes: bool, planned: bool) -> None:
+def recover(host: Host, name: str, yes: bool, cancel: bool, planned: bool) -> None:
     """Bring back the data of a service from its standby, or from its backup if that is newer.
 
     Its node must be down or removed, or must have lost the volume. If you can start that node again, do that instead: a
     recovery loses what was written after the snapshot or the backup. Services that share its volumes come along.
 
     The plan is shown first, and on a terminal you confirm it. The exit code is 1 if the service still lacks its data.
+
+    The managers carry out a switch to a standby, also after Ctrl-C. Run the command again to watch it.
     """
+    if cancel:
+        cancel_recovery(host, planned, service=name)
+        return
+    if not planned and (earlier := run(lambda: watch_earlier(host, service=name))):
+        wait_for_switched(host, RecoveryPlan(), earlier)
+        return
 
     async def ask() -> RecoveryPlan:
         async with connect(host) as cluster:
@@ -37,6 +47,6 @@ def recover(host: Host, name: str, yes: bool, planned: bool) -> None:
     if not confirm_plan(plan, yes=yes, planned=planned):
         return
     skipped = any(e.skipped for e in plan.switches) or any(e.skipped and not e.is_note for e in plan.steps)
-    if run(lambda: carry_out(host, plan)) or skipped:
+    if run(lambda: carry_out(host, plan, name)) or skipped:
         raise SomeFailedError
-    wait_for_switched(host, plan)
+    wait_for_switched(host, plan, ())

@@ -1,0 +1,156 @@
+"""Stores, finds and ends the records of switches after a loss. `switch_planner` takes the steps in between."""
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch, record_of
+from covey.errors import FailedPrecondition, InvalidArgument, Refused
+from covey.model.names import listed
+from covey.model.objects import BackupSeries, Node, Service, SwitchRecord, SwitchRestore, VolumeLocation
+from covey.model.volume_moves import PlannedMove
+from manager.control.services.changes import start_service
+from manager.store.draft import Draft
+from manager.store.lookup import find_node, find_service
+from manager.store.view import BY_NAME, View
+from manager.volumes import copies
+from manager.volumes.unfinished_restores import check_no_unfinished_restore
+
+from .move_plan import find_bundles
+from .moves import end_move
+from .users import BoundSlot, bound_slots
+
+LINES_MAX, LINE_CHARS_MAX = 32, 2_000  # of each list of texts in a record
+CANCELLED = "it was cancelled"
+
+
+def request_switches(draft: Draft, plan: RecoveryPlan, *, accepts_risk: bool) -> None:
+    """Store the switches of a plan that are not skipped, each with its restores. The oldest outcomes make room."""
+    if not (
+        new := [e for e in plan.switches if not e.skipped and draft.get(SwitchRecord, e.move.id) is None]
+    ):
+        return  # the answer to an earlier request may have been lost
+    ended = sorted((e for e in draft.all(SwitchRecord) if e.has_ended), key=lambda each: -each.meta.version)
+    for each in ended[limits.switch_outcomes_kept :]:
+        draft.delete(SwitchRecord, each.id)
+    steps = [each for each in plan.steps if not each.skipped]
+    slots = bound_slots(draft) if steps else ()
+    for switch in new:
+        _check_request(draft, switch.move)
+        restores = tuple(_restores_of(draft, switch, steps, slots))
+        steps = [each for each in steps if all(each.slot != restore.slot for restore in restores)]
+        draft.put(replace(record_of(plan, switch), accepts_risk=accepts_risk, restores=restores))
+
+
+def _check_request(view: View, move: PlannedMove) -> None:
+    has_volumes = 0 < len(move.volumes) == len(set(move.volumes))
+    if not (move.id and has_volumes and move.from_node_id and move.to_node_id and move.equal_at_ns > 0):
+        raise InvalidArgument(
+            "a switch needs an id, distinct volumes, two nodes and the time of its standby; "
+            "request a plan from the managers first"
+        )
+    for other in under_way(view):
+        if other.from_node_id == move.from_node_id and not set(other.volumes).isdisjoint(move.volumes):
+            raise FailedPrecondition(
+                f"a switch of volume {listed(other.volumes)} is under way; to watch it, run the command again"
+            )
+
+
+def _restores_of(
+    view: View, switch: RecoverySwitch, steps: Sequence[RecoveryStep], slots: Sequence[BoundSlot]
+) -> Iterator[SwitchRestore]:
+    """Select the steps that bring back volumes which have to be on one node with those of a switch."""
+    move = switch.move
+    sources = [copies.get_or_new(view, move.from_node_id, name) for name in move.volumes]
+    bundles = find_bundles(view, sources, slots, "")
+    others = [each for bundle in bundles for each in bundle.sources if each.name not in move.volumes]
+    for step in steps:
+        if claimed := {each.name for each in others if is_claimed(each, step.service, step.place)}:
+            series = (view.get(BackupSeries, each.partition(":")[0]) for each in step.backups)
+            saved = {each.source.volume if each else "" for each in series}  # a dump stands for all
+            volumes = tuple(sorted(claimed if "" in saved else claimed & saved or claimed))
+            yield SwitchRestore(
+                step.service, step.place, step.backups, step.node_id, step.force, step.stop, volumes
+            )
+
+
+def is_claimed(copy: VolumeLocation, service: str, place: str) -> bool:
+    """Tell whether a slot claims a copy."""
+    return any((claim.service, str(claim.slot)) == (service, place) for claim in copy.claims)
+
+
+def move_of(record: SwitchRecord) -> PlannedMove:
+    """Return the move of a switch."""
+    return PlannedMove(
+        record.id,
+        record.from_node_id,
+        record.to_node_id,
+        record.volumes,
+        record.service_ids,
+        standby_volumes=record.volumes,
+        equal_at_ns=record.equal_at_ns,
+    )
+
+
+def under_way(view: View) -> list[SwitchRecord]:
+    """List the switches that have not ended."""
+    return [each for each in view.all(SwitchRecord) if not each.has_ended]
+
+
+def find_under_way(view: View, node: str, service: str) -> list[SwitchRecord]:
+    """List the switches under way for a service, or else from a node. Its replacement may have the same name."""
+    if not (records := under_way(view)):
+        return []
+    if service:
+        name = find_service(view, service).name
+        slots = ((each, (*each.slots, *(e.slot for e in each.restores))) for each in records)
+        return [each for each, names in slots if name in {e.rpartition(".")[0] for e in names}]
+    named = {each.id for each in view.find(Node, BY_NAME, node)}
+    if not named and any(each.from_node_id.startswith(node) for each in records):
+        named = {find_node(view, node).id}
+    return [each for each in records if each.from_node_id in named or each.from_node_name == node]
+
+
+def cancel_switch(draft: Draft, id: str) -> None:
+    """End a switch on request, unless it has ended."""
+    if (record := draft.get(SwitchRecord, id)) is not None and not record.has_ended:
+        end_early(draft, record, CANCELLED)
+
+
+def end_early(draft: Draft, record: SwitchRecord, error: str) -> None:
+    """End a switch before its last step. Its move is called off unless it is complete."""
+    end_move(draft, move_of(record), verified=False)
+    restores = tuple(
+        each if each.has_ended else ended_restore(draft, replace(each, error=error))
+        for each in record.restores
+    )
+    draft.put(replace(record, restores=restores, has_ended=True, error=error[:LINE_CHARS_MAX]))
+
+
+def ended_restore(draft: Draft, restore: SwitchRestore) -> SwitchRestore:
+    """Start the services that a restore has stopped, however it has ended, and return it as it is to be stored."""
+    notes, warnings = list(restore.notes), list(restore.warnings)
+    for service in filter(None, (draft.get(Service, id) for id in restore.stopped)):
+        if service.pending_delete:
+            continue
+        try:
+            check_no_unfinished_restore(draft, service)
+            start_service(draft, service.id)
+        except Refused as refusal:
+            warnings.insert(0, f"{service.name} stays stopped: {refusal}")
+        else:
+            notes.append(f"{service.name} is started again")
+    return replace(
+        restore,
+        has_ended=True,
+        error=restore.error[:LINE_CHARS_MAX],
+        results=bounded(restore.results),
+        notes=bounded(notes),
+        warnings=bounded(warnings),
+    )
+
+
+def bounded(lines: Iterable[str]) -> tuple[str, ...]:
+    """Cut texts to what a record keeps."""
+    return tuple(each[:LINE_CHARS_MAX] for each in lines)[:LINES_MAX]

@@ -1,0 +1,57 @@
+"""Carries out the stored switches during one term, as `manager/api/standbys/switch_server.py` does."""
+
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from covey import errors
+from covey.model.objects import SwitchRecord
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.standbys_pb2 import PromoteStandbys
+from manager.api.standbys.switches import created_times
+from manager.control.volumes.moves import what_waits
+from manager.control.volumes.switch_planner import CallOutcome, SwitchCall, SwitchPlanner
+from manager.control.volumes.switch_records import under_way
+from tests.sim.standbys.coroutines import sleep, spawn
+
+if TYPE_CHECKING:
+    from tests.sim.standbys.leader import StandbyLeader
+
+_PLAN_MS = 100
+
+
+async def carry_out_switches(leader: "StandbyLeader") -> None:
+    world, planner, running = leader.world, SwitchPlanner(), set[SwitchCall]()
+    watched = {each.id for each in under_way(leader.view)}
+    world.seen["switch under a new leader"] += len(watched)
+
+    async def promote(call: SwitchCall) -> None:
+        move = call.move
+        wanted = PromoteStandbys(names=move.volumes, not_before_ns=move.equal_at_ns)
+        try:
+            async with leader.holding(move.volumes):
+                what_waits(leader.view, move)
+                answer = await leader.call(NodeCallRequest(node_id=move.to_node_id, promote_standbys=wanted))
+            outcome = CallOutcome(created_ns=created_times(answer.standbys))
+        except errors.CoveyError as error:
+            outcome = CallOutcome(str(error), isinstance(error, errors.Unavailable))
+        finally:
+            running.discard(call)
+        planner.note(call, outcome, leader.now_ms())
+
+    def is_obsolete(call: SwitchCall) -> bool:
+        return leader.has_ended() or call not in planner.due(leader.view)
+
+    while True:
+        if under_way(leader.view):
+            watched.update(each.id for each in under_way(leader.view))
+            with suppress(errors.Refused, errors.Unavailable):
+                await leader.update(lambda draft: planner.plan(draft, leader.now_ms(), leader.now_ns()))
+        for call in [each for each in planner.due(leader.view) if each not in running]:
+            running.add(call)
+            spawn(world.clock, promote(call), partial(is_obsolete, call))
+        for each in (e for e in leader.view.all(SwitchRecord) if e.has_ended and e.id in watched):
+            watched.remove(each.id)
+            world.trace(f"  {each.id} has ended: {each.error or 'complete'}")
+            world.seen["switch after a loss" if each.is_switched else "cancel"] += 1
+        await sleep(world.clock, _PLAN_MS)
