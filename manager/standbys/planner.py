@@ -120,7 +120,7 @@ class StandbyPlanner:
         changed = [row for row in rows if row.node_id != node_id or not node_id]
         for row in changed:
             self._set_aside(draft, row, now_ns)
-            draft.put(copies.standby_placed(row, node_id, "" if node_id else fault))
+            _move(draft, row, node_id, fault)
         for source in each.sources if changed else ():
             draft.require(source)  # no move has begun meanwhile
         return not changed
@@ -181,6 +181,16 @@ class StandbyPlanner:
             draft.put(copies.with_standby(row, state))
 
 
+def _move(draft: Draft, row: VolumeLocation, node_id: str, fault: str) -> None:
+    """Give a standby another node. If that has kept the former one meanwhile, it goes on from there."""
+    former = next((each for each in _formers(draft, [row]) if each.node_id == node_id), None)
+    if former is not None and row.node_id:
+        draft.delete(SpareCopy, former.id)
+        draft.put(copies.standby_returned(row, former))
+    else:
+        draft.put(copies.standby_placed(row, node_id, "" if node_id else fault))
+
+
 def _leaves_at_ns(rows: Sequence[VolumeLocation]) -> int:
     return min(filter(None, (row.standby.leaves_at_ns for row in rows if row.standby)), default=0)
 
@@ -194,13 +204,16 @@ def _awaits_reboot(view: View, node: Node) -> bool:
 
 def _node_of_former(view: View, rows: Sequence[VolumeLocation]) -> str:
     """Return the ready node with the former standby of incomplete `rows`. If no node fits, that one is the least bad."""
+    return next((e.node_id for e in _formers(view, rows) if not node_fault(view, e.node_id)), "")
+
+
+def _formers(view: View, rows: Sequence[VolumeLocation]) -> list[SpareCopy]:
     sources = {
         location_id(row.standby.source_node_id, row.name)
         for row in rows
         if row.standby and not is_complete(row)
     }
-    former = (each.node_id for each in spares.former_standbys(view) if each.source_id in sources)
-    return next((id for id in former if not node_fault(view, id)), "")
+    return [each for each in spares.former_standbys(view) if each.source_id in sources]
 
 
 def _end_checks(draft: Draft) -> None:
