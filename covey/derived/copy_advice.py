@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from covey.model.backups import moment_text
 from covey.model.missing_data import REPLACE_MEMBER
+from covey.model.names import listed
 from covey.model.objects import Node, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
@@ -41,7 +42,11 @@ def way_back(copy: KnownCopy) -> str:
     """Say how to go on with a copy."""
     verb = {CopyKind.STANDBY: "switch to", CopyKind.OLD: "use"}.get(CopyKind(copy.kind), "restore")
     text = f"{verb} {copy_name(copy)} ({copy.command})"
-    return f"{text} once it can be reached ({copy.obstacle})" if copy.obstacle else text
+    if copy.obstacle:
+        text += f" once it can be reached ({copy.obstacle})"
+    if copy.also_takes:
+        text += f", which also takes volume {listed(copy.also_takes)} back to its copy there"
+    return text
 
 
 def ways_among(copies: Sequence[KnownCopy]) -> str:

@@ -48,6 +48,7 @@ class KnownCopy(Struct, frozen=True):
 
     `owner_id` is the current copy whose data it has, if that is known. `is_removed`: the user has removed or replaced
     that data. `is_doubtful`: it may lack writes from before its moment. `is_pinned`: it does not expire in its trash.
+    `also_takes`: the other volumes that the command takes from that node too.
     """
 
     id: str = ""
@@ -64,6 +65,7 @@ class KnownCopy(Struct, frozen=True):
     is_removed: bool = False
     is_doubtful: bool = False
     is_pinned: bool = False
+    also_takes: tuple[str, ...] = ()
 
     @property
     def latest_ns(self) -> int:
@@ -171,6 +173,7 @@ class KnownCopies:
             at_ns=copy.left_ns,
             before_ns=copy.meta.updated_at_ns,
             command=use,
+            also_takes=() if copy.retirement else self._companions(copy, current),
             owner_id=next(owners, ""),
             is_doubtful=copy.borrowed
             or copy.gone_back
@@ -178,6 +181,12 @@ class KnownCopies:
             or copy.unfinished_restore is not None
             or not (copy.left_ns or copy.former_claims),  # it has turned up, as on an old disk
         )
+
+    def _companions(self, old: VolumeLocation, current: Sequence[VolumeLocation]) -> tuple[str, ...]:
+        """Name the other volumes that the slots of a volume would leave behind, if they went to an old copy of it."""
+        claimed = (self._by_slot[claim.service, claim.slot] for each in current for claim in each.claims)
+        others = (e for some in claimed for e in some if e.name != old.name and e.node_id != old.node_id)
+        return tuple(sorted({each.name for each in others}))
 
     def _standby(self, row: VolumeLocation) -> KnownCopy:
         assert row.standby is not None, "it is a standby"
@@ -283,6 +292,14 @@ class KnownCopies:
         for each in self.view.all(VolumeLocation):
             if not is_folder(each.name):
                 found[each.name].append(each)
+        return found
+
+    @cached_property
+    def _by_slot(self) -> Mapping[tuple[str, int], Sequence[VolumeLocation]]:
+        found = defaultdict[tuple[str, int], list[VolumeLocation]](list)
+        for each in (each for some in self._locations.values() for each in some):
+            for claim in each.claims:
+                found[claim.service, claim.slot].append(each)
         return found
 
     @cached_property

@@ -1035,7 +1035,8 @@ class SpareCopy(Part, frozen=True):
 
     `source_id` is the copy whose standby it may become again. `pinned_for` names the files, lost or out of reach, of
     which it may be the best surviving copy (`covey.derived.known_copies.files_of`). `is_pinned`: its node has that mark.
-    `is_permanent`: it does not expire even without the mark.
+    `is_permanent`: it does not expire even without the mark. `covered_by` names the files that a user has restored from
+    a newer entry.
     """
 
     id: str = ""
@@ -1051,6 +1052,7 @@ class SpareCopy(Part, frozen=True):
     pinned_for: str = ""
     is_pinned: bool = False
     is_permanent: bool = False
+    covered_by: str = ""
 
 
 class SwitchRestore(Part, frozen=True):

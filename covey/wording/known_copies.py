@@ -23,6 +23,8 @@ def copy_notes(copy: KnownCopy, owner: str | None) -> Iterator[str]:
         yield "removed by a user"
     if copy.is_doubtful:
         yield "may lack writes"
+    if copy.also_takes:
+        yield f"only together with the old copy of {', '.join(copy.also_takes)}"
 
 
 def moment_text(copy: KnownCopy, now_ns: int) -> str:

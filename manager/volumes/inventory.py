@@ -75,6 +75,7 @@ def write_inventory(
         written += count
         if written >= most:
             break
+    spares.note_restored_entries(draft, node_id)
     return written
 
 

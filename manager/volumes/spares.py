@@ -108,12 +108,24 @@ def pin_survivors(draft: Draft, copy: VolumeLocation, *, is_final: bool = False)
     if not retired and all(each.is_removed for each in draft.find(SpareCopy, BY_VOLUME, copy.name)):
         return
     known, files = KnownCopies(draft).beside(copy), files_of(copy)
+    # A restore for one service goes on with the series, while another one may still wait for this copy.
+    if any(e.id != copy.id and e.lineage == copy.lineage for e in current_copies(draft, copy.name)):
+        known = [each for each in known if each.kind not in BACKUP_KINDS]
     for each in known:
         is_needed = not each.is_removed and not any(_stands_for(other, each) for other in known)
         if (spare := draft.get(SpareCopy, each.id)) is not None and spare.pinned_for in ("", files):
+            is_needed = is_needed and not _is_covered(draft, spare, copy)
             draft.put(replace(spare, pinned_for=files if is_needed else ""))
         elif each.id in retired and is_needed:
             draft.put(copies.retired(retired[each.id], Retirement(each.latest_ns)))
+
+
+def _is_covered(view: View, spare: SpareCopy, lost: VolumeLocation) -> bool:
+    """Tell whether a newer entry was restored, and is at hand as another volume than the `lost` one."""
+    copy = view.get(VolumeLocation, spare.covered_by.partition(" ")[0])
+    if copy is None or copy.id == lost.id:
+        return False
+    return files_of(copy) == spare.covered_by and not is_out_of_reach(view, copy)
 
 
 def _stands_for(better: KnownCopy, other: KnownCopy) -> bool:
@@ -173,16 +185,30 @@ def _first_seen(
     """Describe a new entry. The managers have given a moment to all that they put there; the rest is the user's doing."""
     if known is None:
         lost = (each for each in current_copies(view, entry.name) if is_out_of_reach(view, each))
+        was = copies.get_or_new(view, node_id, entry.name)
+        is_rejected = was.gone_back and was.retirement is not None and entry.cause == UNSENT_CAUSE
         known = SpareCopy(
             location_id(node_id, entry.id),
             name=entry.name,
             node_id=node_id,
             entry_id=entry.id,
-            is_removed=not (entry.files_ns or entry.cause == UNSENT_CAUSE),
+            is_removed=is_rejected or not (entry.files_ns or entry.cause == UNSENT_CAUSE),
             pinned_for=next(map(files_of, lost), _UNKNOWN_FILES) if entry.is_pinned else "",
         )
     files_ns, removed_ns = (max(0, min(ns, now_ns or ns)) for ns in (entry.files_ns, entry.removed_ns))
     return replace(known, is_standby=False, files_ns=files_ns, removed_ns=removed_ns)
+
+
+def note_restored_entries(draft: Draft, node_id: str) -> None:
+    """Record what the pinned entries that have just become a node's volumes still stand for."""
+    for gone in draft.base.find(SpareCopy, BY_NODE, node_id):
+        copy = draft.get(VolumeLocation, location_id(node_id, gone.name))
+        if not gone.pinned_for or draft.get(SpareCopy, gone.id) is not None:
+            continue
+        if copy is not None and copy.restored_ns >= gone.removed_ns > 0:
+            for each in draft.find(SpareCopy, BY_VOLUME, gone.name):
+                if (each.files_ns or each.removed_ns) + limits.copy_moments_apart_ns < gone.files_ns:
+                    draft.put(replace(each, covered_by=files_of(copy)))
 
 
 def was_removed(copy: VolumeLocation, report: TrashReport | None) -> bool:

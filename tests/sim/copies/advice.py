@@ -11,7 +11,15 @@ from covey import errors
 from covey.derived.recovery_plan import RecoveryPlan
 from covey.wording.node_recovery import plan_text, switch_warnings
 from tests.sim.copies import commands
-from tests.sim.copies.texts import EMPTY, Hint, check_no_false_loss, check_text, hints_in, mentions
+from tests.sim.copies.texts import (
+    EMPTY,
+    Hint,
+    check_no_false_loss,
+    check_text,
+    hints_in,
+    mentions,
+    says_apart,
+)
 
 if TYPE_CHECKING:
     from tests.sim.copies.world import CopiesWorld
@@ -45,6 +53,9 @@ async def follow_advice(world: "CopiesWorld") -> None:
             break
         await world.calm()
     world.is_recovering = False
+    for name in recovery.taken_along:  # "Keep data" in the manual: a task takes all its volumes from one node
+        before[name] = []
+        world.rows.check_recovered(name, [])
     for name in troubled:
         world.rows.check_recovered(name, before[name])
         for text in (each for each in world.problems() if mentions(each, world.services_of(name)[:1])):
@@ -57,11 +68,13 @@ class _Recovery:
         self._taken_ns: dict[str, int] = {}  # by volume: the moment of the copy that was brought back
         self._tried = Counter[Hint]()
         self._read = set[str]()
+        self.taken_along = set[str]()  # the volumes that went back to an old copy, as the advice had said
 
     async def take_step(self) -> bool:
         """Take the best way, and tell whether there was any."""
         world = self._world
         texts, plans = [*world.shown(), *reversed(world.printed)], dict[str, RecoveryPlan]()
+        world.has_volumes_apart |= any(map(says_apart, texts))
         asked = [f"covey node recover {id}" for id in world.down_nodes()]
         asked += [e.command for text in texts for e in hints_in(text) if " recover " in e.command]
         for command in asked:  # it grows
@@ -145,6 +158,7 @@ class _Recovery:
             world.print(str(error))
         else:
             self._taken_ns |= self._moments(way.plan) if way.plan else {name: way.hint.at_ns}
+            self.taken_along |= {way.hint.also_takes} - {""}
 
     async def _run(self, name: str, command: str) -> None:
         """Run a command. If it is refused, stop the services or add `--force`, as the refusal says."""

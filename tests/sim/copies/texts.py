@@ -15,6 +15,7 @@ _ONE = (
 )
 _COMMAND = re.compile(f"{_ONE}(?: && {_ONE})*")
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?= UTC)")
+_ALSO_TAKES = re.compile(r"\), which also takes volume (\w+) back")
 _NO_BACKUP = re.compile(r"\bno (known |scheduled )?backup")
 EMPTY = "covey service start --empty"
 
@@ -25,6 +26,7 @@ class Hint(NamedTuple):
     command: str
     at_ns: int
     is_for_later: bool = False
+    also_takes: str = ""
 
 
 def hints_in(text: str) -> Iterator[Hint]:
@@ -34,11 +36,17 @@ def hints_in(text: str) -> Iterator[Hint]:
         at_s = datetime.fromisoformat(moments[-1]).replace(tzinfo=UTC).timestamp() if moments else 0
         start = match.end()
         at_ns = 0 if match.group().startswith(EMPTY) else int(at_s) * 10**9
-        yield Hint(match.group(), at_ns, text.startswith(") once it can be reached", start))
+        also = _ALSO_TAKES.match(text, start)
+        is_for_later = text.startswith(") once it can be reached", start)
+        yield Hint(match.group(), at_ns, is_for_later, also[1] if also else "")
 
 
 def names_a_copy(text: str) -> bool:
     return any(not each.command.startswith(EMPTY) for each in hints_in(text))
+
+
+def says_apart(text: str) -> bool:
+    return bool(re.search(r"\(but \w+ is on w\d+\)|has separate copies on nodes", text))
 
 
 def mentions(text: str, words: Sequence[str]) -> bool:

@@ -393,6 +393,21 @@ def test_a_pin_ends_once_a_newer_copy_of_the_same_files_is_pinned_and_can_be_rea
     assert {each.id for each in cluster.tables.all(SpareCopy) if each.pinned_for} == {newer.id, diverged.id}
 
 
+def test_a_restored_entry_still_stands_for_the_older_ones(cluster: TrashCluster) -> None:
+    cluster.set_standby(cluster.id, 0)
+    cluster.keep(4)
+    cluster.only("c", cluster.third)
+    cluster.set_standby(cluster.id, 10**9)
+    cluster.keep(12)
+    cluster.set_standby(cluster.id, 0)
+    cluster.keep(4)
+    cluster.turn("c", NodeState.DOWN)
+    assert cluster.nodes[cluster.third].trash.pop().is_pinned
+    cluster.volume(cluster.third, "data", used=True, restored_ns=cluster.now_ns())
+    cluster.keep(8)
+    assert not cluster.entry().is_pinned
+
+
 def test_a_copy_that_turns_up_on_an_old_disk_is_listed_last(cluster: TrashCluster) -> None:
     cluster.turn("c", NodeState.DOWN)
     cluster.keep(30)
