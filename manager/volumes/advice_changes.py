@@ -27,6 +27,7 @@ def _volumes(view: View, before: Object | None, after: Object | None) -> Iterabl
         case Node() as node if isinstance(before, Node) and before.status.state is not node.status.state:
             standbys = (each for each in all_standbys(view) if each.node_id == node.id)
             left = (each for each in view.find(VolumeLocation, BY_NODE, node.id) if each.superseded)
-            return [each.name for each in (*standbys, *left, *view.find(SpareCopy, BY_NODE, node.id))]
+            spares = (each.name for each in view.find(SpareCopy, BY_NODE, node.id))
+            return [*(each.name for each in (*standbys, *left)), *spares]
         case _:
             return ()
