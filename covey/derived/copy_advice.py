@@ -45,7 +45,7 @@ def way_back(copy: KnownCopy) -> str:
     if copy.obstacle:
         text += f" once it can be reached ({copy.obstacle})"
     if copy.also_takes:
-        text += f", which also takes volume {listed(copy.also_takes)} back to its copy there"
+        text += f", which also takes volume {listed(copy.also_takes)} from that node"
     return text
 
 

@@ -173,7 +173,7 @@ class KnownCopies:
             at_ns=copy.left_ns,
             before_ns=copy.meta.updated_at_ns,
             command=use,
-            also_takes=() if copy.retirement else self._companions(copy, current),
+            also_takes=() if copy.retirement else self._companions(copy.node_id, current),
             owner_id=next(owners, ""),
             is_doubtful=copy.borrowed
             or copy.gone_back
@@ -182,11 +182,11 @@ class KnownCopies:
             or not (copy.left_ns or copy.former_claims),  # it has turned up, as on an old disk
         )
 
-    def _companions(self, old: VolumeLocation, current: Sequence[VolumeLocation]) -> tuple[str, ...]:
-        """Name the other volumes that the slots of a volume would leave behind, if they went to an old copy of it."""
+    def _companions(self, node_id: str, current: Sequence[VolumeLocation]) -> tuple[str, ...]:
+        """Name the other volumes that the slots of a volume would leave behind, if they went to its copy on a node."""
         claimed = (self._by_slot[claim.service, claim.slot] for each in current for claim in each.claims)
-        others = (e for some in claimed for e in some if e.name != old.name and e.node_id != old.node_id)
-        return tuple(sorted({each.name for each in others}))
+        others = {each.name for some in claimed for each in some if each.node_id != node_id}
+        return tuple(sorted(others - {each.name for each in current}))
 
     def _standby(self, row: VolumeLocation) -> KnownCopy:
         assert row.standby is not None, "it is a standby"
@@ -209,9 +209,12 @@ class KnownCopies:
         there = [each for each in current if each.node_id == spare.node_id]
         command = self._while_stopped(f"covey trash restore {spare.entry_id}", there)
         # Tasks that wait for their data go to a restored copy by themselves.
-        if any(
-            e.node_id != spare.node_id and not (e.lost or self._node_obstacle(e.node_id)) for e in current
-        ):
+        used = [
+            e
+            for e in current
+            if e.node_id != spare.node_id and not (e.lost or self._node_obstacle(e.node_id))
+        ]
+        if used:
             command += f" && covey volume use {spare.name} --node {self._names.typed(spare.node_id)}"
         found, node = (
             self._on_node(spare.id, spare.name, CopyKind.TRASH, spare.node_id),
@@ -224,6 +227,7 @@ class KnownCopies:
             at_ns=spare.files_ns,
             before_ns=spare.removed_ns,
             command=command,
+            also_takes=self._companions(spare.node_id, used),
             owner_id=spare.source_id or spare.pinned_for.partition(" ")[0],
             is_removed=spare.is_removed,
             is_pinned=spare.is_permanent or bool(spare.pinned_for),

@@ -1025,6 +1025,8 @@ class VolumeLocation(Part, frozen=True):
     """The moment of an old copy's files: when its slots left it, or its node went down before that. 0: unknown."""
     gone_back: Annotated[bool, Option(since=8)] = False
     """Its files are older than those that it has had, as after the return of an old disk. A person has to choose."""
+    restored_to_ns: Annotated[int, Option(since=8)] = 0
+    """The moment of the backup or entry of the trash that was restored in its place, on the node `restored_on`."""
 
 
 class SpareCopy(Part, frozen=True):
@@ -1035,8 +1037,7 @@ class SpareCopy(Part, frozen=True):
 
     `source_id` is the copy whose standby it may become again. `pinned_for` names the files, lost or out of reach, of
     which it may be the best surviving copy (`covey.derived.known_copies.files_of`). `is_pinned`: its node has that mark.
-    `is_permanent`: it does not expire even without the mark. `covered_by` names the files that a user has restored from
-    a newer entry.
+    `is_permanent`: it does not expire even without the mark.
     """
 
     id: str = ""
@@ -1052,7 +1053,6 @@ class SpareCopy(Part, frozen=True):
     pinned_for: str = ""
     is_pinned: bool = False
     is_permanent: bool = False
-    covered_by: str = ""
 
 
 class SwitchRestore(Part, frozen=True):

@@ -1104,7 +1104,7 @@ class Retirement(_message.Message):
     def __init__(self, unsent_since_ns: _Optional[int] = ...) -> None: ...
 
 class VolumeLocation(_message.Message):
-    __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump", "unfinished_restore", "former_lineage", "copied_from", "standby", "retirement", "created_ns", "left_ns", "gone_back")
+    __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump", "unfinished_restore", "former_lineage", "copied_from", "standby", "retirement", "created_ns", "left_ns", "gone_back", "restored_to_ns")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1137,6 +1137,7 @@ class VolumeLocation(_message.Message):
     CREATED_NS_FIELD_NUMBER: _ClassVar[int]
     LEFT_NS_FIELD_NUMBER: _ClassVar[int]
     GONE_BACK_FIELD_NUMBER: _ClassVar[int]
+    RESTORED_TO_NS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -1169,10 +1170,11 @@ class VolumeLocation(_message.Message):
     created_ns: int
     left_ns: int
     gone_back: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ..., former_lineage: _Optional[str] = ..., copied_from: _Optional[str] = ..., standby: _Optional[_Union[Standby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., created_ns: _Optional[int] = ..., left_ns: _Optional[int] = ..., gone_back: _Optional[bool] = ...) -> None: ...
+    restored_to_ns: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ..., former_lineage: _Optional[str] = ..., copied_from: _Optional[str] = ..., standby: _Optional[_Union[Standby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., created_ns: _Optional[int] = ..., left_ns: _Optional[int] = ..., gone_back: _Optional[bool] = ..., restored_to_ns: _Optional[int] = ...) -> None: ...
 
 class SpareCopy(_message.Message):
-    __slots__ = ("id", "meta", "name", "node_id", "entry_id", "files_ns", "removed_ns", "is_standby", "is_removed", "source_id", "pinned_for", "is_pinned", "is_permanent", "covered_by")
+    __slots__ = ("id", "meta", "name", "node_id", "entry_id", "files_ns", "removed_ns", "is_standby", "is_removed", "source_id", "pinned_for", "is_pinned", "is_permanent")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1186,7 +1188,6 @@ class SpareCopy(_message.Message):
     PINNED_FOR_FIELD_NUMBER: _ClassVar[int]
     IS_PINNED_FIELD_NUMBER: _ClassVar[int]
     IS_PERMANENT_FIELD_NUMBER: _ClassVar[int]
-    COVERED_BY_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -1200,8 +1201,7 @@ class SpareCopy(_message.Message):
     pinned_for: str
     is_pinned: bool
     is_permanent: bool
-    covered_by: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., entry_id: _Optional[str] = ..., files_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., is_standby: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., source_id: _Optional[str] = ..., pinned_for: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ..., covered_by: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., entry_id: _Optional[str] = ..., files_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., is_standby: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., source_id: _Optional[str] = ..., pinned_for: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ...) -> None: ...
 
 class SwitchRestore(_message.Message):
     __slots__ = ("service", "place", "backups", "node_id", "force", "stop", "volumes", "attempts", "stopped", "has_ended", "error", "results", "notes", "warnings")

@@ -24,7 +24,7 @@ def copy_notes(copy: KnownCopy, owner: str | None) -> Iterator[str]:
     if copy.is_doubtful:
         yield "may lack writes"
     if copy.also_takes:
-        yield f"only together with the old copy of {', '.join(copy.also_takes)}"
+        yield f"only together with {', '.join(copy.also_takes)} on that node"
 
 
 def moment_text(copy: KnownCopy, now_ns: int) -> str:

@@ -141,12 +141,13 @@ class StandbyPlanner:
         node = draft.get(Node, rows[0].node_id)
         assert node is not None, "a node that is removed loses its standbys"
         at_ns = AT_ONCE if nodes.is_unfit(each, node.id) else _leaves_at_ns(rows)
-        if not nodes.obstacle(each, node) or (at_ns != AT_ONCE and _awaits_reboot(draft, node)):
+        is_excused = at_ns != AT_ONCE and _awaits_reboot(draft, node)  # an earlier obstacle keeps its time
+        if not nodes.obstacle(each, node):
             at_ns = 0
-        else:  # the clock of an earlier leader may have been ahead
+        elif not is_excused:  # the clock of an earlier leader may have been ahead
             at_ns = min(filter(None, (at_ns, now_ns + limits.standby_obstacle_ms * 10**6)))
         chosen, why_not = "", ""
-        if 0 < at_ns <= now_ns:
+        if 0 < at_ns <= now_ns and not is_excused:
             chosen, why_not = ("", fault) if fault else nodes.choose(each)
             chosen = chosen or ("" if fault else _node_of_former(draft, rows))
         for row in rows:

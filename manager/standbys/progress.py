@@ -31,6 +31,7 @@ class StandbyProgress:
     failures: int = 0
     error: str = ""
     error_since_ms: int = 0
+    lacks_snapshot: bool = False  # the source has not made the last one that it was asked for
     needs_restart: bool = False
     image_error: str = ""
     no_other_node: str = ""
@@ -48,6 +49,11 @@ class StandbyProgress:
         if self.equal_at_ns is not None:
             return self.equal_at_ns if snapshot_id == self.snapshot_id else 0
         return stored.equal_at_ns if 0 < stored.sent_ns <= stamp_ns else 0
+
+    def note_snapshot(self) -> None:
+        """The source has made a snapshot. If that had failed, its error is outdated, however long the copy takes."""
+        if self.lacks_snapshot:
+            self.error, self.failures, self.lacks_snapshot = "", 0, False
 
     def note_success(self, due_ms: int) -> None:
         """A pass is complete."""

@@ -362,7 +362,12 @@ def with_left_by(copy: VolumeLocation, service: str) -> VolumeLocation:
 
 def with_restored_on(copy: VolumeLocation, node_id: str) -> VolumeLocation:
     """A backup of the copy was restored on that node. Empty: no such backup counts any more."""
-    return replace(copy, restored_on=node_id)
+    return replace(copy, restored_on=node_id, restored_to_ns=copy.restored_to_ns if node_id else 0)
+
+
+def with_restored_to(copy: VolumeLocation, at_ns: int) -> VolumeLocation:
+    """Files of that moment were restored in place of a copy that is out of reach."""
+    return replace(copy, restored_to_ns=at_ns)
 
 
 def with_from_backup(copy: VolumeLocation, *, from_backup: bool) -> VolumeLocation:

@@ -111,21 +111,15 @@ def pin_survivors(draft: Draft, copy: VolumeLocation, *, is_final: bool = False)
     # A restore for one service goes on with the series, while another one may still wait for this copy.
     if any(e.id != copy.id and e.lineage == copy.lineage for e in current_copies(draft, copy.name)):
         known = [each for each in known if each.kind not in BACKUP_KINDS]
+    restored = draft.get(VolumeLocation, location_id(copy.restored_on, copy.name))
+    is_back = restored is not None and not is_out_of_reach(draft, restored)
+    better = [*known, KnownCopy(at_ns=copy.restored_to_ns if is_back else 0)]
     for each in known:
-        is_needed = not each.is_removed and not any(_stands_for(other, each) for other in known)
+        is_needed = not each.is_removed and not any(_stands_for(other, each) for other in better)
         if (spare := draft.get(SpareCopy, each.id)) is not None and spare.pinned_for in ("", files):
-            is_needed = is_needed and not _is_covered(draft, spare, copy)
             draft.put(replace(spare, pinned_for=files if is_needed else ""))
         elif each.id in retired and is_needed:
             draft.put(copies.retired(retired[each.id], Retirement(each.latest_ns)))
-
-
-def _is_covered(view: View, spare: SpareCopy, lost: VolumeLocation) -> bool:
-    """Tell whether a newer entry was restored, and is at hand as another volume than the `lost` one."""
-    copy = view.get(VolumeLocation, spare.covered_by.partition(" ")[0])
-    if copy is None or copy.id == lost.id:
-        return False
-    return files_of(copy) == spare.covered_by and not is_out_of_reach(view, copy)
 
 
 def _stands_for(better: KnownCopy, other: KnownCopy) -> bool:
@@ -200,15 +194,21 @@ def _first_seen(
 
 
 def note_restored_entries(draft: Draft, node_id: str) -> None:
-    """Record what the pinned entries that have just become a node's volumes still stand for."""
+    """Record the moments of the pinned entries that have just become a node's volumes."""
     for gone in draft.base.find(SpareCopy, BY_NODE, node_id):
-        copy = draft.get(VolumeLocation, location_id(node_id, gone.name))
-        if not gone.pinned_for or draft.get(SpareCopy, gone.id) is not None:
-            continue
-        if copy is not None and copy.restored_ns >= gone.removed_ns > 0:
-            for each in draft.find(SpareCopy, BY_VOLUME, gone.name):
-                if (each.files_ns or each.removed_ns) + limits.copy_moments_apart_ns < gone.files_ns:
-                    draft.put(replace(each, covered_by=files_of(copy)))
+        lost = draft.get(VolumeLocation, gone.pinned_for.partition(" ")[0])
+        if lost is not None and draft.get(SpareCopy, gone.id) is None:
+            copy = copies.get_or_new(draft, node_id, gone.name)
+            if copy.restored_ns >= gone.removed_ns > 0 and copy.id != lost.id:
+                draft.put(copies.with_restored_to(lost, gone.files_ns))
+
+
+def note_restored_backup(draft: Draft, copy: VolumeLocation, series_id: str, at_ns: int) -> None:
+    """Record the moment of a backup that a copy has got, on the copies of that data which are out of reach."""
+    series = draft.get(BackupSeries, series_id)
+    for each in current_copies(draft, copy.name) if can_store(draft) and copy.lineage else ():
+        if each.id != copy.id and each.lineage == copy.lineage and is_out_of_reach(draft, each):
+            draft.put(copies.with_restored_to(each, 0 if series is None or series.is_doubtful else at_ns))
 
 
 def was_removed(copy: VolumeLocation, report: TrashReport | None) -> bool:

@@ -5,7 +5,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
-from covey.errors import Corrupt, FailedPrecondition, ResourceExhausted, Unavailable
+from covey.errors import Corrupt, CoveyError, FailedPrecondition, ResourceExhausted, Unavailable
 from covey.model.names import listed
 from covey.model.objects import SpareCopy, VolumeLocation
 from covey.model.standbys import is_complete
@@ -121,8 +121,14 @@ async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Seq
         await remove_standbys(nodes, job.node_id, foreign)
         held = await read_standbys(nodes, job, durable=False)
     equal_at_ns = clock_ns()  # before the snapshot, so that no lag is understated
-    taken = await take_snapshot(nodes, job, pb.TakeSnapshot(standbys=held.standbys))
+    try:
+        taken = await take_snapshot(nodes, job, pb.TakeSnapshot(standbys=held.standbys))
+    except CoveyError:
+        for progress in job.progress.values():
+            progress.lacks_snapshot = True
+        raise
     for name, progress in job.progress.items():
+        progress.note_snapshot()
         progress.needs_restart = name in taken.needs_restart
     if taken.needs_restart:
         raise FailedPrecondition(f"all tasks that use volume {taken.needs_restart[0]} must restart once")

@@ -15,7 +15,7 @@ _ONE = (
 )
 _COMMAND = re.compile(f"{_ONE}(?: && {_ONE})*")
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?= UTC)")
-_ALSO_TAKES = re.compile(r"\), which also takes volume (\w+) back")
+_ALSO_TAKES = re.compile(r"\), which also takes volume (\w+) from")
 _NO_BACKUP = re.compile(r"\bno (known |scheduled )?backup")
 EMPTY = "covey service start --empty"
 

@@ -7,7 +7,7 @@ from covey import limits
 from covey.derived.known_copies import KnownCopies
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.backups import Backup, SeriesEntry, series_by_copy
-from covey.model.objects import BackupSeries
+from covey.model.objects import BackupSeries, SpareCopy
 from covey.model.states import NodeState
 from covey.parse.backup import backup_policy
 from manager.backups.known_series import naming_other_copies
@@ -72,6 +72,18 @@ def test_of_volumes_that_switch_together_one_gets_its_newer_backup_before_its_ta
     assert cluster.recover().steps[0] == step
     cluster.take(step)
     assert (cluster.where(db), cluster.where(worker)) == (["b"], ["b"])
+
+
+def test_the_standby_of_a_shared_volume_is_not_pinned_after_its_newer_backup_was_restored(
+    cluster: RenamingCluster,
+) -> None:
+    cluster.covered("db", mount("data"), saved=True)
+    cluster.covered("worker", mount("data"))
+    cluster.save()
+    cluster.lose()
+    cluster.carry_out()
+    cluster.run(3)
+    assert [each.pinned_for for each in cluster.tables.all(SpareCopy)] == [""]
 
 
 def test_the_files_of_a_running_database_never_outrank_its_standby_but_are_named(

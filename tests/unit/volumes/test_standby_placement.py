@@ -49,12 +49,38 @@ def test_the_time_begins_again_once_an_obstacle_has_ended(cluster: TrashCluster)
     assert (cluster.status().node_id, cluster.calls["whole"]) == (cluster.keeper, 1)
 
 
+def test_the_error_of_a_snapshot_is_not_shown_while_the_next_one_is_sent(cluster: TrashCluster) -> None:
+    source, shown = cluster.nodes["c"], []
+    source.is_full = True
+    cluster.add_row("large")
+    cluster.keep(12)
+    assert cluster.status().fault
+    source.is_full, commit = False, cluster.nodes[cluster.keeper]._commit_standbys
+    cluster.nodes[cluster.keeper]._commit_standbys = lambda request: (
+        shown.append(cluster.status().fault) or commit(request)
+    )
+    cluster.keep(40)
+    assert set(shown) == {""}
+
+
 def test_a_reboot_causes_no_new_copy(cluster: TrashCluster) -> None:
     cluster.set_node(cluster.keeper, NodeState.DOWN)
     node = cluster.tables.get(Node, cluster.keeper)
     cluster.write(lambda draft: draft.put(replace(node, reboot=NodeReboot())))
     cluster.keep(2 * OBSTACLE_S, step_s=120)
     assert cluster.status().node_id == cluster.keeper
+
+
+def test_the_reboot_of_another_node_does_not_restart_the_time_of_an_obstacle(cluster: TrashCluster) -> None:
+    def reboot(value: NodeReboot | None) -> None:
+        cluster.write(lambda draft: draft.put(replace(draft.get(Node, cluster.third), reboot=value)))
+        cluster.keep(OBSTACLE_S // 2, step_s=30)
+
+    cluster.set_node(cluster.keeper, availability=Availability.DRAIN)
+    cluster.keep(120, step_s=30)
+    reboot(NodeReboot())
+    reboot(None)
+    assert cluster.status().node_id == cluster.third
 
 
 @pytest.mark.parametrize("fault", ["down", "gone back"])
