@@ -208,7 +208,8 @@ def note_restored_backup(draft: Draft, copy: VolumeLocation, series_id: str, at_
     series = draft.get(BackupSeries, series_id)
     for each in current_copies(draft, copy.name) if can_store(draft) and copy.lineage else ():
         if each.id != copy.id and each.lineage == copy.lineage and is_out_of_reach(draft, each):
-            draft.put(copies.with_restored_to(each, 0 if series is None or series.is_doubtful else at_ns))
+            first_ns = min(each.restored_to_ns or at_ns, at_ns)  # a later backup may be of the restored files
+            draft.put(copies.with_restored_to(each, 0 if series is None or series.is_doubtful else first_ns))
 
 
 def was_removed(copy: VolumeLocation, report: TrashReport | None) -> bool:
