@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from covey.model.backups import moment_text
 from covey.model.missing_data import REPLACE_MEMBER
 from covey.model.names import listed
-from covey.model.objects import Node, Service, VolumeLocation
+from covey.model.objects import LostData, Node, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
@@ -61,7 +61,12 @@ def ways_among(copies: Sequence[KnownCopy]) -> str:
             each.is_pinned and not each.is_removed
         ):
             named.append(each)
-    return ", or ".join(map(way_back, named[:_WAYS_MAX]))
+    return ", or ".join(way_back(each) + _if_outranked(each, named) for each in named[:_WAYS_MAX])
+
+
+def _if_outranked(copy: KnownCopy, others: Sequence[KnownCopy]) -> str:
+    is_older = any(each.is_at_hand and each.outranks(copy) for each in others)
+    return " if you prefer that older copy, which may have writes of its own" if is_older else ""
 
 
 def survivors(known: KnownCopies, copy: VolumeLocation) -> list[KnownCopy]:
@@ -102,12 +107,13 @@ def restore_advice(view: StoredObjects, spec: ServiceSpec, copy: VolumeLocation)
 
 def newer_warnings(others: Iterable[KnownCopy], taken: str, at_ns: int) -> list[str]:
     """Name the copies that may be newer than the one that a recovery has `taken`, which is of the moment `at_ns`."""
+    others = list(others)
     return [
         f"volume {each.volume} has a copy that {'is' if each.at_ns else 'may be'} newer than {taken}"
         f"{', but may be inconsistent' if each.is_doubtful else ''}; to go on with that instead, first {way_back(each)}. "
         f"After the recovery, `covey volume inspect {each.volume}` has the command"
         for each in others
-        if each.latest_ns > at_ns and not each.is_removed
+        if each.latest_ns > at_ns and not (each.is_removed or _if_outranked(each, others))
     ]
 
 
@@ -127,6 +133,14 @@ def better_left(known: KnownCopies, name: str, node_id: str) -> str:
         [each for each in kept if not (each.is_removed or any(e.outranks(each) for e in left))]
     )
     return better and f"; {'but another copy may be newer' if left else 'to get it back'}: {better}"
+
+
+def newer_than_backup(known: KnownCopies, loss: LostData) -> str:
+    """Add to a text about the backup of lost data the copies on other nodes that are newer; empty if there are none."""
+    copies = (each for name in loss.volumes for each in known.of_volume(name))
+    there = (e for e in copies if e.kind in (CopyKind.OLD, CopyKind.TRASH) and e.node_id != loss.node_id)
+    ways = ways_among([each for each in there if each.outranks(KnownCopy(at_ns=loss.backup_at_ns))])
+    return ways and f", but another copy is newer: {ways}"
 
 
 def gone_back_words(known: KnownCopies, copy: VolumeLocation) -> tuple[str, str]:

@@ -207,7 +207,8 @@ class KnownCopies:
 
     def _spare(self, spare: SpareCopy, current: Sequence[VolumeLocation]) -> KnownCopy:
         there = [each for each in current if each.node_id == spare.node_id]
-        command = self._while_stopped(f"covey trash restore {spare.entry_id}", there)
+        entries = " ".join(each.entry_id for each in (spare, *self._entries_with(spare, current)))
+        command = self._while_stopped(f"covey trash restore {entries}", there)
         # Tasks that wait for their data go to a restored copy by themselves.
         used = [
             e
@@ -232,6 +233,15 @@ class KnownCopies:
             is_removed=spare.is_removed,
             is_pinned=spare.is_permanent or bool(spare.pinned_for),
         )
+
+    def _entries_with(self, spare: SpareCopy, current: Sequence[VolumeLocation]) -> Iterator[SpareCopy]:
+        """Yield the entries of the other volumes of its slots that are in that trash, and of the same moment."""
+        for name in self._companions(spare.node_id, current) if spare.files_ns else ():
+            for each in self._spares.get(name, ()):
+                is_alike = abs(each.files_ns - spare.files_ns) <= limits.copy_moments_apart_ns
+                if is_alike and each.node_id == spare.node_id and not each.is_removed:
+                    yield each
+                    break
 
     def _backup(self, name: str, series: BackupSeries, current: Sequence[VolumeLocation]) -> KnownCopy:
         lineages = series.source.lineage.split("+")

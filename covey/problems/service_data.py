@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from covey.derived.copy_advice import better_left
+from covey.derived.copy_advice import better_left, newer_than_backup
 from covey.derived.lost_data import open_losses, replace_command
 from covey.derived.split_volumes import MountingService, find_splits, may_split, split_words
 from covey.derived.stable_revision import current_revision, stable_revision
@@ -73,7 +73,7 @@ def left_backups(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemSeverity.WARNING,
                 f"{name}: started without its data",
                 f"{name}.{loss.slot} lacks the data that it had on node {loss.node_name}; its backup is from "
-                f"{age((facts.now_ns - loss.backup_at_ns) / 1e9)} ago",
+                f"{age((facts.now_ns - loss.backup_at_ns) / 1e9)} ago{newer_than_backup(facts.copies, loss)}",
                 f"{back}`{replace_command(facts.view, service, loss)}` restores it in place of the present data; to go "
                 f"on without it: `covey service update --accept-risk {name}`",
                 caused_by=facts.outage_of([loss.node_id]),

@@ -191,7 +191,8 @@ def _data_on_silent_node(ctx: ServiceContext, task: Task) -> MissingData | None:
     data = volumes.find(task)
     if data.nodes != {node.id} or data.restored_nodes:
         return None
-    return volumes.missing(next(copy for copy in data.copies[0] if copy.node_id == node.id))
+    there = (copy for copies in data.copies for copy in copies if copy.node_id == node.id)
+    return volumes.missing(min(there, key=lambda copy: bool(copy.restored_on)))  # one that is not back yet
 
 
 def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:

@@ -365,6 +365,11 @@ def with_restored_on(copy: VolumeLocation, node_id: str) -> VolumeLocation:
     return replace(copy, restored_on=node_id, restored_to_ns=copy.restored_to_ns if node_id else 0)
 
 
+def with_moment(copy: VolumeLocation, at_ns: int) -> VolumeLocation:
+    """A copy that no slot uses yet has got files of that moment."""
+    return replace(copy, left_ns=at_ns)
+
+
 def with_restored_to(copy: VolumeLocation, at_ns: int) -> VolumeLocation:
     """Files of that moment were restored in place of a copy that is out of reach."""
     return replace(copy, restored_to_ns=at_ns)

@@ -201,6 +201,8 @@ def note_restored_entries(draft: Draft, node_id: str) -> None:
             copy = copies.get_or_new(draft, node_id, gone.name)
             if copy.restored_ns >= gone.removed_ns > 0 and copy.id != lost.id:
                 draft.put(copies.with_restored_to(lost, gone.files_ns))
+                if not copy.claims:
+                    draft.put(copies.with_moment(copy, gone.files_ns))
 
 
 def note_restored_backup(draft: Draft, copy: VolumeLocation, series_id: str, at_ns: int) -> None:

@@ -178,8 +178,9 @@ class _Recovery:
 
 async def _run(world: "CopiesWorld", words: list[str], *, force: bool) -> None:
     match words[1:]:
-        case ["trash", "restore", id]:
-            await commands.restore_trash(world, id)
+        case ["trash", "restore", *ids]:
+            for id in ids:
+                await commands.restore_trash(world, id)
         case ["volume", "use", name, "--node", node]:
             await commands.use(world, name, node)
         case ["backup", "restore", *options, name]:

@@ -116,6 +116,8 @@ def _has_newer_standby(world: "CopiesWorld", node: str, name: str) -> bool:
     row, old = world.standby(node, name), world.images[node].volumes.get(name)
     if row is None or not row.standby.equal_at_ns or world.agent(row.node_id).is_lost:
         return False
+    if not any(world.file[each].standby_ns for each in world.services_of(name)):
+        return False  # it has just been turned off
     keeper = world.nodes[row.node_id]
     held = keeper.standbys.get(name)
     if held is None or held.source_node_id != node:

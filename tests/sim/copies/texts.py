@@ -9,7 +9,7 @@ from tests.sim.checkers import InvariantViolation
 from tests.sim.copies.storage import Copy
 
 _ONE = (
-    r"covey (?:trash restore [a-z0-9]+|volume use [a-z]+ --node w\d+|service recover [a-z]\w*"
+    r"covey (?:trash restore(?: [a-f0-9]{12})+|volume use [a-z]+ --node w\d+|service recover [a-z]\w*"
     r"|backup restore(?: --force| --node w\d+)* [a-z][\w.:]*\w|node recover (?:--replace \w+ )?w\d+"
     r"|service start --empty [a-z][\w.]*\w)"
 )

@@ -21,6 +21,7 @@ from manager.store.draft import Draft
 from manager.volumes.data_notes import left_notes
 from manager.volumes.inventory import write_inventory
 from manager.volumes.spares import update_pins
+from tests.support.planners.data_cluster import mount
 from tests.support.planners.problems import problems_of
 from tests.support.planners.standby_cluster import StandbyCluster
 
@@ -191,6 +192,26 @@ def test_the_removal_of_a_node_offers_no_copy_that_its_standby_supersedes(cluste
     text = " ".join(cluster.remove_node("c"))
     assert text.count("covey trash restore") == 1
     assert (cluster.entry().id in text, cluster.entry().is_pinned) == (False, False)
+
+
+def test_advice_restores_the_volumes_of_a_task_together_and_a_restored_one_keeps_its_moment(
+    cluster: TrashCluster,
+) -> None:
+    id = cluster.add("pair", "", mount("one"), mount("two"))
+    cluster.keep(12)
+    cluster.set_standby(id, 0)
+    cluster.keep(4)
+    cluster.turn("c", NodeState.DOWN)
+    one, two = sorted(cluster.tables.all(SpareCopy), key=lambda each: each.name)
+    assert f"(covey trash restore {one.entry_id} {two.entry_id})" in cluster.waiting(id)[0].status.err
+
+    trash = cluster.nodes[one.node_id].trash
+    trash.remove(next(each for each in trash if each.id == one.entry_id))
+    cluster.volume(one.node_id, "one", used=True, restored_ns=cluster.now_ns())
+    cluster.keep(8)
+    assert f"(covey trash restore {two.entry_id})" in cluster.waiting(id)[0].status.err
+    restored = KnownCopies(cluster.tables).of_volume("one")[1]
+    assert (restored.node_id, restored.at_ns, restored.is_doubtful) == (one.node_id, one.files_ns, False)
 
 
 def test_all_advice_names_a_copy_in_the_trash(cluster: TrashCluster) -> None:
