@@ -93,6 +93,16 @@ def last_backup_text(series: BackupSeries | None, now_ns: int) -> str:
     return f"{text} ({', '.join(notes)})" if notes else text
 
 
+def earlier_backup_notes(names: Iterable[str], all_series: Iterable[BackupSeries]) -> list[str]:
+    """Of these volumes, whose present data has no backup yet, name those whose earlier data has one."""
+    kept = (each for each in all_series if each.has_ended and each.good_id and not each.is_removed)
+    saved = {name for each in kept for name in (each.source.volume, *each.volumes)}
+    return [
+        f"only earlier data of volume {name} has a backup; see `covey volume inspect {name}`"
+        for name in sorted(saved.intersection(names))
+    ]
+
+
 def first_backup_notes(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
     """Say that a schedule which a change has set protects nothing until its first time."""
     if spec.backup is None or (before is not None and before.backup is not None):

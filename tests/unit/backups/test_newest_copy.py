@@ -10,6 +10,7 @@ from covey.model.backups import Backup, SeriesEntry, series_by_copy
 from covey.model.objects import BackupSeries, SpareCopy
 from covey.model.states import NodeState
 from covey.parse.backup import backup_policy
+from covey.wording.backups import earlier_backup_notes
 from manager.backups.known_series import naming_other_copies
 from manager.volumes import copies
 from manager.volumes.claims import release_outdated
@@ -169,6 +170,8 @@ def test_the_last_backup_of_a_copy_may_be_one_of_a_series_that_has_ended(cluster
     cluster.back_up(cluster.add("new", mount("data"), saved=False), "@daily")
     (found,) = series_by_copy(cluster.tables.all(BackupSeries), [cluster.location("c")]).values()
     assert (found.source.service, [each.good_id for each in cluster.series()]) == ("old", [""])
+    (note,) = earlier_backup_notes(["data", "other"], cluster.tables.all(BackupSeries))
+    assert note.endswith("`covey volume inspect data`")
 
 
 def test_the_newest_series_is_taken_when_both_names_have_one(cluster: RenamingCluster) -> None:

@@ -47,6 +47,7 @@ from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume
 from covey.wording import text
 from covey.wording import volumes as show
+from covey.wording.backups import earlier_backup_notes
 
 from .inspection import print_volumes, read_known_copies
 
@@ -216,6 +217,8 @@ def ls(
             echo(json_array(list(shown)))
         else:
             echo(show.table(shown, time.time_ns(), sizes=sizes, whole=no_trunc, backups=backups))
+            unsaved = (e.name for e in shown if saved_at.get(location_id(e.node_id, e.name)) == 0)
+            print_notes(earlier_backup_notes(unsaved, series))
             print_warnings([*found.doubts({each.name for each in shown}), *show.standby_warnings(shown)])
         _warn(found.answers)
 
