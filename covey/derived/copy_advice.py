@@ -34,7 +34,9 @@ def copy_name(copy: KnownCopy) -> str:
     elif copy.kind == CopyKind.TRASH:
         name = f"the copy of {moment} in the trash of node {copy.place}"
     else:
-        name = f"the copy of {moment} on node {copy.place}"
+        name = (
+            f"the {'possibly incomplete ' if copy.is_doubtful else ''}copy of {moment} on node {copy.place}"
+        )
     return f"{name}, whose data was removed or replaced" if copy.is_removed else name
 
 

@@ -179,7 +179,7 @@ class KnownCopies:
             or copy.gone_back
             or copy.lost
             or copy.unfinished_restore is not None
-            or not (copy.left_ns or copy.former_claims),  # it has turned up, as on an old disk
+            or not copy.left_ns,  # it was turned down, or has turned up, as on an old disk
         )
 
     def _companions(self, node_id: str, current: Sequence[VolumeLocation]) -> tuple[str, ...]:

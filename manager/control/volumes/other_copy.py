@@ -17,6 +17,7 @@ from random import Random
 from typing import NamedTuple
 
 from covey.derived.copy_state import INCOMPLETE, CopyState, copy_state
+from covey.derived.known_copies import is_out_of_reach
 from covey.derived.slot_key import is_global_place, slot_number
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
@@ -206,7 +207,9 @@ def _move_claims(
         leaving = [claim for claim in source.claims if _slot_name(claim) in slots or not stays]
         coming |= {_slot_name(claim): claim for claim in leaving}
         idle = idle_claims(draft, source, leaving)
-        draft.put(with_restored_on(vacate(draft, source, (*leaving, *idle), now_ns), ""))
+        # Files that the user turns down may have begun empty or old, so the present moment says nothing of them.
+        left = vacate(draft, source, (*leaving, *idle), now_ns if is_out_of_reach(draft, source) else 0)
+        draft.put(with_restored_on(left, ""))
     if target.gone_back and not target.superseded:  # the user goes on with the older files
         keep_survivors(draft, target)
     for claim in target.claims:

@@ -429,6 +429,13 @@ def test_a_restored_entry_still_stands_for_the_older_ones(cluster: TrashCluster)
     assert not cluster.entry().is_pinned
 
 
+def test_a_copy_that_the_user_has_turned_down_outranks_nothing(cluster: TrashCluster) -> None:
+    cluster.volume(cluster.third, "data", used=True)
+    cluster.use(cluster.third)
+    last = KnownCopies(cluster.tables).of_volume("data")[-1]
+    assert (last.id, last.at_ns, last.is_doubtful) == ("c.data", 0, True)
+
+
 def test_a_copy_that_turns_up_on_an_old_disk_is_listed_last(cluster: TrashCluster) -> None:
     cluster.turn("c", NodeState.DOWN)
     cluster.keep(30)
