@@ -29,29 +29,35 @@ class StandbyNodes:
 
     def obstacle(self, each: StandbySet, node: Node) -> str:
         """Say why a node should not keep the standby of a set; empty if it should."""
+        unfit = f"the copy does not fit on the disk of node {node_name(node)}"
+        return self._lasting_obstacle(each, node) or (unfit if self.is_unfit(each, node.id) else "")
+
+    def _lasting_obstacle(self, each: StandbySet, node: Node) -> str:
+        view = self._view
         return (
-            node_fault(self._view, node.id)
-            or standby_conflict(self._view, each, node.id)
+            node_fault(view, node.id)
+            or standby_conflict(view, each, node.id)
             or self._lack_of_room(each, node)
-            or (
-                f"the copy does not fit on the disk of node {node_name(node)}"
-                if self.is_unfit(each, node.id)
-                else ""
-            )
         )
 
     def is_unfit(self, each: StandbySet, node_id: str) -> bool:
         """Tell whether a copy of a set has recently not fitted on a node."""
         return any((source.id, node_id) in self._unfit for source in each.sources)
 
-    def choose(self, each: StandbySet) -> tuple[str, str]:
-        """Return the best node for a set, or else why there is none."""
+    def choose(self, each: StandbySet, *, or_unfit: bool = False) -> tuple[str, str]:
+        """Return the best node for a set, or else why there is none.
+
+        `or_unfit`: as a last resort, take one on which a copy did not fit. Only a pass shows that it has room again.
+        """
         view = self._view
         if each.split:
             return "", f"service {each.split} has its data on several nodes"
         others = sorted((node for node in view.all(Node) if node.id != each.source_node_id), key=node_name)
         obstacles = {node.id: self.obstacle(each, node) for node in others}
-        if not (feasible := [node for node in others if not obstacles[node.id]]):
+        feasible = [node for node in others if not obstacles[node.id]]
+        if or_unfit and not feasible:
+            feasible = [node for node in others if not self._lasting_obstacle(each, node)]
+        if not feasible:
             able_first = sorted(obstacles, key=lambda id: bool(node_fault(view, id)))
             reasons = "; ".join(obstacles[id] for id in able_first[:_OBSTACLES_SHOWN])
             return "", f"no other node can keep it: {reasons or 'add a node'}"

@@ -110,7 +110,7 @@ class StandbyPlanner:
         if not node_id:
             if not checks and all(row.standby and row.standby.fault for row in rows):
                 return False
-            node_id, fault = ("", fault) if fault else nodes.choose(each)
+            node_id, fault = ("", fault) if fault else nodes.choose(each, or_unfit=True)
         elif checks:
             own = [row for row in rows if row.node_id == node_id]
             node_id = self._next_node(draft, nodes, each, own, fault, now_ns)

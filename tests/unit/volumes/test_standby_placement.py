@@ -63,6 +63,17 @@ def test_the_error_of_a_snapshot_is_not_shown_while_the_next_one_is_sent(cluster
     assert set(shown) == {""}
 
 
+def test_a_node_on_which_a_copy_did_not_fit_is_tried_again_if_no_other_is_left(cluster: TrashCluster) -> None:
+    cluster.nodes[cluster.keeper].is_full = True
+    cluster.add_row("large")
+    cluster.keep(30)
+    cluster.nodes[cluster.keeper].is_full = False
+    cluster.turn(cluster.third, NodeState.DOWN)
+    cluster.remove_node(cluster.third)
+    cluster.keep(30)
+    assert rows_on(cluster, cluster.keeper) == {"first", "large"}
+
+
 def test_a_reboot_causes_no_new_copy(cluster: TrashCluster) -> None:
     cluster.set_node(cluster.keeper, NodeState.DOWN)
     node = cluster.tables.get(Node, cluster.keeper)
