@@ -100,6 +100,7 @@ async def put_back_old_disk(world: "CopiesWorld") -> bool:
     world.trace(f"! {node} gets an old disk, with {[*image.volumes]}")
     (agent := world.agent(node)).power_off()
     disk.put_back(world.images.pop(node))
+    world.rows.old_disk_ms |= dict.fromkeys(names, world.clock.now_ms)
     world.rows.on_old_disks |= {(node, name) for name in (*names, *disk.volumes)}
     world.rows.lost_ms = world.clock.now_ms
     for name in world.volumes_used:

@@ -41,6 +41,7 @@ class WriteChecker:
         self.released = set[int]()  # what the user has removed or replaced
         self.on_old_disks = set[tuple[str, str]]()  # nodes and volumes, until the user chooses a copy
         self.lacking: dict[str, str] = {}  # by volume: the start that has to be reported
+        self.old_disk_ms: dict[str, float] = {}  # by volume: when it got older files, until it goes on
         self.lost_ms = 0.0  # when the files of a disk were last destroyed
         self._written_ms = list[float]()  # by number
         self._counted = set[int]()  # all that were ever expected
@@ -80,7 +81,8 @@ class WriteChecker:
         """The user goes on with these files. That releases nothing: copies that have diverged are both kept."""
         self.expected[name] = rows
         self.lacking.pop(name, None)
-        self._resumed_ms[name].append((self.world.clock.now_ms, self.newest_ms(rows)))
+        from_ms = min(self.newest_ms(rows), self.old_disk_ms.pop(name, self.world.clock.now_ms))
+        self._resumed_ms[name].append((self.world.clock.now_ms, from_ms))
 
     # --- a, d: deletions ---
 
@@ -109,9 +111,13 @@ class WriteChecker:
         for each in removed:
             if new.origin and each.rows - new.rows - self.released:
                 raise InvariantViolation(f"(d) the backup of {new.origin} pushes out a newer one of {name}")
-            self.on_deleted(
-                Copy(self.world.destination.volume_of(name), "backup", "", each.rows), "retention"
-            )
+            volume = self.world.destination.volume_of(name)
+            own = each.rows.difference(*(other.rows for other in self.copies(volume)))
+            if self.newest_ms(own) <= self.newest_ms(each.rows - own) + MARGIN_MS:
+                self.released |= (
+                    own  # it was too close to the standby to outrank it, and backups expire as ever
+                )
+            self.on_deleted(Copy(volume, "backup", "", each.rows), "retention")
 
     # --- b: the end of a recovery ---
 
