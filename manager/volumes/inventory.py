@@ -137,7 +137,7 @@ def _note_end(draft: Draft, copy: VolumeLocation, trash: TrashReport | None) -> 
         spares.keep_survivors(draft, copy)
     elif spares.was_removed(copy, trash):
         spares.note_removed(draft, copy)
-    elif has_standby(draft, copy):
+    elif has_standby(draft, copy) or any(e.source_id == copy.id for e in spares.former_standbys(draft)):
         return True
     else:
         spares.keep_survivors(draft, copy)

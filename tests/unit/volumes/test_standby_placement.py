@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.errors import FailedPrecondition
+from covey.errors import FailedPrecondition, Unavailable
 from covey.model.objects import Node, NodeReboot
 from covey.model.states import Availability, NodeState
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -72,6 +72,18 @@ def test_a_node_on_which_a_copy_did_not_fit_is_tried_again_if_no_other_is_left(c
     cluster.remove_node(cluster.third)
     cluster.keep(30)
     assert rows_on(cluster, cluster.keeper) == {"first", "large"}
+
+
+def test_a_disk_without_the_volume_is_noticed_while_the_standby_changes_its_node(
+    cluster: TrashCluster,
+) -> None:
+    cluster.errors["whole"] = Unavailable("too slow")
+    cluster.set_node(cluster.keeper, NodeState.DOWN)
+    cluster.keep(2 * OBSTACLE_S, step_s=120)
+    del cluster.nodes["c"].volumes["data"]
+    cluster.remove_volume("c", "data")
+    cluster.keep(4)
+    assert cluster.problem("volume-gone-back")
 
 
 def test_a_reboot_causes_no_new_copy(cluster: TrashCluster) -> None:
