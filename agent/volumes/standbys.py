@@ -451,16 +451,13 @@ class Standbys:
         return self._no_room(total, free - needed) if free - needed < self._forecast.reserve(total) else None
 
     def _no_room(self, total: int, free: int) -> ResourceExhausted:
-        is_low = free < (reserve := fixed_reserve(total))
-        state = (
-            f"has less than {data_size(reserve)} free"
-            if is_low
-            else "is being filled fast, and has little room"
-        )
-        return ResourceExhausted(
-            f"the disk of {self._volumes.directory} {state}, which snapshots leave to tasks; free some space, or "
-            "enlarge it"
-        )
+        disk, remedy = f"the disk of {self._volumes.directory}", "free some space, or enlarge it"
+        if free < (reserve := fixed_reserve(total)):
+            state = f"has less than {data_size(reserve)} free, which snapshots leave to tasks"
+        else:
+            state = "was being filled fast, so snapshots gave way"
+            remedy = f"a whole copy follows by itself. If this happens often, {remedy}"
+        return ResourceExhausted(f"{disk} {state}; {remedy}")
 
     async def _require_room(self) -> None:
         with _disk_errors():

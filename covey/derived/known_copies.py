@@ -207,7 +207,7 @@ class KnownCopies:
 
     def _spare(self, spare: SpareCopy, current: Sequence[VolumeLocation]) -> KnownCopy:
         there = [each for each in current if each.node_id == spare.node_id]
-        entries = " ".join(each.entry_id for each in (spare, *self._entries_with(spare, current)))
+        entries = " ".join(sorted(e.entry_id for e in (spare, *self._entries_with(spare, current))))
         command = self._while_stopped(f"covey trash restore {entries}", there)
         # Tasks that wait for their data go to a restored copy by themselves.
         used = [

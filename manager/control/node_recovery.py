@@ -468,11 +468,14 @@ class _Planner:
 
     def _other_copies(self, slot: LostSlot, names: Sequence[str]) -> str:
         """Say how to bring back each of these volumes by hand; empty if none has another copy."""
-        ways = {name: ways_among(others_of(self._known, slot.loss.node_id, name)) for name in names}
+        ways = dict[str, list[str]]()  # one command may bring back several
+        for name in names:
+            ways.setdefault(ways_among(others_of(self._known, slot.loss.node_id, name)), []).append(name)
         texts = (
-            f"for volume {name}, {way}" if way else f"volume {name} has no copy" for name, way in ways.items()
+            f"for volume {listed(some)}, {way}" if way else f"volume {listed(some)} has no copy"
+            for way, some in ways.items()
         )
-        return "; ".join(texts) if any(ways.values()) else ""
+        return "; ".join(texts) if any(ways) else ""
 
     def _is_idle(self, slot: LostSlot) -> bool:
         is_idle = slot.spec.mode.kind.job or not slot.spec.mode.replicas

@@ -254,6 +254,7 @@ async def give_up_entry(world: "CopiesWorld") -> bool:
         for entry in (each for each in disk.trash if each.id in offered):
             world.trace(f"$ trash rm {entry.id}")
             disk.trash.remove(entry)
+            world.rows.released |= entry.rows - world.rows.expected[entry.name]
             disk.on_trash()
             world.seen["deleted entry"] += 1
             return True

@@ -203,7 +203,9 @@ def test_advice_restores_the_volumes_of_a_task_together_and_a_restored_one_keeps
     cluster.keep(4)
     cluster.turn("c", NodeState.DOWN)
     one, two = sorted(cluster.tables.all(SpareCopy), key=lambda each: each.name)
-    assert f"(covey trash restore {one.entry_id} {two.entry_id})" in cluster.waiting(id)[0].status.err
+    command = f"(covey trash restore {' '.join(sorted((one.entry_id, two.entry_id)))})"
+    assert command in cluster.waiting(id)[0].status.err
+    assert " ".join(each.skipped for each in cluster.recovery().steps).count(command) == 1
 
     trash = cluster.nodes[one.node_id].trash
     trash.remove(next(each for each in trash if each.id == one.entry_id))
