@@ -164,16 +164,16 @@ class KnownCopies:
         left = {(each.service, each.slot) for each in copy.former_claims}
         owners = (each.id for each in current if any((e.service, e.slot) in left for e in each.claims))
         if copy.retirement is not None:
-            found, use = (
-                replace(found, obstacle=found.obstacle or UNDER_WAY),
-                "covey trash ls",
-            )
+            found, use = replace(found, obstacle=found.obstacle or UNDER_WAY), "covey trash ls"
+        elif joining := self._joining(copy.node_id, current):
+            use = joining
+        else:
+            found = replace(found, also_takes=self._companions(copy.node_id, current))
         return replace(
             found,
             at_ns=copy.left_ns,
             before_ns=copy.meta.updated_at_ns,
             command=use,
-            also_takes=() if copy.retirement else self._companions(copy.node_id, current),
             owner_id=next(owners, ""),
             is_doubtful=copy.borrowed
             or copy.gone_back
@@ -187,6 +187,18 @@ class KnownCopies:
         claimed = (self._by_slot[claim.service, claim.slot] for each in current for claim in each.claims)
         others = {each.name for some in claimed for each in some if each.node_id != node_id}
         return tuple(sorted(others - {each.name for each in current}))
+
+    def _joining(self, node_id: str, current: Sequence[VolumeLocation]) -> str:
+        """Return what copies a lost volume from a node to its slots' other volumes, if those are back."""
+        if len(current) != 1 or not is_out_of_reach(self.view, lost := current[0]):
+            return ""
+        claimed = (each for claim in lost.claims for each in self._by_slot[claim.service, claim.slot])
+        others = [each for each in claimed if each.name != lost.name]
+        nodes = {e.restored_on if is_out_of_reach(self.view, e) else e.node_id for e in others}
+        if len(nodes) != 1 or (to := nodes.pop()) in ("", node_id) or self._node_obstacle(to):
+            return ""
+        source, target = self._names.typed(node_id), self._names.typed(to)
+        return f"covey volume backup --node {source} {lost.name} | covey volume restore --node {target} {lost.name}"
 
     def _standby(self, row: VolumeLocation) -> KnownCopy:
         assert row.standby is not None, "it is a standby"
@@ -215,7 +227,9 @@ class KnownCopies:
             for e in current
             if e.node_id != spare.node_id and not (e.lost or self._node_obstacle(e.node_id))
         ]
-        if used:
+        if joining := self._joining(spare.node_id, current):
+            command = f"covey trash restore {spare.entry_id} && {joining}"
+        elif used:
             command += f" && covey volume use {spare.name} --node {self._names.typed(spare.node_id)}"
         found, node = (
             self._on_node(spare.id, spare.name, CopyKind.TRASH, spare.node_id),

@@ -181,6 +181,8 @@ async def _run(world: "CopiesWorld", words: list[str], *, force: bool) -> None:
         case ["trash", "restore", *ids]:
             for id in ids:
                 await commands.restore_trash(world, id)
+        case ["volume", "backup", "--node", source, name, *_, target, _]:
+            await commands.copy_volume(world, name, source, target)
         case ["volume", "use", name, "--node", node]:
             await commands.use(world, name, node)
         case ["backup", "restore", *options, name]:

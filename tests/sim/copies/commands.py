@@ -192,6 +192,14 @@ async def restore_trash(world: "CopiesWorld", id: str) -> None:
     await world.until(lambda: world.agent(node).listed_ms + 300 < world.clock.now_ms)
 
 
+async def copy_volume(world: "CopiesWorld", name: str, source: str, target: str) -> None:
+    """Do what `covey volume backup | covey volume restore` does."""
+    if not world.is_up(source) or name not in world.nodes[source].volumes:
+        raise errors.Unavailable(f"node {source} does not send volume {name}")
+    _write_files(world, target, name, world.nodes[source].volumes[name].rows, "restore")
+    await world.until(lambda: world.agent(target).listed_ms + 300 < world.clock.now_ms)
+
+
 async def use(world: "CopiesWorld", name: str, node: str) -> None:
     """Do what `covey volume use` does."""
     if not world.is_up(node):

@@ -11,6 +11,7 @@ from tests.sim.copies.storage import Copy
 _ONE = (
     r"covey (?:trash restore(?: [a-f0-9]{12})+|volume use [a-z]+ --node w\d+|service recover [a-z]\w*"
     r"|backup restore(?: --force| --node w\d+)* [a-z][\w.:]*\w|node recover (?:--replace \w+ )?w\d+"
+    r"|volume backup --node w\d+ [a-z]+ \| covey volume restore --node w\d+ [a-z]+"
     r"|service start --empty [a-z][\w.]*\w)"
 )
 _COMMAND = re.compile(f"{_ONE}(?: && {_ONE})*")

@@ -75,6 +75,20 @@ def test_of_volumes_that_switch_together_one_gets_its_newer_backup_before_its_ta
     assert (cluster.where(db), cluster.where(worker)) == (["b"], ["b"])
 
 
+def test_an_old_copy_is_advised_to_join_the_volumes_that_have_switched(cluster: RenamingCluster) -> None:
+    cluster.covered("web", mount("data"))
+    work = cluster.add("work", mount("data"), mount("scratch"), saved=False)
+    cluster.lose()
+    cluster.volume("a", "scratch", used=True)
+    cluster.switch(cluster.recover().switches[0].move)
+    cluster.run(3)
+    command = "(covey volume backup --node a scratch | covey volume restore --node b scratch)"
+    assert command in cluster.waiting(work)[0].status.err
+    cluster.volume("b", "scratch", used=True, restored_ns=1)
+    cluster.run(3)
+    assert cluster.where(work) == ["b"]
+
+
 def test_the_standby_of_a_shared_volume_is_not_pinned_after_its_newer_backup_was_restored(
     cluster: RenamingCluster,
 ) -> None:
