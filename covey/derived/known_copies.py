@@ -188,17 +188,24 @@ class KnownCopies:
         others = {each.name for some in claimed for each in some if each.node_id != node_id}
         return tuple(sorted(others - {each.name for each in current}))
 
-    def _joining(self, node_id: str, current: Sequence[VolumeLocation]) -> str:
-        """Return what copies a lost volume from a node to its slots' other volumes, if those are back."""
-        if len(current) != 1 or not is_out_of_reach(self.view, lost := current[0]):
+    def _joining(self, node_id: str, current: Sequence[VolumeLocation], first: str = "") -> str:
+        """Return what copies a volume from a node to its slots' other volumes, after the command `first`.
+
+        Empty if those are lost too, or if the slots can go back to that node with all their volumes.
+        """
+        if len(current) != 1:
             return ""
-        claimed = (each for claim in lost.claims for each in self._by_slot[claim.service, claim.slot])
-        others = [each for each in claimed if each.name != lost.name]
+        (copy,) = current
+        claimed = (each for claim in copy.claims for each in self._by_slot[claim.service, claim.slot])
+        others, is_lost = [e for e in claimed if e.name != copy.name], is_out_of_reach(self.view, copy)
+        if not is_lost and all(self.view.get(VolumeLocation, location_id(node_id, e.name)) for e in others):
+            return ""
         nodes = {e.restored_on if is_out_of_reach(self.view, e) else e.node_id for e in others}
         if len(nodes) != 1 or (to := nodes.pop()) in ("", node_id) or self._node_obstacle(to):
             return ""
-        source, target = self._names.typed(node_id), self._names.typed(to)
-        return f"covey volume backup --node {source} {lost.name} | covey volume restore --node {target} {lost.name}"
+        send = f"covey volume backup --node {self._names.typed(node_id)} {copy.name}"
+        command = f"{first}{send} | covey volume restore --node {self._names.typed(to)} {copy.name}"
+        return self._while_stopped(command, [copy] if copy.node_id == to else [])
 
     def _standby(self, row: VolumeLocation) -> KnownCopy:
         assert row.standby is not None, "it is a standby"
@@ -227,8 +234,9 @@ class KnownCopies:
             for e in current
             if e.node_id != spare.node_id and not (e.lost or self._node_obstacle(e.node_id))
         ]
-        if joining := self._joining(spare.node_id, current):
-            command = f"covey trash restore {spare.entry_id} && {joining}"
+        alone = f"covey trash restore {spare.entry_id} && "
+        if entries == spare.entry_id and (joining := self._joining(spare.node_id, current, alone)):
+            command, used = joining, []
         elif used:
             command += f" && covey volume use {spare.name} --node {self._names.typed(spare.node_id)}"
         found, node = (

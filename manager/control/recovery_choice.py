@@ -91,7 +91,8 @@ def others_of(known: KnownCopies, node_id: str, name: str) -> list[KnownCopy]:
         """The slot may have gone on with other files, whose copies are later, but lack the lost data."""
         if each.kind in BACKUP_KINDS:
             return each.owner_id in current
-        return not each.is_pinned and any(each.latest_ns > begun_ns for begun_ns in current.values())
+        is_kept = each.is_pinned and not each.is_removed
+        return not is_kept and any(each.latest_ns > begun_ns for begun_ns in current.values())
 
     return [each for each in listed if each.id not in current and not is_of_successor(each)]
 

@@ -194,15 +194,19 @@ def _first_seen(
 
 
 def note_restored_entries(draft: Draft, node_id: str) -> None:
-    """Record the moments of the pinned entries that have just become a node's volumes."""
-    for gone in draft.base.find(SpareCopy, BY_NODE, node_id):
+    """Record the moments of the pinned entries that have just become a node's volumes, and what they have replaced."""
+    for gone in (each for each in draft.base.find(SpareCopy, BY_NODE, node_id) if each.pinned_for):
+        copy = copies.get_or_new(draft, node_id, gone.name)
+        if draft.get(SpareCopy, gone.id) is not None or not copy.restored_ns >= gone.removed_ns > 0:
+            continue
         lost = draft.get(VolumeLocation, gone.pinned_for.partition(" ")[0])
-        if lost is not None and draft.get(SpareCopy, gone.id) is None:
-            copy = copies.get_or_new(draft, node_id, gone.name)
-            if copy.restored_ns >= gone.removed_ns > 0 and copy.id != lost.id:
-                draft.put(copies.with_restored_to(lost, gone.files_ns))
-                if not copy.claims:
-                    draft.put(copies.with_moment(copy, gone.files_ns))
+        if lost is not None and lost.id != copy.id:
+            draft.put(copies.with_restored_to(lost, gone.files_ns))
+        if not copy.claims:
+            draft.put(copies.with_moment(copy, gone.files_ns))
+        elif copy.lineage and files_of(draft.base.get(VolumeLocation, copy.id) or copy) != gone.pinned_for:
+            note_replaced(draft, copy.lineage)  # its slots had gone on with other data
+            draft.put(copies.with_lineage(copy, ""))
 
 
 def note_restored_backup(draft: Draft, copy: VolumeLocation, series_id: str, at_ns: int) -> None:

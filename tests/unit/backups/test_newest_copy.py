@@ -87,6 +87,8 @@ def test_an_old_copy_is_advised_to_join_the_volumes_that_have_switched(cluster: 
     cluster.volume("b", "scratch", used=True, restored_ns=1)
     cluster.run(3)
     assert cluster.where(work) == ["b"]
+    (old,) = (each for each in KnownCopies(cluster.tables).of_volume("scratch") if each.node_id == "a")
+    assert old.command == f"covey service stop work && {command[1:-1]} && covey service start work"
 
 
 def test_the_standby_of_a_shared_volume_is_not_pinned_after_its_newer_backup_was_restored(

@@ -416,6 +416,20 @@ def test_a_pin_ends_once_a_newer_copy_of_the_same_files_is_pinned_and_can_be_rea
     assert {each.id for each in cluster.tables.all(SpareCopy) if each.pinned_for} == {newer.id, diverged.id}
 
 
+def test_a_pinned_entry_that_replaces_other_data_ends_the_lineage_of_that(cluster: TrashCluster) -> None:
+    cluster.turn("c", NodeState.DOWN)
+    cluster.only(cluster.keeper)
+    cluster.write(lambda draft: start_empty(draft, cluster.id, None))
+    cluster.keep(8)
+    cluster.write(lambda draft: draft.put(replace(cluster.location(cluster.keeper), lineage="empty")))
+    assert cluster.nodes[cluster.keeper].trash.pop().is_pinned
+    cluster.disks[cluster.keeper]["data"] = replace(
+        cluster.disks[cluster.keeper]["data"], restored_ns=cluster.now_ns()
+    )
+    cluster.keep(2)
+    assert cluster.location(cluster.keeper).lineage == ""
+
+
 def test_a_restored_entry_still_stands_for_the_older_ones(cluster: TrashCluster) -> None:
     cluster.set_standby(cluster.id, 0)
     cluster.keep(4)
