@@ -186,7 +186,9 @@ async def restore_trash(world: "CopiesWorld", id: str) -> None:
     if entry.created_ns and entry.name not in disk.volumes and world.is_up(node):
         disk.created_ns[entry.name] = entry.created_ns
     _write_files(world, node, entry.name, entry.rows, "trash-restore")
-    disk.trash.remove(entry)
+    await sleep(world.clock, 300)  # an agent reports the entry until the restore has ended
+    if entry in disk.trash:
+        disk.trash.remove(entry)
     disk.on_trash()
     world.seen["restored entry"] += 1
     await world.until(lambda: world.agent(node).listed_ms + 300 < world.clock.now_ms)
