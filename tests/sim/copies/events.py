@@ -99,6 +99,8 @@ async def put_back_old_disk(world: "CopiesWorld") -> bool:
         return False
     world.trace(f"! {node} gets an old disk, with {[*image.volumes]}")
     (agent := world.agent(node)).power_off()
+    ids = {each.id for each in disk.trash}
+    world.rows.returned_pins |= {each.id for each in image.trash if each.is_pinned} - ids
     disk.put_back(world.images.pop(node))
     world.rows.old_disk_ms |= dict.fromkeys(names, world.clock.now_ms)
     world.rows.on_old_disks |= {(node, name) for name in (*names, *disk.volumes)}
@@ -117,8 +119,9 @@ def _has_newer_standby(world: "CopiesWorld", node: str, name: str) -> bool:
     row, old = world.standby(node, name), world.images[node].volumes.get(name)
     if row is None or not row.standby.equal_at_ns or world.agent(row.node_id).is_lost:
         return False
-    if not any(world.file[each].standby_ns for each in world.services_of(name)):
-        return False  # it has just been turned off
+    present = (each for each in world.services_of(name) if world.tables.find(Service, BY_NAME, each))
+    if not any(world.file[each].standby_ns for each in present):
+        return False  # it has just been turned off, or its service removed
     keeper = world.nodes[row.node_id]
     held = keeper.standbys.get(name)
     if held is None or held.source_node_id != node:

@@ -42,6 +42,7 @@ class WriteChecker:
         self.on_old_disks = set[tuple[str, str]]()  # nodes and volumes, until the user chooses a copy
         self.lacking: dict[str, str] = {}  # by volume: the start that has to be reported
         self.old_disk_ms: dict[str, float] = {}  # by volume: when it got older files, until it goes on
+        self.returned_pins = set[str]()  # "Pins" in the manual: those that an old disk has brought back
         self.lost_ms = 0.0  # when the files of a disk were last destroyed
         self._written_ms = list[float]()  # by number
         self._counted = set[int]()  # all that were ever expected
@@ -165,7 +166,9 @@ class WriteChecker:
                 at_ms = (each.files_ns or each.removed_ns) / 1e6 - EPOCH_MS
                 resumed = self._resumed_ms[each.name]
                 may_differ = any(when_ms > at_ms > from_ms - 2 * MARGIN_MS for when_ms, from_ms in resumed)
-                if not may_differ and each.rows <= self.world.served_rows(each.name):
+                if not (may_differ or each.id in self.returned_pins) and each.rows <= self.world.served_rows(
+                    each.name
+                ):
                     yield f"(d) entry {each.id} on {agent.name} stays pinned, although the data is back"
 
     # --- what only the profile "standbys" checks ---
