@@ -160,7 +160,7 @@ def test_lines_show_only_fields_that_name_something(caplog) -> None:
     ids = {
         each for each in shown if each.endswith(("service_id", "task_id", "node_id", "network_id", "file_id"))
     }
-    assert shown - ids == names | {"allow_from", "trusted_proxies", "dns_secret", "stack"}
+    assert shown - ids == names | {"allow_from", "trusted_proxies", "dns_secret", "stack", "switch_id"}
 
 
 def test_viewers_leave_streams_to_others(tmp_path, monkeypatch) -> None:
