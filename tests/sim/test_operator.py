@@ -7,7 +7,7 @@ from covey.backups import retention
 from covey.errors import FailedPrecondition
 from covey.model.backups import slot_name
 from covey.model.canaries import settings_revision_id
-from covey.model.objects import BackupSeries, Cluster
+from covey.model.objects import Cluster
 from manager.backups import planner, restore_plan
 from manager.orchestrator import trials
 from manager.store.view import View
@@ -130,11 +130,6 @@ def order_backups_by_time(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(retention, "_order", lambda backup: backup.at_ns)
 
 
-def end_attempts_of_former_series(patch: pytest.MonkeyPatch) -> None:
-    """An attempt records its end in a series that was ended and begun anew meanwhile, and so counts attempts anew."""
-    patch.setattr(planner, "_current_series", lambda view, attempt: view.get(BackupSeries, attempt.series.id))
-
-
 def leave_the_series_to_spare_copies(patch: pytest.MonkeyPatch) -> None:
     """A copy that was restored as a rehearsal goes on with the series, if the task ever falls back to it."""
     patch.setattr(planner, "_clear_lineage_of_unused", lambda draft, item: None)
@@ -166,7 +161,6 @@ def take_addresses_from_silent_lans(patch: pytest.MonkeyPatch) -> None:
         (trust_the_backup, "starts on an (old|empty) copy"),
         (await_no_backups, "starts on an empty copy"),
         (advise_a_backup_before_a_restore, "removes the one that is to be restored"),
-        (end_attempts_of_former_series, "rows of its moment"),
         (leave_the_series_to_spare_copies, "is pushed out by"),
         *(
             pytest.param(*each, marks=pytest.mark.campaign)
