@@ -52,7 +52,8 @@ async def test_writes_that_were_replayed_from_the_log_reach_the_standby(
             write_synced(data_of(a) / name, b"acknowledged".ljust(4096))
         cut, written = take_image(disk, "cut.img"), files_in(data_of(a))
         run("umount", volumes_of(a))
-        run("mount", "-o", "loop,ro,rescue=nologreplay", cut, volumes_of(a))
+        # Another file: `mount` would reuse the read-only loop device, which is detached late.
+        run("mount", "-o", "loop,ro,rescue=nologreplay", take_image(cut, "look.img"), volumes_of(a))
         assert files_in(data_of(a)) == before, "only the log has the writes"
         run("umount", volumes_of(a))
         run("mount", "-o", options, cut, volumes_of(a))
