@@ -67,7 +67,7 @@ def ways_among(copies: Sequence[KnownCopy]) -> str:
 
 
 def _if_outranked(copy: KnownCopy, others: Sequence[KnownCopy]) -> str:
-    is_older = any(each.is_at_hand and each.outranks(copy) for each in others)
+    is_older = any(each.stands_for(copy) for each in others)
     return " if you prefer that older copy, which may have writes of its own" if is_older else ""
 
 
@@ -115,7 +115,7 @@ def newer_warnings(others: Iterable[KnownCopy], taken: str, at_ns: int) -> list[
         f"{', but may be inconsistent' if each.is_doubtful else ''}; to go on with that instead, first {way_back(each)}. "
         f"After the recovery, `covey volume inspect {each.volume}` has the command"
         for each in others
-        if each.latest_ns > at_ns and not (each.is_removed or _if_outranked(each, others))
+        if each.latest_ns > at_ns and not (each.is_removed or any(e.stands_for(each) for e in others))
     ]
 
 

@@ -83,10 +83,19 @@ class KnownCopy(Struct, frozen=True):
             return False
         return self.is_live or self.at_ns > other.latest_ns + limits.copy_moments_apart_ns
 
+    def stands_for(self, other: "KnownCopy") -> bool:
+        """Tell whether it is certainly newer, and can be had."""
+        return self.is_at_hand and self.outranks(other)
+
 
 def files_of(copy: VolumeLocation) -> str:
     """Return a text that changes when the files of a copy are replaced or given up. It begins with the copy's id."""
     return f"{copy.id} {copy.created_ns} {copy.restored_ns} {copy.emptied_ns} {copy.gone_back:d}"
+
+
+def pinned_copy_id(spare: SpareCopy) -> str:
+    """Return the id of the copy whose `files_of` an entry is pinned for; empty if it is not pinned."""
+    return spare.pinned_for.partition(" ")[0]
 
 
 def down_at_ns(node: Node | None) -> int:
@@ -251,7 +260,7 @@ class KnownCopies:
             before_ns=spare.removed_ns,
             command=command,
             also_takes=self._companions(spare.node_id, used),
-            owner_id=spare.source_id or spare.pinned_for.partition(" ")[0],
+            owner_id=spare.source_id or pinned_copy_id(spare),
             is_removed=spare.is_removed,
             is_pinned=spare.is_permanent or bool(spare.pinned_for),
         )

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from covey.derived.known_copies import CopyKind, KnownCopy
+from covey.model import backups
 
 from . import text
 
@@ -32,12 +33,8 @@ def moment_text(copy: KnownCopy, now_ns: int) -> str:
     if copy.is_live:
         return "now"
     if copy.at_ns:
-        return f"{_utc(copy.at_ns)} ({text.ago(copy.at_ns, now_ns)})"
-    return f"unknown, before {_utc(copy.before_ns)}" if copy.before_ns else "unknown"
-
-
-def _utc(at_ns: int) -> str:
-    return f"{(text.date(at_ns) or '')[:19].replace('T', ' ')} UTC"
+        return f"{backups.moment_text(copy.at_ns)} ({text.ago(copy.at_ns, now_ns)})"
+    return f"unknown, before {backups.moment_text(copy.before_ns)}" if copy.before_ns else "unknown"
 
 
 def copy_lines(copies: Sequence[KnownCopy], now_ns: int) -> Iterator[str]:

@@ -148,8 +148,11 @@ class StandbyPlanner:
             at_ns = min(filter(None, (at_ns, now_ns + limits.standby_obstacle_ms * 10**6)))
         chosen, why_not = "", ""
         if 0 < at_ns <= now_ns and not is_excused:
-            chosen, why_not = ("", fault) if fault else nodes.choose(each)
-            chosen = chosen or ("" if fault else _node_of_former(draft, rows))
+            if fault:
+                why_not = fault
+            else:
+                chosen, why_not = nodes.choose(each)
+                chosen = chosen or _node_of_former(draft, rows)
         for row in rows:
             self.progress.of(row, now_ns).no_other_node = why_not
             draft.put(copies.standby_leaving(row, at_ns))

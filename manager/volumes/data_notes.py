@@ -30,7 +30,7 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
     removed node is only named while the task that started without it is the newest of its slot.
     """
     copies = {each.id: each for each in view.find(VolumeLocation, BY_LEAVER, service.name)}
-    told, texts = set[str](), list[tuple[Task, str]]()
+    known, told, texts = KnownCopies(view), set[str](), list[tuple[Task, str]]()
     for task in _newest_that_left(tasks):
         missing = left_data(task)
         assert missing is not None, "only those are listed"
@@ -43,9 +43,11 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
         copy = view.get(VolumeLocation, id)
         if not node_exists or (copy is not None and (id in copies or task.desired_state.wants_up)):
             told.add(id)
-            better = better_left(KnownCopies(view), missing.volume, missing.node_id) if node_exists else ""
+            better = better_left(known, missing.volume, missing.node_id) if node_exists else ""
             texts.append((task, left_text(missing, node_exists=node_exists) + better))
-    earlier = sorted(_left_copy_text(view, service, copy) for id, copy in copies.items() if id not in told)
+    earlier = sorted(
+        _left_copy_text(view, known, service, copy) for id, copy in copies.items() if id not in told
+    )
     waiting = [task.status.err for task in tasks if awaited_data(task)]
     doubts = [
         f"the next task of service {service.name} will wait: {text}"
@@ -59,7 +61,7 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
     return _first_few([*unloaded, *doubts, *_sentences(service, texts), *earlier, *losses])
 
 
-def _left_copy_text(view: View, service: Service, copy: VolumeLocation) -> str:
+def _left_copy_text(view: View, known: KnownCopies, service: Service, copy: VolumeLocation) -> str:
     node = name_of_node(view, copy.node_id)
     restored = view.get(VolumeLocation, location_id(copy.restored_on, copy.name))
     if restored is not None and any(each.service == service.name for each in restored.claims):
@@ -69,7 +71,7 @@ def _left_copy_text(view: View, service: Service, copy: VolumeLocation) -> str:
         )
     return (
         f"service {service.name} started without the data of volume {copy.name}: {earlier_data_text(copy.name, node)}"
-        f"{better_left(KnownCopies(view), copy.name, copy.node_id)}"
+        f"{better_left(known, copy.name, copy.node_id)}"
     )
 
 

@@ -10,11 +10,18 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.known_copies import BACKUP_KINDS, KnownCopies, KnownCopy, files_of, is_out_of_reach
+from covey.derived.known_copies import (
+    BACKUP_KINDS,
+    KnownCopies,
+    KnownCopy,
+    files_of,
+    is_out_of_reach,
+    pinned_copy_id,
+)
 from covey.feature_level import KNOWN_COPIES, cluster_level
 from covey.model.assignments import ReportedTrash, TrashReport
 from covey.model.objects import BackupSeries, Cluster, Retirement, SpareCopy, VolumeLocation, location_id
-from covey.model.standbys import is_complete, standby_id
+from covey.model.standbys import is_complete
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volumes import is_volume_name
 from covey.trash.entries import UNSENT_CAUSE, entry_id
@@ -22,6 +29,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_NODE, BY_VOLUME, View
 
 from . import copies
+from .standbys import standby_of
 
 _ENTRY_ID = re.compile("[0-9a-f]{12}")
 _UNKNOWN_FILES = "unknown"  # the node has a pin that the store lacks, as after a restore of the cluster
@@ -51,7 +59,7 @@ def set_aside(draft: Draft, row: VolumeLocation, equal_at_ns: int = 0) -> None:
 
 
 def _end_standby(draft: Draft, copy: VolumeLocation) -> None:
-    if (row := draft.get(VolumeLocation, standby_id(copy.node_id, copy.name))) is not None:
+    if (row := standby_of(draft, copy)) is not None:
         set_aside(draft, row)
         copies.delete(draft, row)
 
@@ -67,14 +75,14 @@ def awaits_successor(view: View, spare: SpareCopy) -> bool:
     If that is to be on the same node, it goes to the trash, where it may already be.
     """
     source = view.get(VolumeLocation, spare.source_id)
-    row = source and view.get(VolumeLocation, standby_id(source.node_id, source.name))
+    row = source and standby_of(view, source)
     return row is not None and not is_complete(row) and row.node_id != spare.node_id
 
 
 def is_outdated(view: View, spare: SpareCopy) -> bool:
     """Tell whether both the source of a former standby and its successor have all its writes, and can be reached."""
     source = view.get(VolumeLocation, spare.source_id)
-    row = source and view.get(VolumeLocation, standby_id(source.node_id, source.name))
+    row = source and standby_of(view, source)
     if source is None or row is None or row.standby is None or spare.pinned_for:
         return False
     return row.standby.equal_at_ns >= spare.files_ns and not any(
@@ -115,22 +123,18 @@ def pin_survivors(draft: Draft, copy: VolumeLocation, *, is_final: bool = False)
     is_back = restored is not None and not is_out_of_reach(draft, restored)
     better = [*known, KnownCopy(at_ns=copy.restored_to_ns if is_back else 0)]
     for each in known:
-        is_needed = not each.is_removed and not any(_stands_for(other, each) for other in better)
+        is_needed = not each.is_removed and not any(other.stands_for(each) for other in better)
         if (spare := draft.get(SpareCopy, each.id)) is not None and spare.pinned_for in ("", files):
             draft.put(replace(spare, pinned_for=files if is_needed else ""))
         elif each.id in retired and is_needed:
             draft.put(copies.retired(retired[each.id], Retirement(each.latest_ns)))
 
 
-def _stands_for(better: KnownCopy, other: KnownCopy) -> bool:
-    return better.is_at_hand and better.outranks(other)
-
-
 def update_pins(draft: Draft) -> None:
     """Release the pins whose data is back, and set those for all data that is out of reach."""
     names = set[str]()
     for spare in list(draft.all(SpareCopy)):
-        copy = spare.pinned_for and draft.get(VolumeLocation, spare.pinned_for.partition(" ")[0])
+        copy = spare.pinned_for and draft.get(VolumeLocation, pinned_copy_id(spare))
         if copy and files_of(copy) == spare.pinned_for and not is_out_of_reach(draft, copy):
             draft.put(replace(spare, pinned_for=""))
         if not spare.is_removed:
@@ -145,11 +149,13 @@ def update_pins(draft: Draft) -> None:
 def _release_outranked(draft: Draft, name: str) -> None:
     """Of the pins for the same files, release those that a better one stands for: its moment may be known late."""
     pinned = {each.id: each for each in draft.find(SpareCopy, BY_VOLUME, name) if each.pinned_for}
-    known = [each for each in KnownCopies(draft).of_volume(name) if each.id in pinned] if pinned else []
+    if len(pinned) < 2:  # the list reads all locations
+        return
+    known = [each for each in KnownCopies(draft).of_volume(name) if each.id in pinned]
     for each in known:
         spare = pinned[each.id]
         alike = (e for e in known if pinned[e.id].is_pinned and pinned[e.id].pinned_for == spare.pinned_for)
-        if spare.pinned_for != _UNKNOWN_FILES and any(_stands_for(other, each) for other in alike):
+        if spare.pinned_for != _UNKNOWN_FILES and any(other.stands_for(each) for other in alike):
             draft.put(replace(spare, pinned_for=""))
 
 
@@ -199,7 +205,7 @@ def note_restored_entries(draft: Draft, node_id: str) -> None:
         copy = copies.get_or_new(draft, node_id, gone.name)
         if draft.get(SpareCopy, gone.id) is not None or not copy.restored_ns >= gone.removed_ns > 0:
             continue
-        lost = draft.get(VolumeLocation, gone.pinned_for.partition(" ")[0])
+        lost = draft.get(VolumeLocation, pinned_copy_id(gone))
         if lost is not None and lost.id != copy.id:
             draft.put(copies.with_restored_to(lost, gone.files_ns))
         if not copy.claims:
@@ -252,7 +258,7 @@ def note_replaced(draft: Draft, lineage: str) -> None:
 def note_gone_back(draft: Draft, copy: VolumeLocation, *, was_checked: bool = False) -> None:
     """Record that a copy has older files than before. If it `was_checked`, backups may have been made of those."""
     draft.put(copies.found_gone_back(copy))
-    row = draft.get(VolumeLocation, standby_id(copy.node_id, copy.name))
+    row = standby_of(draft, copy)
     for series in list(draft.all(BackupSeries)) if was_checked and copy.lineage else ():
         if copy.lineage in series.source.lineage.split("+") and is_complete(row):
             draft.put(replace(series, is_doubtful=True))

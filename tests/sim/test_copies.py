@@ -81,7 +81,7 @@ def keep_the_stamp_of_a_restored_volume_low(patch: pytest.MonkeyPatch) -> None:
 
 def pin_for_ever(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(spares, "is_out_of_reach", lambda *_: True)
-    patch.setattr(spares, "_stands_for", lambda *_: False)
+    patch.setattr("covey.derived.known_copies.KnownCopy.stands_for", lambda *_: False)
 
 
 PLANTED: dict[Plant, str] = {

@@ -8,6 +8,6 @@
 
 Invariants:
 
-* The disk of a standby's node is the truth about what it has. No reported time is later than the one stored there.
-* The files of a standby are never just deleted: they go to the trash.
+* A standby's node has the truth about what it holds. It writes a standby's time to disk before a switch relies on it.
+* The files of a standby go to the trash. They are deleted at once only if its successor has all their writes.
 """

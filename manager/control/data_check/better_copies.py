@@ -23,10 +23,10 @@ def empty_start_risks(
     before: View, after: View, service: Service, reported: Sequence[Risk]
 ) -> Iterator[Risk]:
     """Yield the volumes that a change has a service begin, although a trash or a backup has their data."""
-    forecast, earlier = Forecast(after, service), before.get(Service, service.id)
     has_spares = any(not each.is_removed for each in after.all(SpareCopy))
     if not has_spares and not any(each.has_ended and not each.is_removed for each in after.all(BackupSeries)):
         return
+    forecast, earlier = Forecast(after, service), before.get(Service, service.id)
     if forecast.spec.mode.kind.everywhere or forecast.sharing.is_dispensable:
         return
     history, known = SlotHistory(before, service.name, earlier), KnownCopies(after)
