@@ -25,7 +25,7 @@ class SwitchClient:
         return await has_feature(self._channel, STORED_SWITCHES)
 
     async def request(self, plan: RecoveryPlan) -> None:
-        """Ask for the switches of a plan that are not skipped. Their ids are those of their moves."""
+        """Ask for the switches of a plan that are not skipped, and for its steps with a `switch_id`."""
         request = pb.RequestSwitchesRequest(plan=to_message(plan, pb.RecoveryPlan))
         await retry_unavailable(lambda: self._channel.call(Calls.request_switches, request))
 

@@ -14,6 +14,8 @@ class RecoveryStep(Struct, frozen=True):
 
     If it is `skipped`, that text says why, and what people can do. With `is_note`, nobody has to do anything.
     `warnings` name the copies that are newer than the backups.
+
+    With a `switch_id`, an earlier switch has left it undone, and the leader carries it out from a record with that id.
     """
 
     service: str = ""
@@ -27,6 +29,7 @@ class RecoveryStep(Struct, frozen=True):
     skipped: str = ""
     is_note: bool = False
     warnings: tuple[str, ...] = ()
+    switch_id: str = ""
 
     @property
     def slot(self) -> str:

@@ -1089,6 +1089,8 @@ class SwitchRecord(Part, frozen=True):
     The fields up to `equal_at_ns` are as in `PlannedMove`. The names of the nodes and `down_at_ns` are as the plan showed
     them. Once it `is_begun`, its volumes have the marks of the move. Once it `is_switched`, the move is complete, and the
     `restores` follow. If it `has_ended` before its last step, `error` says why.
+
+    A restore that has failed, or that the plan has `skipped`, is taken up by a later record, which `is_resumed`.
     """
 
     id: str = ""
@@ -1109,6 +1111,8 @@ class SwitchRecord(Part, frozen=True):
     has_ended: bool = False
     error: str = ""
     warnings: tuple[str, ...] = ()
+    skipped: tuple[SwitchRestore, ...] = ()
+    is_resumed: bool = False
 
 
 def location_id(node_id: str, name: str) -> str:

@@ -193,7 +193,7 @@ class RecoverySwitch(_message.Message):
     def __init__(self, move: _Optional[_Union[_control_pb2.PlannedMove, _Mapping]] = ..., slots: _Optional[_Iterable[str]] = ..., node_name: _Optional[str] = ..., skipped: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., late_ns: _Optional[int] = ...) -> None: ...
 
 class RecoveryStep(_message.Message):
-    __slots__ = ("service", "place", "backups", "backup_at_ns", "node_id", "node_name", "force", "stop", "skipped", "is_note", "warnings")
+    __slots__ = ("service", "place", "backups", "backup_at_ns", "node_id", "node_name", "force", "stop", "skipped", "is_note", "warnings", "switch_id")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     PLACE_FIELD_NUMBER: _ClassVar[int]
     BACKUPS_FIELD_NUMBER: _ClassVar[int]
@@ -205,6 +205,7 @@ class RecoveryStep(_message.Message):
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
     IS_NOTE_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    SWITCH_ID_FIELD_NUMBER: _ClassVar[int]
     service: str
     place: str
     backups: _containers.RepeatedScalarFieldContainer[str]
@@ -216,7 +217,8 @@ class RecoveryStep(_message.Message):
     skipped: str
     is_note: bool
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, service: _Optional[str] = ..., place: _Optional[str] = ..., backups: _Optional[_Iterable[str]] = ..., backup_at_ns: _Optional[int] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., force: _Optional[bool] = ..., stop: _Optional[_Iterable[str]] = ..., skipped: _Optional[str] = ..., is_note: _Optional[bool] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    switch_id: str
+    def __init__(self, service: _Optional[str] = ..., place: _Optional[str] = ..., backups: _Optional[_Iterable[str]] = ..., backup_at_ns: _Optional[int] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., force: _Optional[bool] = ..., stop: _Optional[_Iterable[str]] = ..., skipped: _Optional[str] = ..., is_note: _Optional[bool] = ..., warnings: _Optional[_Iterable[str]] = ..., switch_id: _Optional[str] = ...) -> None: ...
 
 class RequestSwitchesRequest(_message.Message):
     __slots__ = ("plan",)

@@ -1236,7 +1236,7 @@ class SwitchRestore(_message.Message):
     def __init__(self, service: _Optional[str] = ..., place: _Optional[str] = ..., backups: _Optional[_Iterable[str]] = ..., node_id: _Optional[str] = ..., force: _Optional[bool] = ..., stop: _Optional[_Iterable[str]] = ..., volumes: _Optional[_Iterable[str]] = ..., attempts: _Optional[int] = ..., stopped: _Optional[_Iterable[str]] = ..., has_ended: _Optional[bool] = ..., error: _Optional[str] = ..., results: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SwitchRecord(_message.Message):
-    __slots__ = ("id", "meta", "from_node_id", "to_node_id", "volumes", "service_ids", "equal_at_ns", "slots", "from_node_name", "to_node_name", "down_at_ns", "accepts_risk", "restores", "is_begun", "is_switched", "has_ended", "error", "warnings")
+    __slots__ = ("id", "meta", "from_node_id", "to_node_id", "volumes", "service_ids", "equal_at_ns", "slots", "from_node_name", "to_node_name", "down_at_ns", "accepts_risk", "restores", "is_begun", "is_switched", "has_ended", "error", "warnings", "skipped", "is_resumed")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1255,6 +1255,8 @@ class SwitchRecord(_message.Message):
     HAS_ENDED_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    IS_RESUMED_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     from_node_id: str
@@ -1273,7 +1275,9 @@ class SwitchRecord(_message.Message):
     has_ended: bool
     error: str
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ..., equal_at_ns: _Optional[int] = ..., slots: _Optional[_Iterable[str]] = ..., from_node_name: _Optional[str] = ..., to_node_name: _Optional[str] = ..., down_at_ns: _Optional[int] = ..., accepts_risk: _Optional[bool] = ..., restores: _Optional[_Iterable[_Union[SwitchRestore, _Mapping]]] = ..., is_begun: _Optional[bool] = ..., is_switched: _Optional[bool] = ..., has_ended: _Optional[bool] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    skipped: _containers.RepeatedCompositeFieldContainer[SwitchRestore]
+    is_resumed: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ..., equal_at_ns: _Optional[int] = ..., slots: _Optional[_Iterable[str]] = ..., from_node_name: _Optional[str] = ..., to_node_name: _Optional[str] = ..., down_at_ns: _Optional[int] = ..., accepts_risk: _Optional[bool] = ..., restores: _Optional[_Iterable[_Union[SwitchRestore, _Mapping]]] = ..., is_begun: _Optional[bool] = ..., is_switched: _Optional[bool] = ..., has_ended: _Optional[bool] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., skipped: _Optional[_Iterable[_Union[SwitchRestore, _Mapping]]] = ..., is_resumed: _Optional[bool] = ...) -> None: ...
 
 class UnfinishedRestore(_message.Message):
     __slots__ = ("finish", "undo", "pending_undo")

@@ -15,7 +15,6 @@ from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup, choose_backups, choose_removals
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.feature_level import BACKUPS, NODE_RECOVERY, RESTORE_INTO
-from covey.ids import new_id
 from covey.io.waiting import Poll
 from covey.model.backups import IMAGES, SeriesEntry, series_name
 from covey.model.objects import BackupSeries, StoredFile
@@ -52,6 +51,7 @@ from manager.control.node_recovery import (
 )
 from manager.control.paging import split_pages
 from manager.control.volumes.switch_plan import awaits_retirement
+from manager.control.volumes.switch_records import with_ids
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, find_service, get_cluster
 from manager.store.store import Store
@@ -285,12 +285,9 @@ class SeriesServer:
             found, unreadable = [], str(error)  # the destination may have been on the lost host
         lost = find()  # it may have returned meanwhile
         switches = lost_switches(self._store, lost, equal_at)
-        plan = to_message(
-            plan_recovery(self._store, lost, found, request.replace, switches, unreadable), pb.RecoveryPlan
-        )
-        for each in plan.switches:
-            each.move.id = new_id(self._rng)
-        yield pb.PlanRecoveryResponse(plan=plan)
+        plan = plan_recovery(self._store, lost, found, request.replace, switches, unreadable)
+        plan = with_ids(self._store, plan, lost.ids, self._rng)
+        yield pb.PlanRecoveryResponse(plan=to_message(plan, pb.RecoveryPlan))
 
     async def _lost_series(self, names: Sequence[str]) -> list[SeriesEntry]:
         if not (names and get_cluster(self._store).backups.secret_id):

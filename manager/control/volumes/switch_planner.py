@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.derived.known_copies import is_out_of_reach
-from covey.derived.lost_data import is_restored
 from covey.errors import FailedPrecondition, Refused
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed
@@ -27,10 +26,17 @@ from manager.control.services.changes import stop_service
 from manager.store.draft import Draft
 from manager.store.lookup import find_service, name_of_node
 from manager.store.view import BY_SERVICE, View
-from manager.volumes import copies
 
 from .moves import begin_move, end_move, what_waits, what_waits_to_end
-from .switch_records import bounded, end_early, ended_restore, is_claimed, move_of, under_way
+from .switch_records import (
+    bounded,
+    end_early,
+    ended_restore,
+    is_interrupted,
+    lacking_copies,
+    move_of,
+    under_way,
+)
 
 RETRY_MS = 1_000  # after a node could not be reached, as when it has yet to find a new leader
 LEAVE_WAIT_MS = 5_000  # for the tasks to leave the old node; if they have not, the next plan says so
@@ -203,33 +209,21 @@ def _prepared(draft: Draft, record: SwitchRecord, restore: SwitchRestore) -> Swi
     What an interrupted attempt has left is replaced without asking, since no client could reach it.
     """
     service = find_service(draft, restore.service)
-    is_unloaded = restore.place in service.unloaded
-    written = (copies.get_or_new(draft, restore.node_id, name) for name in restore.volumes)
-    is_interrupted = restore.attempts > 0 and (is_unloaded or any(e.unfinished_restore for e in written))
-    lacking = _lacking(draft, record, restore, service)
-    if not (lacking or is_interrupted):
+    lacking, is_repeated = lacking_copies(draft, record, restore), is_interrupted(draft, restore)
+    if not (lacking or is_repeated):
         note = f"{restore.slot} no longer waits for volume {listed(restore.volumes)}"
         return ended_restore(draft, replace(restore, notes=(note,)))
-    if not is_interrupted and not _is_still_lost(draft, record, lacking):
+    if not is_repeated and not _is_still_lost(draft, record, lacking):
         raise FailedPrecondition(
             f"node {record.from_node_name} is back, and its data is newer than the backup; to bring the volumes "
             f"together: covey volume move {lacking[0].name} --to {record.to_node_name}"
         )
-    names = {*restore.stop, *([service.name] if is_interrupted and is_unloaded else [])}
+    names = {*restore.stop, *([service.name] if is_repeated and restore.place in service.unloaded else [])}
     running = [each.id for name in sorted(names) if not (each := find_service(draft, name)).stopped]
     for id in running:
         stop_service(draft, id)
     stopped = tuple(dict.fromkeys((*restore.stopped, *running)))
-    return replace(restore, force=restore.force or is_interrupted, stopped=stopped)
-
-
-def _lacking(
-    view: View, record: SwitchRecord, restore: SwitchRestore, service: Service
-) -> list[VolumeLocation]:
-    """List the copies on the old node that the slot of a restore still waits for."""
-    old = (copies.get_or_new(view, record.from_node_id, name) for name in restore.volumes)
-    claimed = (each for each in old if is_claimed(each, restore.service, restore.place))
-    return [each for each in claimed if not is_restored(view, service, int(restore.place), each)]
+    return replace(restore, force=restore.force or is_repeated, stopped=stopped)
 
 
 def _is_still_lost(view: View, record: SwitchRecord, lacking: list[VolumeLocation]) -> bool:

@@ -1,14 +1,19 @@
 """Stores, finds and ends the records of switches after a loss. `switch_planner` takes the steps in between."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import partial
+from random import Random
 
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.lost_data import is_restored
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch, record_of
 from covey.errors import FailedPrecondition, InvalidArgument, Refused
+from covey.ids import new_id
 from covey.model.names import listed
-from covey.model.objects import BackupSeries, Node, Service, SwitchRecord, SwitchRestore, VolumeLocation
+from covey.model.objects import BackupSeries, Meta, Node, Service, SwitchRecord, SwitchRestore, VolumeLocation
 from covey.model.volume_moves import PlannedMove
 from manager.control.services.changes import start_service
 from manager.store.draft import Draft
@@ -26,21 +31,81 @@ CANCELLED = "it was cancelled"
 
 
 def request_switches(draft: Draft, plan: RecoveryPlan, *, accepts_risk: bool) -> None:
-    """Store the switches of a plan that are not skipped, each with its restores. The oldest outcomes make room."""
-    if not (
-        new := [e for e in plan.switches if not e.skipped and draft.get(SwitchRecord, e.move.id) is None]
-    ):
-        return  # the answer to an earlier request may have been lost
+    """Store the switches of a plan that are not skipped, each with its restores, and those that it resumes.
+
+    The oldest outcomes make room. A record that exists stays: the answer to an earlier request may have been lost.
+    """
+    new = [e for e in plan.switches if not e.skipped and draft.get(SwitchRecord, e.move.id) is None]
+    ids = dict.fromkeys(e.switch_id for e in plan.steps if e.switch_id)
+    resumed = [id for id in ids if draft.get(SwitchRecord, id) is None]
     ended = sorted((e for e in draft.all(SwitchRecord) if e.has_ended), key=lambda each: -each.meta.version)
-    for each in ended[limits.switch_outcomes_kept :]:
+    for id in resumed:
+        record = _resumed(draft, [each for each in plan.steps if each.switch_id == id])
+        draft.put(replace(record, id=id, accepts_risk=accepts_risk))
+    for each in ended[limits.switch_outcomes_kept :] if new or resumed else ():
         draft.delete(SwitchRecord, each.id)
-    steps = [each for each in plan.steps if not each.skipped]
-    slots = bound_slots(draft) if steps else ()
+    steps = [each for each in plan.steps if not each.switch_id]
+    slots = bound_slots(draft) if steps and new else ()
     for switch in new:
         _check_request(draft, switch.move)
-        restores = tuple(_restores_of(draft, switch, steps, slots))
-        steps = [each for each in steps if all(each.slot != restore.slot for restore in restores)]
-        draft.put(replace(record_of(plan, switch), accepts_risk=accepts_risk, restores=restores))
+        found = dict(_restores_of(draft, switch, steps, slots))
+        steps = [each for each in steps if each not in found]
+        restores = tuple(restore for step, restore in found.items() if not step.skipped)
+        skipped = tuple(restore for step, restore in found.items() if step.skipped)
+        record = record_of(plan, switch)
+        draft.put(replace(record, accepts_risk=accepts_risk, restores=restores, skipped=skipped))
+
+
+def with_ids(view: View, plan: RecoveryPlan, node_ids: Collection[str], rng: Random) -> RecoveryPlan:
+    """Give ids to the switches of a plan, and to the steps that earlier switches from these nodes have left undone."""
+    ids, steps = defaultdict[str, str](partial(new_id, rng)), list[RecoveryStep]()
+    for step in plan.steps:
+        record, restore = _last_restore(view, step.slot)
+        is_same_loss = record.from_node_id in node_ids and record.down_at_ns == plan.down_at_ns
+        is_left = is_same_loss and not step.skipped and _is_undone(view, record, restore)
+        steps.append(replace(step, switch_id=ids[record.id]) if is_left else step)
+    switches = tuple(replace(each, move=replace(each.move, id=new_id(rng))) for each in plan.switches)
+    return replace(plan, steps=tuple(steps), switches=switches)
+
+
+def _last_restore(view: View, slot: str) -> tuple[SwitchRecord, SwitchRestore]:
+    """Return the newest switch whose volumes have moved and that has a restore of a slot; else empty ones."""
+    records = (each for each in view.all(SwitchRecord) if each.is_switched)
+    found = ((e, restore) for e in records for restore in (*e.restores, *e.skipped) if restore.slot == slot)
+    return max(found, key=lambda each: each[0].meta.version, default=(SwitchRecord(), SwitchRestore()))
+
+
+def _is_undone(view: View, record: SwitchRecord, restore: SwitchRestore) -> bool:
+    return bool(lacking_copies(view, record, restore)) or is_interrupted(view, restore)
+
+
+def lacking_copies(view: View, record: SwitchRecord, restore: SwitchRestore) -> list[VolumeLocation]:
+    """List the copies on the old node that the slot of a restore still waits for."""
+    service = find_service(view, restore.service)
+    old = (copies.get_or_new(view, record.from_node_id, name) for name in restore.volumes)
+    claimed = (each for each in old if is_claimed(each, restore.service, restore.place))
+    return [each for each in claimed if not is_restored(view, service, int(restore.place), each)]
+
+
+def is_interrupted(view: View, restore: SwitchRestore) -> bool:
+    """Tell whether an attempt of a restore has left a part of the data."""
+    is_unloaded = restore.place in find_service(view, restore.service).unloaded
+    written = (copies.get_or_new(view, restore.node_id, name) for name in restore.volumes)
+    return restore.attempts > 0 and (is_unloaded or any(each.unfinished_restore for each in written))
+
+
+def _resumed(view: View, steps: Sequence[RecoveryStep]) -> SwitchRecord:
+    """Return a record for the steps that one switch has left undone."""
+    record, restores = SwitchRecord(), list[SwitchRestore]()
+    for step in steps:
+        record, last = _last_restore(view, step.slot)
+        if not (record.has_ended and _is_undone(view, record, last)):
+            raise FailedPrecondition(
+                f"the restore of {step.slot} is under way, or no longer needed; run the command again"
+            )
+        restores.append(replace(_restore_of(step, last.volumes), attempts=last.attempts))
+    cleared = replace(record, meta=Meta(), has_ended=False, error="", warnings=(), skipped=())
+    return replace(cleared, restores=tuple(restores), is_resumed=True)
 
 
 def _check_request(view: View, move: PlannedMove) -> None:
@@ -59,7 +124,7 @@ def _check_request(view: View, move: PlannedMove) -> None:
 
 def _restores_of(
     view: View, switch: RecoverySwitch, steps: Sequence[RecoveryStep], slots: Sequence[BoundSlot]
-) -> Iterator[SwitchRestore]:
+) -> Iterator[tuple[RecoveryStep, SwitchRestore]]:
     """Select the steps that bring back volumes which have to be on one node with those of a switch."""
     move = switch.move
     sources = [copies.get_or_new(view, move.from_node_id, name) for name in move.volumes]
@@ -70,9 +135,11 @@ def _restores_of(
             series = (view.get(BackupSeries, each.partition(":")[0]) for each in step.backups)
             saved = {each.source.volume if each else "" for each in series}  # a dump stands for all
             volumes = tuple(sorted(claimed if "" in saved else claimed & saved or claimed))
-            yield SwitchRestore(
-                step.service, step.place, step.backups, step.node_id, step.force, step.stop, volumes
-            )
+            yield step, _restore_of(step, volumes)
+
+
+def _restore_of(step: RecoveryStep, volumes: tuple[str, ...]) -> SwitchRestore:
+    return SwitchRestore(step.service, step.place, step.backups, step.node_id, step.force, step.stop, volumes)
 
 
 def is_claimed(copy: VolumeLocation, service: str, place: str) -> bool:

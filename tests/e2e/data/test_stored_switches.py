@@ -3,6 +3,8 @@
 import os
 import pty
 import select
+import shutil
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -109,14 +111,18 @@ def held_switch(dev: DevCluster) -> Iterator[SwitchRecord]:
         nodes.resume(dev.paths, "w2")
 
 
-def test_a_switch_can_be_cancelled_and_survives_its_command_and_the_leader(dev: DevCluster) -> None:
-    written, page = rows(dev, "w1"), (dev.paths.volumes("w1") / "pages/data/index").read_text()
+def lose_w1(dev: DevCluster) -> None:
     until_sent(dev)
     nodes.power_loss(dev.paths, "w1")
     dev.until("the advice", lambda: "db (standby on w2)" in dev.covey("cluster", "status"))
     dev.covey("cluster", "update", "--dispatcher-heartbeat", "30s")  # a frozen agent is not down meanwhile
     dev.kill("w2", "agent")  # its next session has that period
     dev.until("a plan", lambda: "gives up" in dev.covey("node", "recover", "--plan", "w1"))
+
+
+def test_a_switch_can_be_cancelled_and_survives_its_command_and_the_leader(dev: DevCluster) -> None:
+    written, page = rows(dev, "w1"), (dev.paths.volumes("w1") / "pages/data/index").read_text()
+    lose_w1(dev)
 
     with held_switch(dev), recovery(dev) as watcher:
         watcher.read_until("Switching db.1")
@@ -136,3 +142,41 @@ def test_a_switch_can_be_cancelled_and_survives_its_command_and_the_leader(dev: 
     assert (ended.is_switched, ended.error, ended.restores[0].error) == (True, "", "")
     assert until_writing(dev, "w2")[: len(written)] == written != []
     assert (dev.paths.volumes("w2") / "pages/data/index").read_text() == page
+
+
+def test_a_failed_restore_is_taken_up_again_and_survives_its_command_and_the_leader(
+    dev: DevCluster, tmp_path: Path
+) -> None:
+    large = os.urandom(200_000_000)
+    (dev.paths.volumes("w1") / "pages/data/large").write_bytes(large)
+    dev.covey("backup", "run", "page")
+    written = rows(dev, "w1")
+    lose_w1(dev)
+    pack = max((tmp_path / "root").glob("**/data/*/*"), key=lambda each: each.stat().st_size)
+    pack.rename(tmp_path / "pack")
+    assert "Switched volume" in run(dev, "node", "recover", "--yes", "w1", code=1)
+    (tmp_path / "pack").rename(pack)
+
+    def used() -> int:
+        return shutil.disk_usage(dev.paths.volumes("w2")).used
+
+    with recovery(dev) as command:
+        command.read_until("[y/N]")
+        before = used()
+        os.write(command.terminal, b"y\n")
+        command.read_until("covey node recover --cancel w1")
+        dev.until("a part of the files", lambda: used() > before + 10_000_000)
+        nodes.pause(dev.paths, "w2", "agent")
+        try:
+            command.process.send_signal(signal.SIGINT)
+            assert command.process.wait(TIMEOUT_S) != 0
+            (record,) = switches(dev)
+            assert (record.is_resumed, record.restores[0].has_ended) == (True, False)
+            nodes.power_loss(dev.paths, queries.leader(dev.paths))
+            dev.until("a new leader", lambda: switches(dev, record.id))
+        finally:
+            nodes.resume(dev.paths, "w2")
+    (ended,) = dev.until("the outcome", lambda: [e for e in switches(dev, record.id) if e.has_ended], 180)
+    assert (ended.error, ended.restores[0].error, ended.restores[0].attempts > 2) == ("", "", True)
+    assert until_writing(dev, "w2")[: len(written)] == written != []
+    assert (dev.paths.volumes("w2") / "pages/data/large").read_bytes() == large

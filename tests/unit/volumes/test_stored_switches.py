@@ -8,12 +8,18 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.ids import new_id
 from covey.model.objects import SwitchRecord, UnfinishedRestore, VolumeLocation
 from covey.model.states import Availability, NodeState
 from covey.wording.node_recovery import plan_text, question_text, switched_text
-from manager.control.volumes.switch_planner import RETRY_MS, CallOutcome, SwitchCall, SwitchPlanner
-from manager.control.volumes.switch_records import cancel_switch, find_under_way, request_switches
+from manager.control.volumes.empty_start import start_empty
+from manager.control.volumes.switch_planner import (
+    LEAVE_WAIT_MS,
+    RETRY_MS,
+    CallOutcome,
+    SwitchCall,
+    SwitchPlanner,
+)
+from manager.control.volumes.switch_records import cancel_switch, find_under_way, request_switches, with_ids
 from manager.store.draft import Draft
 from manager.store.lookup import find_service
 from manager.volumes.unfinished_restores import mark_unfinished
@@ -33,12 +39,12 @@ class SwitchLeader(RenamingCluster):
         self.switches = SwitchPlanner()
 
     def request(self, plan: RecoveryPlan | None = None) -> RecoveryPlan:
-        if plan is None:
-            plan = self.recover()
-            found = (replace(e, move=replace(e.move, id=new_id(self.rng))) for e in plan.switches)
-            plan = replace(plan, switches=tuple(found))
-        self.write(lambda draft: request_switches(draft, plan, accepts_risk=False))
-        return plan
+        wanted = plan or self.planned()
+        self.write(lambda draft: request_switches(draft, wanted, accepts_risk=False))
+        return wanted
+
+    def planned(self) -> RecoveryPlan:
+        return with_ids(self.tables, self.recover(), ["c"], self.rng)
 
     def advance(self) -> list[SwitchCall]:
         """Plan once, and return the calls that are due then."""
@@ -76,8 +82,7 @@ class SwitchLeader(RenamingCluster):
 
     @property
     def record(self) -> SwitchRecord:
-        (record,) = self.tables.all(SwitchRecord)
-        return record
+        return max(self.tables.all(SwitchRecord), key=lambda each: each.meta.version)
 
     @property
     def marked(self) -> list[str]:
@@ -96,7 +101,7 @@ def lose_one(cluster: SwitchLeader) -> str:
     return id
 
 
-def lose_two_with_a_newer_backup(cluster: SwitchLeader) -> list[str]:
+def lose_two_with_a_newer_backup(cluster: SwitchLeader, *, is_skipped: bool = False) -> list[str]:
     """`scratch` comes from its standby, and `data`, which both services need, from its backup."""
     ids = [cluster.covered("db", mount("data"), saved=True)]
     ids.append(cluster.covered("worker", mount("data"), mount("scratch")))
@@ -104,7 +109,10 @@ def lose_two_with_a_newer_backup(cluster: SwitchLeader) -> list[str]:
     cluster.add("apart")
     cluster.save()
     cluster.lose()
-    assert {each.slot for each in cluster.request().steps if not each.skipped} == {"apart.1", "db.1"}
+    plan = cluster.planned()
+    assert {each.slot for each in plan.steps if not each.skipped} == {"apart.1", "db.1"}
+    unreadable = tuple(replace(each, skipped="cannot read its backups") for each in plan.steps)
+    cluster.request(replace(plan, steps=unreadable) if is_skipped else plan)
     return ids
 
 
@@ -240,9 +248,55 @@ def test_a_new_leader_replaces_only_what_an_interrupted_restore_has_left(cluster
     assert [each and each.force for each in forced] == [False, False, True]
 
 
-@pytest.mark.parametrize("is_cancelled", [False, True])
+@pytest.mark.parametrize("how", ["failed", "cancelled", "skipped"])
+def test_the_leader_carries_out_the_restore_that_a_switch_has_left(cluster: SwitchLeader, how: str) -> None:
+    ids = lose_two_with_a_newer_backup(cluster, is_skipped=how == "skipped")
+    cluster.answer(cluster.until_call())
+    if how == "cancelled":
+        cluster.until_call()
+        cluster.cancel()
+    for _ in range(2 if how == "failed" else 0):
+        cluster.answer(cluster.until_call(), CallOutcome("it is damaged"))
+        cluster.now_ms += LEAVE_WAIT_MS
+        cluster.until_ended()
+        if not cluster.record.is_resumed:
+            cluster.request()
+    cluster.advance()
+    cluster.now_ms += LEAVE_WAIT_MS
+    cluster.until_ended()
+    plan, other = cluster.planned(), cluster.planned()
+    (step,) = (each for each in plan.steps if each.switch_id)
+    cluster.request(cluster.request(plan))
+    assert (step.slot, find_under_way(cluster.tables, "", "worker")) == ("db.1", [cluster.record])
+    with pytest.raises(FailedPrecondition, match=r"restore of db\.1 is under way"):
+        cluster.request(other)
+    cluster.until_call()
+    cluster.elect()
+    cluster.answer(cluster.until_call())
+    record = cluster.until_ended()
+    assert (record.id, [each.error for each in record.restores]) == (step.switch_id, [""])
+    assert [cluster.where(id) for id in ids] == [["b"], ["b"]]
+    with pytest.raises(FailedPrecondition, match="no longer needed"):
+        cluster.request(other)
+
+
+def test_a_slot_that_has_gone_on_no_longer_belongs_to_its_switch(cluster: SwitchLeader) -> None:
+    """The leader would find that it waits for nothing, so `--replace` would never restore it."""
+    ids = lose_two_with_a_newer_backup(cluster)
+    cluster.answer(cluster.until_call())
+    cluster.until_call()
+    cluster.cancel()
+    cluster.run(2)
+    for id in ids:
+        cluster.write(lambda draft, id=id: start_empty(draft, id, None))
+    cluster.run(10)
+    plan = with_ids(cluster.tables, cluster.recovery("db"), ["c"], cluster.rng)
+    assert [each.switch_id for each in plan.steps if each.slot == "db.1" and not each.skipped] == [""]
+
+
+@pytest.mark.parametrize(("is_cancelled", "is_resumed"), [(False, False), (True, False), (False, True)])
 def test_an_interrupted_load_is_repeated_with_its_service_stopped(
-    cluster: SwitchLeader, is_cancelled: bool
+    cluster: SwitchLeader, is_cancelled: bool, is_resumed: bool
 ) -> None:
     cluster.covered("files")
     cluster.only("c")
@@ -252,6 +306,9 @@ def test_an_interrupted_load_is_repeated_with_its_service_stopped(
     cluster.request()
     cluster.answer(cluster.until_call())
     cluster.act(cluster.until_call(), load_fails=True)
+    if is_resumed:
+        cluster.cancel()
+        cluster.request()
     cluster.elect()
     call = cluster.until_call()
     assert call.restore is not None

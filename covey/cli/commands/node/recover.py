@@ -127,12 +127,13 @@ async def carry_out(host: Host, plan: RecoveryPlan, service: str = "") -> list[s
     The leader's restores go on beside the others, since the task that loads a dump may depend on any of them.
     """
     switches, failed = [each for each in plan.switches if not each.skipped], list[str]()
-    if switches and not await _request(host, plan, switches, service):
+    resumed = list(dict.fromkeys(each.switch_id for each in plan.steps if each.switch_id))
+    if (switches or resumed) and not await _request(host, plan, switches, service):
         for switch in switches:
             if not await _switch(host, plan, switch):
                 failed += switch.slots
         switches = []
-    watch = SwitchWatch(host, [each.move.id for each in switches])
+    watch = SwitchWatch(host, [*(each.move.id for each in switches), *resumed])
     await watch.until_moved()
     left_out = {*failed, *watch.failed, *(e.slot for each in watch.records for e in each.restores)}
     for step in plan.steps:

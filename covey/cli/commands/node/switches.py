@@ -77,7 +77,7 @@ class SwitchWatch:
         if record.is_begun and self._is_new(record.id, "begun"):
             print_warnings(record.warnings)
         if record.is_switched:
-            if self._is_new(record.id, "switched"):
+            if not record.is_resumed and self._is_new(record.id, "switched"):
                 echo(switched_text(record))
             for each in record.restores:
                 self._show_restore(each)
@@ -124,7 +124,7 @@ async def watch_earlier(host: Host, node: str = "", service: str = "") -> list[S
     watch = SwitchWatch(host, [each.id for each in records])
     if records:
         say_how_to_cancel(node, service)
-        for each in records:
+        for each in (e for e in records if not e.is_resumed):
             say_switching(each.slots, each.to_node_name)
         await watch.until_ended()
     if watch.failed:
@@ -146,7 +146,8 @@ async def cancel_switches(host: Host, node: str = "", service: str = "") -> None
             if not each.is_switched:
                 echo(f"Cancelled the switch of {listed(each.slots)}.")
                 continue
-            echo(switched_text(each))
+            if not each.is_resumed:
+                echo(switched_text(each))
             for restore in (e for e in each.restores if e.error):
                 echo(f"The restore of {restore.slot} has ended: {restore.error}.")
                 print_warnings(restore.warnings)
