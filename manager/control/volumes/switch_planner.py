@@ -39,6 +39,7 @@ from .switch_records import (
 )
 
 RETRY_MS = 1_000  # after a node could not be reached, as when it has yet to find a new leader
+SETTLE_MS = 5_000  # for a node to end an interrupted restore, and to report what that has written
 LEAVE_WAIT_MS = 5_000  # for the tasks to leave the old node; if they have not, the next plan says so
 STEPS_MAX = 4  # in one transaction; the checks before a move read all slots, and the leader has other work
 
@@ -69,6 +70,7 @@ class _SwitchStep:
         self.call: SwitchCall | None = None
         self.outcome: CallOutcome | None = None
         self.ended_ms = 0
+        self.has_settled = False
 
 
 class SwitchPlanner:
@@ -122,6 +124,11 @@ class SwitchPlanner:
             if now_ms - step.ended_ms < RETRY_MS:
                 return
             step.call = step.outcome = None
+        if _may_have_collided(step):
+            if now_ms - step.ended_ms < SETTLE_MS:
+                return
+            step.call = step.outcome = None
+            step.has_settled, step.since_ms, is_overdue = True, now_ms, False
         waits_for = ""
         if not record.is_begun:
             begin_move(draft, move_of(record))
@@ -137,6 +144,16 @@ class SwitchPlanner:
             raise FailedPrecondition(
                 f"waited {limits.standby_stall_s:g} s for {waits_for}; see `covey cluster status`"
             )
+
+
+def _may_have_collided(step: _SwitchStep) -> bool:
+    """Tell whether a repeated restore may have failed only because the node had gone on with the interrupted one.
+
+    It is then looked at once more: it may be complete by now.
+    """
+    restore, outcome = step.call and step.call.restore, step.outcome
+    has_failed = outcome is not None and bool(outcome.error) and not outcome.results
+    return has_failed and restore is not None and restore.attempts > 1 and not step.has_settled
 
 
 def _next_restore(record: SwitchRecord) -> SwitchRestore | None:

@@ -3,7 +3,6 @@
 import os
 import pty
 import select
-import shutil
 import signal
 import subprocess
 import sys
@@ -14,6 +13,7 @@ from typing import NamedTuple
 
 import pytest
 
+from agent.volumes.io import subvolumes
 from covey.client.switches import SwitchClient
 from covey.model.objects import SwitchRecord
 from devcluster import cluster, nodes, queries
@@ -145,27 +145,28 @@ def test_a_switch_can_be_cancelled_and_survives_its_command_and_the_leader(dev: 
 
 
 def test_a_failed_restore_is_taken_up_again_and_survives_its_command_and_the_leader(
-    dev: DevCluster, tmp_path: Path
+    dev: DevCluster,
 ) -> None:
-    large = os.urandom(200_000_000)
+    def free() -> int:
+        return subvolumes.total_and_free(dev.paths.volumes("w2"))[1]
+
+    large = os.urandom(100_000_000)
     (dev.paths.volumes("w1") / "pages/data/large").write_bytes(large)
     dev.covey("backup", "run", "page")
     written = rows(dev, "w1")
     lose_w1(dev)
-    pack = max((tmp_path / "root").glob("**/data/*/*"), key=lambda each: each.stat().st_size)
-    pack.rename(tmp_path / "pack")
+    (filler := dev.paths.volumes("w2") / ".filler").touch()
+    subprocess.run(["fallocate", "-l", str(free() - len(large) // 2), filler], check=True)
     assert "Switched volume" in run(dev, "node", "recover", "--yes", "w1", code=1)
-    (tmp_path / "pack").rename(pack)
-
-    def used() -> int:
-        return shutil.disk_usage(dev.paths.volumes("w2")).used
+    filler.unlink()
+    subvolumes.reclaim(filler.parent)
 
     with recovery(dev) as command:
         command.read_until("[y/N]")
-        before = used()
+        before = free()
         os.write(command.terminal, b"y\n")
         command.read_until("covey node recover --cancel w1")
-        dev.until("a part of the files", lambda: used() > before + 10_000_000)
+        dev.until("a part of the files", lambda: free() < before - 10_000_000)
         nodes.pause(dev.paths, "w2", "agent")
         try:
             command.process.send_signal(signal.SIGINT)

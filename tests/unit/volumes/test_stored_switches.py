@@ -15,6 +15,7 @@ from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.switch_planner import (
     LEAVE_WAIT_MS,
     RETRY_MS,
+    SETTLE_MS,
     CallOutcome,
     SwitchCall,
     SwitchPlanner,
@@ -248,6 +249,27 @@ def test_a_new_leader_replaces_only_what_an_interrupted_restore_has_left(cluster
     assert [each and each.force for each in forced] == [False, False, True]
 
 
+@pytest.mark.parametrize("is_complete", [False, True])
+def test_a_repeated_restore_is_no_failure_if_the_node_completes_the_interrupted_one(
+    cluster: SwitchLeader, is_complete: bool
+) -> None:
+    lose_two_with_a_newer_backup(cluster)
+    cluster.answer(cluster.until_call())
+    interrupted, refusal = cluster.until_call(), CallOutcome("volume data is in use")
+    cluster.elect()
+    cluster.answer(cluster.until_call(), refusal)
+    assert not cluster.advance()
+    cluster.now_ms += SETTLE_MS
+    if is_complete:
+        cluster.act(interrupted)
+    else:
+        cluster.answer(cluster.until_call(), refusal)
+        cluster.advance()
+    cluster.advance()
+    cluster.now_ms += LEAVE_WAIT_MS
+    assert cluster.until_ended().restores[0].error == ("" if is_complete else refusal.error)
+
+
 @pytest.mark.parametrize("how", ["failed", "cancelled", "skipped"])
 def test_the_leader_carries_out_the_restore_that_a_switch_has_left(cluster: SwitchLeader, how: str) -> None:
     ids = lose_two_with_a_newer_backup(cluster, is_skipped=how == "skipped")
@@ -255,12 +277,8 @@ def test_the_leader_carries_out_the_restore_that_a_switch_has_left(cluster: Swit
     if how == "cancelled":
         cluster.until_call()
         cluster.cancel()
-    for _ in range(2 if how == "failed" else 0):
+    elif how == "failed":
         cluster.answer(cluster.until_call(), CallOutcome("it is damaged"))
-        cluster.now_ms += LEAVE_WAIT_MS
-        cluster.until_ended()
-        if not cluster.record.is_resumed:
-            cluster.request()
     cluster.advance()
     cluster.now_ms += LEAVE_WAIT_MS
     cluster.until_ended()
