@@ -1037,7 +1037,8 @@ class SpareCopy(Part, frozen=True):
 
     `source_id` is the copy whose standby it may become again. `pinned_for` names the files, lost or out of reach, of
     which it may be the best surviving copy (`covey.derived.known_copies.files_of`). `is_pinned`: its node has that mark.
-    `is_permanent`: it does not expire even without the mark.
+    `is_permanent`: it does not expire even without the mark. `is_leaving`: its node may have been told to put this former
+    standby into the trash, so it never becomes the standby again.
     """
 
     id: str = ""
@@ -1053,6 +1054,7 @@ class SpareCopy(Part, frozen=True):
     pinned_for: str = ""
     is_pinned: bool = False
     is_permanent: bool = False
+    is_leaving: bool = False
 
 
 class SwitchRestore(Part, frozen=True):

@@ -217,7 +217,7 @@ def _formers(view: View, rows: Sequence[VolumeLocation]) -> list[SpareCopy]:
         for row in rows
         if row.standby and not is_complete(row)
     }
-    return [each for each in spares.former_standbys(view) if each.source_id in sources]
+    return [each for each in spares.intact_standbys(view) if each.source_id in sources]
 
 
 def _end_checks(draft: Draft) -> None:
@@ -229,13 +229,11 @@ def _end_checks(draft: Draft) -> None:
 
 def _return_former_standbys(draft: Draft) -> None:
     """Make a former standby the standby again if its source fails before another is complete."""
-    for spare in spares.former_standbys(draft):
+    for spare in spares.intact_standbys(draft):
         if (source := draft.get(VolumeLocation, spare.source_id)) is None or not source.claims:
             continue
         row = copies.get_or_new_standby(draft, source.node_id, source.name)
-        # Without a successor, a node that is up is putting it into the trash, and may only have yet to report that.
-        is_there = spares.awaits_successor(draft, spare) or not is_ready(draft, spare.node_id)
-        if not is_complete(row) and is_there and data_fault(draft, source):
+        if not is_complete(row) and data_fault(draft, source):
             draft.delete(SpareCopy, spare.id)
             draft.put(copies.standby_returned(row, spare))
             draft.require(source)

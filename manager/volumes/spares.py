@@ -69,14 +69,19 @@ def former_standbys(view: View) -> list[SpareCopy]:
     return sorted((each for each in view.all(SpareCopy) if each.is_standby), key=lambda each: -each.files_ns)
 
 
+def intact_standbys(view: View) -> list[SpareCopy]:
+    """List those that their nodes certainly still hold as standbys, the newest first."""
+    return [each for each in former_standbys(view) if not each.is_leaving]
+
+
 def awaits_successor(view: View, spare: SpareCopy) -> bool:
     """Tell whether a former standby has to stay on its node, because the next one is not complete.
 
-    If that is to be on the same node, it goes to the trash, where it may already be.
+    If that is to be on the same node, it goes to the trash.
     """
     source = view.get(VolumeLocation, spare.source_id)
     row = source and standby_of(view, source)
-    return row is not None and not is_complete(row) and row.node_id != spare.node_id
+    return row is not None and not (is_complete(row) or row.node_id == spare.node_id or spare.is_leaving)
 
 
 def is_outdated(view: View, spare: SpareCopy) -> bool:
@@ -196,7 +201,7 @@ def _first_seen(
             pinned_for=next(map(files_of, lost), _UNKNOWN_FILES) if entry.is_pinned else "",
         )
     files_ns, removed_ns = (max(0, min(ns, now_ns or ns)) for ns in (entry.files_ns, entry.removed_ns))
-    return replace(known, is_standby=False, files_ns=files_ns, removed_ns=removed_ns)
+    return replace(known, is_standby=False, is_leaving=False, files_ns=files_ns, removed_ns=removed_ns)
 
 
 def note_restored_entries(draft: Draft, node_id: str) -> None:

@@ -265,8 +265,11 @@ class Chores:
 
     def _demotions(self, view: View) -> Iterator[Chore]:
         """Remove what switches have left. Only its node knows whether a volume beside a standby was made from it."""
-        complete = filter(is_complete, all_standbys(view))
-        beside = (view.get(VolumeLocation, location_id(each.node_id, each.name)) for each in complete)
+        held: list[VolumeLocation | SpareCopy] = [
+            *filter(is_complete, all_standbys(view)),
+            *spares.intact_standbys(view),
+        ]
+        beside = (view.get(VolumeLocation, location_id(each.node_id, each.name)) for each in held)
         spare = (each for each in beside if each is not None and not each.retirement and _is_unused(each))
         for copy in (*view.find(VolumeLocation, BY_RETIRED, True), *spare):
             if not any(task.may_run for task in mounting_tasks(view, copy)):
@@ -301,16 +304,27 @@ class Chores:
             yield from self._retried(id, [f"the trash of {id}"], "pin", mark, fault=_is_down)
 
     async def _move_to_trash(self, former: SpareCopy) -> None:
+        """It is marked first, since the node may act and then fail before it reports that."""
+
+        def mark(draft: Draft) -> None:
+            if draft.get(SpareCopy, former.id) == former and _may_go_to_trash(draft, former):
+                draft.put(replace(former, is_leaving=True))
+
         def forget(draft: Draft) -> None:
-            if draft.get(SpareCopy, former.id) == former:
+            if draft.get(SpareCopy, former.id) == leaving:
                 draft.delete(SpareCopy, former.id)
 
         await self._leader.barrier()
         view = self._leader.view
-        if view.get(SpareCopy, former.id) == former and _may_go_to_trash(view, former):
-            await self._demote_unused(former.node_id, former.name)
-            if not await remove_former(self._nodes, former, keep=not spares.is_outdated(view, former)):
-                await self._leader.update(forget)
+        if view.get(SpareCopy, former.id) != former:
+            return
+        await self._demote_unused(former.node_id, former.name)
+        await self._leader.update(mark)
+        leaving = view.get(SpareCopy, former.id)
+        if leaving is None or not (leaving.is_leaving and _may_go_to_trash(view, leaving)):
+            return
+        if not await remove_former(self._nodes, leaving, keep=not spares.is_outdated(view, leaving)):
+            await self._leader.update(forget)
 
     def _cleanups(self, view: View) -> Iterator[Chore]:
         """Remove the snapshots that no standby accounts for. In a restored cluster, they may be all that is left."""

@@ -12,7 +12,8 @@ from covey.model.conditions import DISK_LOW
 from covey.model.objects import Meta, Node, NodeCondition, SpareCopy
 from covey.model.states import NodeState
 from covey.v1 import standbys_pb2 as pb
-from covey.v1.node_calls_pb2 import NodeCallResponse
+from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+from covey.v1.standbys_pb2 import PromoteStandbys
 from manager.control.node_recovery import find_lost_node, find_lost_service, lost_switches, plan_recovery
 from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
@@ -125,6 +126,42 @@ def test_a_standby_that_was_turned_off_while_its_node_was_down_can_still_be_swit
     cluster.turn("c", NodeState.DOWN)
     cluster.turn(cluster.keeper, NodeState.READY)
     assert [each.skipped for each in cluster.recovery().switches] == [""]
+
+
+@pytest.mark.parametrize("is_on_again", [False, True])
+def test_a_standby_that_went_to_the_trash_unreported_does_not_return(
+    cluster: TrashCluster, is_on_again: bool
+) -> None:
+    cluster.set_standby(cluster.id, 0)
+    StandbyCluster.keep(cluster, 4)  # without the reports of nodes
+    assert cluster.nodes[cluster.keeper].standby_rows("data") is None
+    cluster.set_node(cluster.keeper, NodeState.DOWN)
+    if is_on_again:
+        cluster.errors["whole"] = Unavailable("too slow")
+        cluster.set_standby(cluster.id, 10**9)
+        cluster.keep(4)
+    cluster.turn("c", NodeState.DOWN)
+    assert not any(each.equal_at_ns for each in cluster.statuses())
+    cluster.turn(cluster.keeper, NodeState.READY)
+    assert (("trash", cluster.keeper) in cluster.listed(), cluster.entry().is_pinned) == (True, True)
+
+
+def test_what_a_cancelled_switch_has_made_from_a_former_standby_is_removed(cluster: TrashCluster) -> None:
+    """It would keep the only other node from getting the standby."""
+    node = cluster.nodes[cluster.keeper]
+    node.answer(NodeCallRequest(promote_standbys=PromoteStandbys(names=["data"])))
+    cluster.set_node(cluster.third, NodeState.DOWN)
+    cluster.turn(cluster.keeper, NodeState.DOWN)
+    for interval_ns in (0, 10**9):
+        cluster.set_standby(cluster.id, interval_ns)
+        cluster.keep(4)
+    cluster.set_node(cluster.keeper, NodeState.READY)
+    cluster.volume(cluster.keeper, "data", used=True)
+    cluster.keep(4)
+    assert not node.volumes
+    cluster.remove_volume(cluster.keeper, "data")
+    cluster.keep(12)
+    assert (cluster.status().node_id, node.standby_rows("data")) == (cluster.keeper, {"first"})
 
 
 def test_the_time_of_a_standby_is_stored_once_when_its_source_fails(cluster: TrashCluster) -> None:
