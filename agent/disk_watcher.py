@@ -2,6 +2,8 @@
 
 Free space alone does not tell: a quota may be used up, the disk may be read-only or failing, and some blocks are only for
 root. A disk whose syncs take long is a condition without an effect: tasks work on it, and so may all other disks be.
+
+On Btrfs each sync writes some 70 kB. So the volumes' Btrfs is hardly tried while it is at rest, as with idle standbys.
 """
 
 # shell: writes a file without a name to each directory, at intervals
@@ -14,6 +16,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from agent.volumes.io.subvolumes import written_and_pending
 from covey import limits
 from covey.io.clock import now_ms
 from covey.io.files import free_bytes, try_writing
@@ -29,6 +32,8 @@ DISK_CHECKS_PER_SYNC = 3  # only an fsync shows I/O errors, but it wears the dis
 SLOW_SYNCS_MIN = 3  # in a row, until it is slow
 QUICK_SYNCS_MIN = 5  # in a row, until it is no longer
 HANGING_SYNC_MS = 15_000  # one that takes this long is enough, and counts before it has ended
+REST_MS = 600_000  # a Btrfs at rest is tried so often
+REST_BYTES = 2_000_000  # it is not at rest once so much was written since the last try, or less is free
 IMAGE_MISFIT_S = 600.0  # how long a node is ranked last after an image did not fit, unless space is freed
 
 _FULL = {
@@ -67,6 +72,37 @@ class SlowSyncs:
         begun_ms = self._begun_ms
         return self._is_slow or (begun_ms is not None and at_ms - begun_ms >= HANGING_SYNC_MS)
 
+    @property
+    def is_quick(self) -> bool:
+        """The disk is not slow, nor was its last sync."""
+        return not (self._is_slow or self._contrary)
+
+
+class BtrfsRest:
+    """Tells whether a directory is on a Btrfs that is hardly used, and shows no sign of a fault. It blocks."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._tried: tuple[int, int] | None = None  # when, and how much had been written then
+
+    def note_try(self, at_ms: int) -> None:
+        """A sync has succeeded."""
+        try:
+            self._tried = at_ms, written_and_pending(self._directory)[0]
+        except OSError:  # another file system, or no sysfs
+            self._tried = None
+
+    def lasts(self, at_ms: int) -> bool:
+        """Tell whether another try can wait. After an I/O error, Btrfs makes itself read-only."""
+        if self._tried is None or at_ms - self._tried[0] >= REST_MS:
+            return False
+        try:
+            (written, pending), disk = written_and_pending(self._directory), os.statvfs(self._directory)
+        except OSError:
+            return False
+        is_writable = not disk.f_flag & os.ST_RDONLY and disk.f_bavail * disk.f_frsize >= REST_BYTES
+        return is_writable and not pending and 0 <= written - self._tried[1] < REST_BYTES
+
 
 class DiskWatcher:
     """A `ConditionSource`. `database_error` says why the last write of the agent's database failed, if it did."""
@@ -89,6 +125,7 @@ class DiskWatcher:
         self._images, self._log = state / "images", state / "manager" / "log.db"
         self._syncs = {directory: SlowSyncs() for directory in (*self._effects, self._log.parent)}
         self._volumes = state / "volumes"
+        self._rest = BtrfsRest(self._volumes)
         self._database_error, self._mounts = database_error, mounts
         self._misfit: tuple[float, int] | None = None  # when an image did not fit, and what was free then
         self._failing: frozenset[Path] = frozenset()
@@ -140,11 +177,16 @@ class DiskWatcher:
             self._syncs[self._log.parent] = SlowSyncs()
         for directory in [*directories, *([self._log.parent] if has_log else [])]:
             failed, device = directory in self._failing, _device(directory)
+            is_well = directory == self._volumes and not failed and self._syncs[directory].is_quick
+            if is_well and self._rest.lasts(now_ms()):
+                continue
             size = limits.disk_free_again_bytes if failed else limits.disk_free_bytes_min
             if failed or (sync and device not in synced):
                 self._syncs[directory].begin(now_ms())
                 error = try_writing(directory, size, sync=True)
                 self._syncs[directory].end(now_ms())
+                if directory == self._volumes and error is None:
+                    self._rest.note_try(now_ms())
             else:
                 error = try_writing(directory, size)
                 if sync:  # another directory stands for this disk now

@@ -107,9 +107,20 @@ def total_and_free(path: Path) -> tuple[int, int]:
     """Measure a Btrfs in bytes. `statvfs` alone takes for free what is only in memory so far, or not committed yet."""
     disk, taken = os.statvfs(path), 0
     with suppress(FileNotFoundError):  # a host in a container may have no sysfs
-        counters = Path(f"/sys/fs/btrfs/{UUID(bytes=_call(path, _FS_INFO)[16:32])}/allocation/data")
+        counters = _in_sysfs(path) / "allocation/data"
         taken = sum(int((counters / each).read_text()) for each in ("bytes_may_use", "bytes_reserved"))
     return disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize - taken
+
+
+def written_and_pending(path: Path) -> tuple[int, int]:
+    """Count the bytes that were written to the devices of a Btrfs, and the requests that they have yet to answer."""
+    # Documentation/block/stat.rst: write sectors, of 512 bytes, and in_flight
+    found = [(each / "stat").read_text().split() for each in (_in_sysfs(path) / "devices").iterdir()]
+    return sum(int(each[6]) * 512 for each in found), sum(int(each[8]) for each in found)
+
+
+def _in_sysfs(path: Path) -> Path:
+    return Path(f"/sys/fs/btrfs/{UUID(bytes=_call(path, _FS_INFO)[16:32])}")
 
 
 def _call(directory: Path, request: int, arguments: bytes = b"") -> bytes:

@@ -1,11 +1,16 @@
 """What a standby at rest writes to its disk, and which time its node answers, on real Btrfs."""
 
 import asyncio
+import itertools
+import os
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
+from agent import disk_watcher
+from agent.disk_watcher import DiskWatcher
 from agent.volumes.io import subvolumes
 from agent.volumes.io.snapshot_folders import SnapshotFolders
 from covey import limits
@@ -42,6 +47,37 @@ async def test_idle_passes_write_to_neither_disk(a: ContainerBed, b: ContainerBe
     await task(a, "echo 1 > /db/f")
     await after_passes(1)  # the first reads, also those of this test, set times of access
     assert await after_passes(2) == await after_passes(10)
+
+
+def test_the_check_of_disks_lets_an_idle_btrfs_rest(a: ContainerBed, monkeypatch: pytest.MonkeyPatch) -> None:
+    volumes = volumes_of(a)
+    watcher = DiskWatcher(volumes.parent, a.directory, lambda: "")
+
+    def is_tried() -> bool:
+        before = bytes_written(a)
+        for sync in (False, True):
+            watcher.check(sync=sync)
+        return bytes_written(a) > before
+
+    def kinds() -> list[str]:
+        watcher.check(sync=False)
+        return [each.kind for each in watcher.conditions()]
+
+    assert [is_tried() for _ in range(3)] == [True, False, False]
+    (volumes / ".used").write_bytes(os.urandom(disk_watcher.REST_BYTES))
+    assert [is_tried() for _ in range(2)] == [True, False]
+    with monkeypatch.context() as patch:
+        patch.setattr(disk_watcher, "REST_MS", 0)
+        assert is_tried()
+
+    subprocess.run(["mount", "-o", "remount,bind,ro", volumes], check=True)
+    assert kinds() == ["disk-unwritable"]
+    subprocess.run(["mount", "-o", "remount,bind,rw", volumes], check=True)
+    assert (kinds(), is_tried()) == ([], False)
+    with (volumes / ".filler").open("wb") as filler, suppress(OSError):
+        for offset in itertools.count(0, 2**20):
+            os.posix_fallocate(filler.fileno(), offset, 2**20)
+    assert kinds() == ["disk-full"]
 
 
 async def answered_ns(bed: ContainerBed) -> int:
