@@ -135,8 +135,8 @@ class StoredVolumes:
         """See `NodeVolumes.report`."""
         try:
             await self._resume()
-            report = await asyncio.to_thread(self._records.report)
-            return replace(report, trash=await self._trash.report())
+            earlier, report = await self._trash.report(), await asyncio.to_thread(self._records.report)
+            return replace(report, trash=(trash := await self._trash.report()) and trash.since(earlier))
         except OSError as error:
             raise Unavailable(f"the volumes cannot be listed: {error}; check the disk of the node") from error
 

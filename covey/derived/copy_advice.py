@@ -10,14 +10,14 @@ from msgspec.structs import replace
 from covey.model.backups import moment_text
 from covey.model.missing_data import REPLACE_MEMBER
 from covey.model.names import listed
-from covey.model.objects import LostData, Node, Service, VolumeLocation
+from covey.model.objects import LostData, Node, Service, VolumeLocation, location_id
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.volume_doubts import NodeNames
 
 from .known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
-from .lost_data import is_member, loss_of, recover_command, services_needing, shard_advice
+from .lost_data import is_member, loss_of, recover_command, replace_command, services_needing, shard_advice
 
 _WAYS_MAX = 3
 
@@ -107,6 +107,14 @@ def restore_advice(view: StoredObjects, spec: ServiceSpec, copy: VolumeLocation)
     return f"restore a backup, if one was made ({recover_command(view, copy.node_id, spec.name)})"
 
 
+def joining_move(view: StoredObjects, one: VolumeLocation, other: VolumeLocation) -> str:
+    """Return the command that moves one of two volumes to the other, if possible past no old copy of it."""
+    there = view.get(VolumeLocation, location_id(other.node_id, one.name))
+    if there is not None and there.used and not there.leftover:
+        one, other = other, one
+    return f"covey volume move {one.name} --to {NodeNames(view.all(Node)).typed(other.node_id)}"
+
+
 def newer_warnings(others: Iterable[KnownCopy], taken: str, at_ns: int) -> list[str]:
     """Name the copies that may be newer than the one that a recovery has `taken`, which is of the moment `at_ns`."""
     others = list(others)
@@ -143,6 +151,15 @@ def newer_than_backup(known: KnownCopies, loss: LostData) -> str:
     there = (e for e in copies if e.kind in (CopyKind.OLD, CopyKind.TRASH) and e.node_id != loss.node_id)
     ways = ways_among([each for each in there if each.outranks(KnownCopy(at_ns=loss.backup_at_ns))])
     return ways and f", but another copy is newer: {ways}"
+
+
+def left_backup_text(known: KnownCopies, service: Service, loss: LostData) -> str:
+    """Name the backup of the data that a slot has gone on without."""
+    return (
+        f"the data that {service.name}.{loss.slot} had on node {loss.node_name} has a backup of "
+        f"{moment_text(loss.backup_at_ns)}{newer_than_backup(known, loss)}; to restore the backup in place of the "
+        f"present data: {replace_command(known.view, service, loss)}"
+    )
 
 
 def gone_back_words(known: KnownCopies, copy: VolumeLocation) -> tuple[str, str]:

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.feature_level import TRASH_PINS
+from covey.model.backups import best_backup_ns, is_replaced, series_with
 from covey.model.node_troubles import DOWN
 from covey.model.objects import BackupSeries, Cluster, Node, Service, SpareCopy, VolumeLocation, location_id
 from covey.model.standbys import is_complete
@@ -117,6 +118,14 @@ def is_out_of_reach(view: StoredObjects, copy: VolumeLocation) -> bool:
     )
 
 
+def has_replaced_files(view: StoredObjects, row: VolumeLocation, equal_at_ns: int = 0) -> bool:
+    """Tell whether a standby still has the files that a user has replaced by a backup. That one is better then."""
+    if row.standby is None or (equal_at_ns or row.standby.equal_at_ns) >= row.standby.replaced_ns:
+        return False
+    source = view.get(VolumeLocation, location_id(row.standby.source_node_id, row.name))
+    return any(e.restored_id for e in series_with(view.all(BackupSeries), source.lineage if source else ""))
+
+
 class KnownCopies:
     """The list, for one state of the cluster. It reads only the store, and each kind of object once.
 
@@ -194,7 +203,7 @@ class KnownCopies:
     def _companions(self, node_id: str, current: Sequence[VolumeLocation]) -> tuple[str, ...]:
         """Name the other volumes that the slots of a volume would leave behind, if they went to its copy on a node."""
         claimed = (self._by_slot[claim.service, claim.slot] for each in current for claim in each.claims)
-        others = {each.name for some in claimed for each in some if each.node_id != node_id}
+        others = {e.name for some in claimed for e in some if node_id not in (e.node_id, e.restored_on)}
         return tuple(sorted(others - {each.name for each in current}))
 
     def _joining(self, node_id: str, current: Sequence[VolumeLocation], first: str = "") -> str:
@@ -231,6 +240,7 @@ class KnownCopies:
             at_ns=self._equal_at.get(row.id) or row.standby.equal_at_ns,
             command=command,
             owner_id=source_id,
+            is_removed=has_replaced_files(self.view, row, self._equal_at.get(row.id, 0)),
         )
 
     def _spare(self, spare: SpareCopy, current: Sequence[VolumeLocation]) -> KnownCopy:
@@ -281,18 +291,21 @@ class KnownCopies:
             e for e in owners or current[:1] if e.claims and not (e.lost or self._node_obstacle(e.node_id))
         ]
         addresses = ("", *(each.backups.address for each in self.view.all(Cluster)))
+        meant = (
+            f"{series.id}:{series.restored_id}" if is_replaced(series) and series.restored_id else series.id
+        )
         return KnownCopy(
             series.id,
             name,
             CopyKind.BACKUP if series.source.volume else CopyKind.DUMP,
             series.id,
-            at_ns=series.good_at_ns,
+            at_ns=best_backup_ns(series) or series.good_at_ns,
             obstacle="" if series.address in addresses else "it is at an earlier destination",
             command=self._while_stopped(
-                f"covey backup restore {'--force ' if replaced else ''}{series.id}", replaced
+                f"covey backup restore {'--force ' if replaced else ''}{meant}", replaced
             ),
             owner_id=next((each.id for each in owners), ""),
-            is_removed=series.is_removed,
+            is_removed=series.is_removed or not best_backup_ns(series),
             is_doubtful=series.is_doubtful,
         )
 
@@ -385,7 +398,7 @@ def _has_files(copy: VolumeLocation) -> bool:
 def _best_first(copies: Iterable[KnownCopy]) -> list[KnownCopy]:
     """Order copies by their moments. A backup comes before a standby only if it outranks that."""
     found = list(copies)
-    standbys = [each for each in found if each.kind == CopyKind.STANDBY]
+    standbys = [each for each in found if each.kind == CopyKind.STANDBY and not each.is_removed]
 
     def rank(copy: KnownCopy) -> tuple[bool, bool, bool, int, str]:
         at_ns = copy.at_ns if copy.is_doubtful else copy.latest_ns

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from covey.feature_level import NODE_RECOVERY, cluster_level
-from covey.model.backups import moment_text
+from covey.model.backups import best_backup_ns, moment_text
 from covey.model.names import node_name
 from covey.model.objects import BackupSeries, Cluster, LostData, Node, Service, VolumeLocation, location_id
 from covey.model.specs import ServiceSpec
@@ -93,7 +93,7 @@ def loss_of(view: StoredObjects, node: Node, slot: int, copies: Sequence[VolumeL
     newest = dict[str, int]()  # by lineage
     for each in series:
         for lineage in lineages.intersection(each.source.lineage.split("+")):
-            newest[lineage] = max(newest.get(lineage, 0), 0 if each.is_partial else each.good_at_ns)
+            newest[lineage] = max(newest.get(lineage, 0), 0 if each.is_partial else best_backup_ns(each))
     return LostData(
         slot,
         node.id,
@@ -133,12 +133,3 @@ def replace_command(view: StoredObjects, service: Service, loss: LostData) -> st
     is_there = view.get(Node, loss.node_id) is not None
     node = NodeNames(view.all(Node)).typed(loss.node_id) if is_there else loss.node_name
     return f"covey node recover --replace {service.name} {node}"
-
-
-def left_backup_text(view: StoredObjects, service: Service, loss: LostData) -> str:
-    """Name the backup of the data that a slot has gone on without."""
-    return (
-        f"the data that {service.name}.{loss.slot} had on node {loss.node_name} has a backup of "
-        f"{moment_text(loss.backup_at_ns)}; to restore it in place of the present data: "
-        f"{replace_command(view, service, loss)}"
-    )

@@ -98,6 +98,12 @@ class TrashReport(Part, frozen=True):
     entries: tuple[ReportedTrash, ...] = ()
     removed: tuple[str, ...] = ()
 
+    def since(self, earlier: "TrashReport | None") -> "TrashReport":
+        """Add the entries that were there before the volumes were listed. One that is gone may be a volume by now."""
+        ids = {each.id for each in self.entries}
+        gone = (each for each in (earlier.entries if earlier else ()) if each.id not in ids)
+        return TrashReport((*self.entries, *gone), self.removed)
+
 
 class VolumeReport(Part, frozen=True):
     """All named volumes of a node, ordered by name.

@@ -113,6 +113,14 @@ def waiting_text(
     return f"{begin} volume {volume} is on node {node} ({obstacle}); hint: {hint}"
 
 
+def apart_text(missing: MissingData, obstacle: str, command: str, wait_ns: int) -> str:
+    """Say that a task waits because its volumes are on several nodes. The `command` brings two of them together."""
+    return (
+        f"{_waits(wait_ns)} volume {missing.volume} is on node {missing.node_name} ({obstacle}); hint: bring its "
+        f"volumes together, which loses nothing ({command})"
+    )
+
+
 def lost_text(
     service: str, missing: MissingData, wait_ns: int, others: str = "", *, has_standby: bool = False
 ) -> str:
@@ -175,7 +183,7 @@ def left_text(missing: MissingData, *, node_exists: bool = True, verb: str = "st
         return f"{verb} with {has} {volume}: its data was on node {node}, which was removed"
     if missing.is_restored:
         return (
-            f"{verb} with a restored backup of volume {volume}: changes made after that backup are only in the old "
+            f"{verb} with restored files in volume {volume}: later changes are only in the old "
             f"copy on node {node}"
         )
     if missing.is_new_member:

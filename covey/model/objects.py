@@ -957,6 +957,8 @@ class Standby(Part, frozen=True):
     checked_boot_id: Annotated[str, Option(since=8)] = ""
     leaves_at_ns: Annotated[int, Option(since=8)] = 0
     """While its node has an obstacle: from when another node is to get it."""
+    replaced_ns: Annotated[int, Option(since=8)] = 0
+    """When a user replaced the files of the source, until it has the new ones."""
 
 
 class Retirement(Part, frozen=True):
@@ -1359,6 +1361,10 @@ class BackupSeries(Part, frozen=True):
     """Its last good backup lacks the files that a dump stands for."""
     is_doubtful: Annotated[bool, Option(since=8)] = False
     """Its last good backup has the files of a database that was running, or of a copy that had gone back in time."""
+    restored_to_ns: Annotated[int, Option(since=8)] = 0
+    """Until its next good backup: the moment to which a restore has taken its data back. Later ones are replaced."""
+    restored_id: Annotated[str, Option(since=8)] = ""
+    """The backup of that restore, if it is of this series."""
 
 
 class SentProblem(Part, frozen=True):

@@ -1076,7 +1076,7 @@ class VolumeMove(_message.Message):
     def __init__(self, id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., renewals: _Optional[int] = ...) -> None: ...
 
 class Standby(_message.Message):
-    __slots__ = ("source_node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted", "sent_ns", "checked_boot_id", "leaves_at_ns")
+    __slots__ = ("source_node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted", "sent_ns", "checked_boot_id", "leaves_at_ns", "replaced_ns")
     SOURCE_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
     IS_LATE_FIELD_NUMBER: _ClassVar[int]
@@ -1086,6 +1086,7 @@ class Standby(_message.Message):
     SENT_NS_FIELD_NUMBER: _ClassVar[int]
     CHECKED_BOOT_ID_FIELD_NUMBER: _ClassVar[int]
     LEAVES_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_NS_FIELD_NUMBER: _ClassVar[int]
     source_node_id: str
     equal_at_ns: int
     is_late: bool
@@ -1095,7 +1096,8 @@ class Standby(_message.Message):
     sent_ns: int
     checked_boot_id: str
     leaves_at_ns: int
-    def __init__(self, source_node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., sent_ns: _Optional[int] = ..., checked_boot_id: _Optional[str] = ..., leaves_at_ns: _Optional[int] = ...) -> None: ...
+    replaced_ns: int
+    def __init__(self, source_node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., sent_ns: _Optional[int] = ..., checked_boot_id: _Optional[str] = ..., leaves_at_ns: _Optional[int] = ..., replaced_ns: _Optional[int] = ...) -> None: ...
 
 class Retirement(_message.Message):
     __slots__ = ("unsent_since_ns",)
@@ -1389,7 +1391,7 @@ class BackupSource(_message.Message):
     def __init__(self, service: _Optional[str] = ..., place: _Optional[str] = ..., volume: _Optional[str] = ..., lineage: _Optional[str] = ...) -> None: ...
 
 class BackupSeries(_message.Message):
-    __slots__ = ("id", "meta", "source", "node_id", "address", "schedule", "owed_ns", "attempts", "finished", "wanted", "ends_by_ns", "failures", "error", "good_id", "good_at_ns", "checked_ns", "read_ns", "check_error", "damage", "shrinking", "restore_error", "warnings", "volumes", "has_ended", "is_removed", "is_partial", "is_doubtful")
+    __slots__ = ("id", "meta", "source", "node_id", "address", "schedule", "owed_ns", "attempts", "finished", "wanted", "ends_by_ns", "failures", "error", "good_id", "good_at_ns", "checked_ns", "read_ns", "check_error", "damage", "shrinking", "restore_error", "warnings", "volumes", "has_ended", "is_removed", "is_partial", "is_doubtful", "restored_to_ns", "restored_id")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
@@ -1417,6 +1419,8 @@ class BackupSeries(_message.Message):
     IS_REMOVED_FIELD_NUMBER: _ClassVar[int]
     IS_PARTIAL_FIELD_NUMBER: _ClassVar[int]
     IS_DOUBTFUL_FIELD_NUMBER: _ClassVar[int]
+    RESTORED_TO_NS_FIELD_NUMBER: _ClassVar[int]
+    RESTORED_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     source: BackupSource
@@ -1444,7 +1448,9 @@ class BackupSeries(_message.Message):
     is_removed: bool
     is_partial: bool
     is_doubtful: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[BackupSource, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., owed_ns: _Optional[int] = ..., attempts: _Optional[int] = ..., finished: _Optional[int] = ..., wanted: _Optional[int] = ..., ends_by_ns: _Optional[int] = ..., failures: _Optional[int] = ..., error: _Optional[str] = ..., good_id: _Optional[str] = ..., good_at_ns: _Optional[int] = ..., checked_ns: _Optional[int] = ..., read_ns: _Optional[int] = ..., check_error: _Optional[str] = ..., damage: _Optional[_Union[BackupFinding, _Mapping]] = ..., shrinking: _Optional[_Union[BackupFinding, _Mapping]] = ..., restore_error: _Optional[str] = ..., warnings: _Optional[_Union[BackupFinding, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., has_ended: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_partial: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ...) -> None: ...
+    restored_to_ns: int
+    restored_id: str
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[BackupSource, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., owed_ns: _Optional[int] = ..., attempts: _Optional[int] = ..., finished: _Optional[int] = ..., wanted: _Optional[int] = ..., ends_by_ns: _Optional[int] = ..., failures: _Optional[int] = ..., error: _Optional[str] = ..., good_id: _Optional[str] = ..., good_at_ns: _Optional[int] = ..., checked_ns: _Optional[int] = ..., read_ns: _Optional[int] = ..., check_error: _Optional[str] = ..., damage: _Optional[_Union[BackupFinding, _Mapping]] = ..., shrinking: _Optional[_Union[BackupFinding, _Mapping]] = ..., restore_error: _Optional[str] = ..., warnings: _Optional[_Union[BackupFinding, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., has_ended: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_partial: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., restored_to_ns: _Optional[int] = ..., restored_id: _Optional[str] = ...) -> None: ...
 
 class BackupFinding(_message.Message):
     __slots__ = ("at_ns", "text", "backup_id")

@@ -47,7 +47,7 @@ from manager.volumes.claims import claim_before_start, claim_restored
 from manager.volumes.copies import confirmed, filled_from_backup, get_or_new, without_awaited_dump
 from manager.volumes.inventory import mounted_volumes
 from manager.volumes.lost_data import note_recovered
-from manager.volumes.spares import note_replaced, note_restored_backup
+from manager.volumes.spares import note_chosen_backups, note_replaced, note_restored_backup
 
 from .restore_target import RestoreTarget, choose_node, other_target, own_target, target_at
 from .restore_warnings import older_manager_warnings, older_node_warnings, open_way, overwrite_warnings
@@ -491,9 +491,11 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
             awaits_dump=plan.dump is not None and plan.place in _service(draft, plan).unloaded,
         )
         draft.put(location)
-        for chosen in filter(None, (volume.chosen, plan.dump) if location.lineage else ()):
+        taken = list(filter(None, (volume.chosen, plan.dump) if location.lineage else ()))
+        for chosen in taken:
             _continue_series(draft, chosen.series)
             note_restored_backup(draft, location, chosen.series.name, chosen.backup.at_ns)
+        note_chosen_backups(draft, location, {each.series.name: each.backup for each in taken})
         met = [each for each in plan.awaited if volume.mount and each.source == volume.mount.source]
         for each in end_waits(draft, met.__contains__, plan.node.id):
             if is_global_place(each.place):

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup, choose_backups
-from covey.derived.copy_advice import ways_among
+from covey.derived.copy_advice import joining_move, newer_than_backup, ways_among
 from covey.derived.known_copies import KnownCopies, down_at_ns, is_out_of_reach
 from covey.derived.lost_data import data_on, is_member, is_restored, loss_of, services_needing, shard_advice
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
@@ -41,8 +41,10 @@ from .recovery_choice import (
     newest_series,
     others_of,
     restore_warnings,
+    standby_moments,
     switch_warnings,
     volumes_from_backups,
+    without_replaced,
 )
 from .volumes.moves import foresee_move
 from .volumes.switch_plan import plan_switches
@@ -181,7 +183,7 @@ def lost_switches(view: View, lost: LostNode, equal_at: Mapping[str, int]) -> li
 
 def wanted_series(view: View, lost: LostNode, switches: Sequence[RecoverySwitch]) -> list[str]:
     """Name the series that the plan needs. The destination is not asked for those that a standby has overtaken."""
-    equal_at = {name: each.move.equal_at_ns for each in switches for name in each.move.volumes}
+    equal_at = {name: at_ns for each in switches for name, at_ns in standby_moments(view, each).items()}
     slots = (
         slot
         for slot in lost_slots(view, lost)
@@ -229,6 +231,7 @@ def plan_recovery(
         raise InvalidArgument(
             f"--replace: there is no service {listed(unknown)}; `covey service ls` lists them"
         )
+    all_series = without_replaced(view, all_series)
     restores = _plan_restores(view, lost, all_series, replaced)
     switches = _without_newer_backups(view, lost, switches, [each for _, each in restores])
     if switches:
@@ -240,7 +243,9 @@ def plan_recovery(
             each for each in _plan_restores(after, lost, all_series, replaced) if each[0].name not in held
         ]
     known, steps = KnownCopies(view), list[RecoveryStep]()
-    switches = [replace(each, warnings=(*each.warnings, *switch_warnings(known, each))) for each in switches]
+    switches = [
+        replace(each, warnings=(*each.warnings, *switch_warnings(view, known, each))) for each in switches
+    ]
     for slot, restore in restores:
         step = replace(restore.step, warnings=tuple(restore_warnings(known, slot.loss.node_id, restore)))
         if unreadable and slot.loss.series:
@@ -388,6 +393,8 @@ class _Planner:
         step = RecoveryStep(slot.service.name, str(slot.loss.slot))
         if why := self._obstacle(slot):
             return replace(step, skipped=why, backup_at_ns=slot.loss.backup_at_ns)
+        if slot.waiting and not any(is_out_of_reach(self._draft.base, each) for each in slot.waiting):
+            return self._intact(slot, step)
         back = self._restored_before(slot)
         series = self.own_series(slot)
         if not self.has_dump(slot):
@@ -433,6 +440,16 @@ class _Planner:
             )
         return ""
 
+    def _intact(self, slot: LostSlot, step: RecoveryStep) -> RecoveryStep:
+        """Return the step of a slot whose remaining volumes on the node are sound. No backup may take their place."""
+        view, names = self._draft.base, listed([each.name for each in slot.waiting])
+        text = f"volume {names} is intact on node {self._lost.name}"
+        claimed = view.find(VolumeLocation, BY_SLOT, (slot.service.name, slot.loss.slot))
+        if others := [each for each in claimed if each.node_id not in self._lost.ids]:
+            move = joining_move(view, slot.waiting[0], others[0])
+            return replace(step, skipped=f"{text}; after the switch, bring its volumes together: {move}")
+        return replace(step, skipped=text, is_note=True)
+
     def _restored_before(self, slot: LostSlot) -> set[str]:
         """Name the volumes of a slot that are on another node already."""
         return {
@@ -456,8 +473,12 @@ class _Planner:
             )
             return replace(step, skipped=text, is_note=slot.loss.is_accepted)
         if not slot.waiting:
-            ways = self._other_copies(slot, lacking)
-            return replace(step, skipped=f"it has gone on without its data; {ways or text}", is_note=True)
+            ways = (
+                self._other_copies(slot, lacking)
+                or f"no other copy of what it had in {listed(lacking)} is known"
+            )
+            text = f"it has gone on without its data on node {self._lost.name}; {ways}"
+            return replace(step, skipped=text, is_note=True)
         archive = f"covey volume restore --node NODE {lacking[0]} FILE"
         if self._is_idle(slot):
             text += f", and no task needs it now; if you have an archive of it: {archive}"
@@ -502,6 +523,8 @@ class _Planner:
         if command:
             return replace(step, skipped=_by_command(step))
         if slot.service.name not in self._replaced and (risk := self._risk(slot, step, volumes)):
+            if newer := newer_than_backup(self._known, slot.loss):
+                risk = f"it has a backup{newer}; {risk}"
             keep = f"; to keep it: covey service update --accept-risk {slot.service.name}"
             return replace(
                 step,

@@ -3,14 +3,17 @@
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from covey.derived.copy_advice import newer_warnings, survivors
-from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
+from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy, has_replaced_files
 from covey.derived.recovery_plan import RecoveryStep, RecoverySwitch
 from covey.model.backups import SeriesEntry
 from covey.model.objects import BackupSeries, Service, VolumeLocation, location_id
 from covey.model.standbys import standby_id
 from manager.backups.sources import database_volumes
 from manager.store.view import BY_NAME, View
+from manager.volumes import copies
 
 
 class PlannedRestore(NamedTuple):
@@ -18,6 +21,27 @@ class PlannedRestore(NamedTuple):
 
     step: RecoveryStep
     volumes: Collection[str]
+
+
+def without_replaced(view: View, all_series: Iterable[SeriesEntry]) -> list[SeriesEntry]:
+    """Leave out the backups whose data a user has replaced by an earlier one, unless that is no longer listed."""
+    listed = [(each, view.get(BackupSeries, each.name) or BackupSeries()) for each in all_series]
+    present = {
+        known.restored_to_ns for e, known in listed if any(b.id == known.restored_id for b in e.backups)
+    }
+    return [
+        replace(each, backups=tuple(e for e in each.backups if e.at_ns <= known.restored_to_ns))
+        if known.restored_to_ns in present
+        else each
+        for each, known in listed
+    ]
+
+
+def standby_moments(view: View, switch: RecoverySwitch) -> dict[str, int]:
+    """Return, by volume, the moment that a backup has to beat. Any beats a standby that has replaced files."""
+    move = switch.move
+    rows = (copies.get_or_new_standby(view, move.from_node_id, name) for name in move.volumes)
+    return {e.name: 0 if has_replaced_files(view, e, move.equal_at_ns) else move.equal_at_ns for e in rows}
 
 
 def newest_series(view: View, series: Sequence[SeriesEntry]) -> list[SeriesEntry]:
@@ -51,6 +75,7 @@ def volumes_from_backups(view: View, switch: RecoverySwitch, restores: Iterable[
     """
     move = switch.move
     standby = KnownCopy(kind=CopyKind.STANDBY, at_ns=move.equal_at_ns)
+    replaced = {name for name, at_ns in standby_moments(view, switch).items() if not at_ns}
     databases = [
         volumes.intersection(move.volumes) for volumes in _databases(view, move.from_node_id, move.volumes)
     ]
@@ -63,7 +88,8 @@ def volumes_from_backups(view: View, switch: RecoverySwitch, restores: Iterable[
         splits_database = any(
             not each.isdisjoint(volumes) and not each.issubset(volumes) for each in databases
         )
-        if not step.skipped and backup.outranks(standby) and not splits_database:
+        is_better = backup.outranks(standby) or not replaced.isdisjoint(volumes)
+        if not step.skipped and is_better and not splits_database:
             found.update(volumes)
     return found.intersection(move.volumes)
 
@@ -97,15 +123,20 @@ def others_of(known: KnownCopies, node_id: str, name: str) -> list[KnownCopy]:
     return [each for each in listed if each.id not in current and not is_of_successor(each)]
 
 
-def switch_warnings(known: KnownCopies, switch: RecoverySwitch) -> list[str]:
+def switch_warnings(view: View, known: KnownCopies, switch: RecoverySwitch) -> list[str]:
     """Name the copies that are newer than the standbys of a switch."""
-    move, found = switch.move, list[str]()
+    move, moments, found = switch.move, standby_moments(view, switch), list[str]()
     for name in () if switch.skipped else move.volumes:
         source = known.view.get(VolumeLocation, location_id(move.from_node_id, name))
         others = (
             e for e in (known.beside(source) if source else ()) if e.id != standby_id(move.from_node_id, name)
         )
         found += newer_warnings(others, "its standby", move.equal_at_ns)
+        if not moments[name]:
+            found.append(
+                f"the standby of volume {name} still has the files that a restore has replaced; after the switch, "
+                f"restore again (`covey volume inspect {name}` has the command)"
+            )
     return found
 
 

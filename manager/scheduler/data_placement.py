@@ -26,13 +26,14 @@ from copy import copy as shallow_copy
 
 from msgspec.structs import replace
 
-from covey.derived.copy_advice import restore_advice
-from covey.model.missing_data import doubt_text, waiting_reason, waiting_text
+from covey.derived.copy_advice import joining_move, restore_advice
+from covey.model.missing_data import apart_text, doubt_text, waiting_reason, waiting_text
 from covey.model.names import listed
 from covey.model.objects import Task, VolumeLocation
 from covey.model.reasons import TaskReason
 from covey.model.standbys import is_restarting
 from covey.model.states import Availability, DataState, NodeState
+from covey.model.volumes import is_folder
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.volumes import claims
@@ -138,22 +139,35 @@ class DataPlacer:
         copy = self._copy_to_wait_for(data)
         wait_ns = self._volumes.wait_ns(copy.node_id, data)
         if wait_ns and not (task.missing_data and task.missing_data.state is DataState.RELEASED):
-            missing, (obstacle, remedy) = self._volumes.missing(copy), self._obstacle(data, copy)
-            if copy.name in self._volumes.sharing.gathered and self._is_new_writer(task):
-                remedy = ", or ".join(
-                    filter(None, (remedy, "allow separate copies (--volume-sharing separate)"))
-                )
-            remedy = rejoined_text(self._draft, self._group.service.name, missing) or remedy
-            claims.inherit(self._draft, self._volumes, task, data)
+            self._wait(task, data, copy, wait_ns)
+        elif not self._waits_for_move(task, other_move):
+            self._place_elsewhere(task, data, "it has stopped waiting for its data")
+
+    def _wait(self, task: Task, data: SlotData, copy: VolumeLocation, wait_ns: int) -> None:
+        """Record that a task waits for a copy, and the ways out."""
+        name, missing = self._group.service.name, self._volumes.missing(copy)
+        obstacle, remedy = self._obstacle(data, copy)
+        if copy.name in self._volumes.sharing.gathered and self._is_new_writer(task):
+            remedy = ", or ".join(filter(None, (remedy, "allow separate copies (--volume-sharing separate)")))
+        remedy = rejoined_text(self._draft, name, missing) or remedy
+        claims.inherit(self._draft, self._volumes, task, data)
+        if command := self._joining_move(data, copy):
+            text = apart_text(missing, obstacle, command, wait_ns)
+        else:
             is_up = self._volumes.node_of(copy).status.state is NodeState.READY
             copy = get_or_new(self._draft, copy.node_id, copy.name)
             advice = "" if is_up else restore_advice(self._draft, self._volumes.spec, copy)
-            text = waiting_text(
-                self._group.service.name, missing, obstacle, remedy, wait_ns, node_is_up=is_up, if_lost=advice
-            )
-            self._writer.explain(task, text, waiting_reason(wait_ns), missing)
-        elif not self._waits_for_move(task, other_move):
-            self._place_elsewhere(task, data, "it has stopped waiting for its data")
+            text = waiting_text(name, missing, obstacle, remedy, wait_ns, node_is_up=is_up, if_lost=advice)
+        self._writer.explain(task, text, waiting_reason(wait_ns), missing)
+
+    def _joining_move(self, data: SlotData, copy: VolumeLocation) -> str:
+        """Return the move that joins a copy and another volume of its task; empty unless only that is in the way."""
+        apart = data.left_behind(copy.node_id)
+        if not apart or any(
+            is_folder(e.name) or e.lost or self._rejection(e.node_id) for e in (copy, *apart)
+        ):
+            return ""
+        return joining_move(self._draft, copy, apart[0])
 
     def _unfinished_nodes(self, task: Task) -> set[str]:
         return {each.node_id for each in unfinished_for_task(self._draft, self._group.revision.spec, task)}

@@ -85,6 +85,8 @@ class StandbyProgress:
         state = replace(stored, is_late=is_late, fault=(pause or self.error) if is_shown else "")
         if self.lack_of_room is not None:
             state = replace(state, no_room=self.lack_of_room or self.image_error)
+        if equal_at_ns >= stored.replaced_ns:
+            state = replace(state, replaced_ns=0)
         is_first = bool(equal_at_ns) != bool(stored.equal_at_ns) or (
             has_stamps and self.sent_ns and not stored.sent_ns
         )

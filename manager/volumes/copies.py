@@ -292,7 +292,7 @@ def standby_placed(copy: VolumeLocation, node_id: str, fault: str = "") -> Volum
     assert copy.standby is not None, "it is a standby"
     old = copy.standby
     state = Standby(old.source_node_id, fault=fault, sent_ns=old.sent_ns, checked_boot_id=old.checked_boot_id)
-    return replace(copy, node_id=node_id, standby=state)
+    return replace(copy, node_id=node_id, standby=replace(state, replaced_ns=old.replaced_ns))
 
 
 def standby_leaving(copy: VolumeLocation, at_ns: int) -> VolumeLocation:

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable, Sequence
 
-from covey.derived.copy_advice import better_left
+from covey.derived.copy_advice import better_left, left_backup_text
 from covey.derived.known_copies import KnownCopies
-from covey.derived.lost_data import left_backup_text, open_losses
+from covey.derived.lost_data import open_losses
 from covey.model.backups import unloaded_text
 from covey.model.missing_data import awaited_data, earlier_data_text, left_data, left_text
 from covey.model.names import listed
@@ -57,7 +57,7 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
     unloaded = [unloaded_text(service.name)] if service.unloaded else []
     if unfinished := unfinished_for_service(view, service):
         unloaded = [unfinished_text(view, service.name, unfinished)]
-    losses = [left_backup_text(view, service, each) for each in open_losses(view, service)]
+    losses = [left_backup_text(known, service, each) for each in open_losses(view, service)]
     return _first_few([*unloaded, *doubts, *_sentences(service, texts), *earlier, *losses])
 
 
@@ -66,7 +66,7 @@ def _left_copy_text(view: View, known: KnownCopies, service: Service, copy: Volu
     restored = view.get(VolumeLocation, location_id(copy.restored_on, copy.name))
     if restored is not None and any(each.service == service.name for each in restored.claims):
         return (
-            f"service {service.name} uses a restored backup of volume {copy.name}; changes made after that backup are "
+            f"service {service.name} uses restored files in volume {copy.name}; later changes are "
             f"only in the old copy on node {node}"
         )
     return (

@@ -122,7 +122,7 @@ def _write_changes(
             yield 1
     for name, volume in reported.items():
         if name not in known or not _agrees(known[name], volume):
-            yield _write_volume(draft, copies.get_or_new(draft, node.id, name), volume, trash)
+            yield _write_volume(draft, copies.get_or_new(draft, node.id, name), volume, trash, now_ns)
     note_heard(draft, node.id)
 
 
@@ -152,7 +152,7 @@ def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
 
 
 def _write_volume(
-    draft: Draft, known: VolumeLocation, volume: ReportedVolume, trash: TrashReport | None
+    draft: Draft, known: VolumeLocation, volume: ReportedVolume, trash: TrashReport | None, now_ns: int
 ) -> int:
     """Store the report of one volume, and return how many locations were written."""
     is_replaced = copies.was_restored(known, volume) or copies.was_emptied(known, volume)
@@ -167,6 +167,8 @@ def _write_volume(
             known = copies.found_gone_back(known)
         elif known.reported and spares.was_removed(known, trash) and not known.move:
             known = copies.with_lineage(known, "")
+    if is_replaced:
+        spares.note_new_files(draft, known, now_ns)
     location = copies.reported(known, volume)
     if (
         volume.used

@@ -5,7 +5,7 @@ be reached. Once their slot has gone on from something older, only the user ends
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -15,11 +15,13 @@ from covey.derived.known_copies import (
     KnownCopies,
     KnownCopy,
     files_of,
+    has_replaced_files,
     is_out_of_reach,
     pinned_copy_id,
 )
 from covey.feature_level import KNOWN_COPIES, cluster_level
 from covey.model.assignments import ReportedTrash, TrashReport
+from covey.model.backups import Backup, series_with
 from covey.model.objects import BackupSeries, Cluster, Retirement, SpareCopy, VolumeLocation, location_id
 from covey.model.standbys import is_complete
 from covey.model.volume_doubts import copies_to_follow
@@ -55,6 +57,7 @@ def set_aside(draft: Draft, row: VolumeLocation, equal_at_ns: int = 0) -> None:
         spare = SpareCopy(location_id(row.node_id, id), name=row.name, node_id=row.node_id, entry_id=id)
         source_id = location_id(row.standby.source_node_id, row.name)
         files_ns = equal_at_ns or row.standby.equal_at_ns
+        spare = replace(spare, is_removed=has_replaced_files(draft, row, files_ns))
         draft.put(replace(spare, files_ns=files_ns, is_standby=True, source_id=source_id))
 
 
@@ -255,18 +258,37 @@ def note_removed(draft: Draft, copy: VolumeLocation) -> None:
 
 def note_replaced(draft: Draft, lineage: str) -> None:
     """Record that a user has restored other data in place of that of a lineage. Its backups are no better copies."""
-    for series in list(draft.all(BackupSeries)) if can_store(draft) else ():
-        if lineage in series.source.lineage.split("+"):
-            draft.put(replace(series, is_removed=True))
+    for series in series_with(draft.all(BackupSeries), lineage) if can_store(draft) else ():
+        draft.put(replace(series, is_removed=True))
+
+
+def note_new_files(draft: Draft, copy: VolumeLocation, now_ns: int) -> None:
+    """Record that a user has replaced the files that slots use. If that is by a backup, `note_chosen_backups` follows."""
+    if copy.claims and can_store(draft):
+        for series in series_with(draft.all(BackupSeries), copy.lineage or copy.former_lineage):
+            draft.put(replace(series, restored_to_ns=0, restored_id=""))
+        if (row := standby_of(draft, copy)) is not None and row.standby:
+            draft.put(copies.with_standby(row, replace(row.standby, replaced_ns=now_ns)))
+
+
+def note_chosen_backups(draft: Draft, copy: VolumeLocation, chosen: Mapping[str, Backup]) -> None:
+    """Record that slots go on from these backups, by series. Until they have another, a recovery takes the same."""
+    last_ns = max((each.at_ns for each in chosen.values()), default=0)
+    for each in (
+        series_with(draft.all(BackupSeries), copy.lineage) if copy.claims and can_store(draft) else ()
+    ):
+        backup = chosen.get(each.id, Backup(at_ns=last_ns))
+        draft.put(replace(each, restored_to_ns=backup.at_ns, restored_id=backup.id))
 
 
 def note_gone_back(draft: Draft, copy: VolumeLocation, *, was_checked: bool = False) -> None:
     """Record that a copy has older files than before. If it `was_checked`, backups may have been made of those."""
     draft.put(copies.found_gone_back(copy))
     row = standby_of(draft, copy)
-    for series in list(draft.all(BackupSeries)) if was_checked and copy.lineage else ():
-        if copy.lineage in series.source.lineage.split("+") and is_complete(row):
-            draft.put(replace(series, is_doubtful=True))
+    for series in (
+        series_with(draft.all(BackupSeries), copy.lineage) if was_checked and is_complete(row) else ()
+    ):
+        draft.put(replace(series, is_doubtful=True))
 
 
 def forget_spares(draft: Draft, node_id: str) -> None:

@@ -182,13 +182,13 @@ class Agent:
         """
         host, now_ms, epoch = self.host, self.world.clock.now_ms, self.session.epoch
         listed, deliver = {name: self._reported(name) for name in host.volumes}, self._callback()
+        earlier = self.world.trash_of(self.name)
 
         def finish() -> None:
             new = (name for name in host.volumes - listed.keys() if host.made_ms.get(name, -1) >= now_ms)
             volumes = listed | {name: self._reported(name) for name in new}
-            report = VolumeReport(
-                tuple(volumes[name] for name in sorted(volumes)), trash=self.world.trash_of(self.name)
-            )
+            trash = (now := self.world.trash_of(self.name)) and now.since(earlier)
+            report = VolumeReport(tuple(volumes[name] for name in sorted(volumes)), trash=trash)
             deliver(session_events.VolumesListed(report, epoch))
 
         self.listed_ms = max(self.listed_ms + 1, now_ms + self.rng.choice((5.0, 5.0, 3_000.0)))

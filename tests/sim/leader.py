@@ -179,7 +179,8 @@ class SimulatedLeader:
                 elif isinstance(item, events.WriteClones):
                     write_clones(draft, item)
                 elif isinstance(item, events.WriteVolumes):
-                    assert not write_volumes(draft, [item]), "a few volumes fit into one commit"
+                    rest = write_volumes(draft, [item], self.manager.wall_ns())
+                    assert not rest, "a few volumes fit into one commit"
                 else:
                     write_statuses(draft, item.reports, self.times, self.manager.wall_ns())
 

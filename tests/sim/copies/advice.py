@@ -13,13 +13,14 @@ from covey.wording.node_recovery import plan_text, switch_warnings
 from tests.sim.copies import commands
 from tests.sim.copies.texts import (
     EMPTY,
+    MOVE,
     Hint,
     check_no_false_loss,
     check_text,
     hints_in,
     mentions,
-    says_apart,
 )
+from tests.sim.standbys.commands import reunite
 
 if TYPE_CHECKING:
     from tests.sim.copies.world import CopiesWorld
@@ -74,7 +75,6 @@ class _Recovery:
         """Take the best way, and tell whether there was any."""
         world = self._world
         texts, plans = [*world.shown(), *reversed(world.printed)], dict[str, RecoveryPlan]()
-        world.has_volumes_apart |= any(map(says_apart, texts))
         asked = [f"covey node recover {id}" for id in world.down_nodes()]
         asked += [e.command for text in texts for e in hints_in(text) if " recover " in e.command]
         for command in asked:  # it grows
@@ -139,7 +139,7 @@ class _Recovery:
     def _is_worth(self, way: _Way) -> bool:
         if self._tried[way.hint] >= (_ROUNDS_MAX if way.plan else 1):
             return False
-        if way.hint.command.startswith(EMPTY):
+        if way.hint.command.startswith((EMPTY, MOVE)):
             return self._world.waits_for(way.volume)
         taken_ns = self._taken_ns.get(way.volume)
         return taken_ns is None or way.hint.at_ns > taken_ns + _CLEARLY_NEWER_NS
@@ -157,7 +157,8 @@ class _Recovery:
         except (errors.Refused, errors.Unavailable) as error:
             world.print(str(error))
         else:
-            self._taken_ns |= self._moments(way.plan) if way.plan else {name: way.hint.at_ns}
+            if not way.hint.command.startswith(MOVE):
+                self._taken_ns |= self._moments(way.plan) if way.plan else {name: way.hint.at_ns}
             self.taken_along |= {way.hint.also_takes} - {""}
 
     async def _run(self, name: str, command: str) -> None:
@@ -183,6 +184,8 @@ async def _run(world: "CopiesWorld", words: list[str], *, force: bool) -> None:
                 await commands.restore_trash(world, id)
         case ["volume", "backup", "--node", source, name, *_, target, _]:
             await commands.copy_volume(world, name, source, target)
+        case ["volume", "move", name, "--to", node]:
+            await reunite(world, world.leading, node, name)
         case ["volume", "use", name, "--node", node]:
             await commands.use(world, name, node)
         case ["backup", "restore", *options, name]:

@@ -12,13 +12,14 @@ _ONE = (
     r"covey (?:trash restore(?: [a-f0-9]{12})+|volume use [a-z]+ --node w\d+|service recover [a-z]\w*"
     r"|backup restore(?: --force| --node w\d+)* [a-z][\w.:]*\w|node recover (?:--replace \w+ )?w\d+"
     r"|volume backup --node w\d+ [a-z]+ \| covey volume restore --node w\d+ [a-z]+"
+    r"|(?<=together, which loses nothing \(covey )volume move [a-z]+ --to w\d+"
     r"|service start --empty [a-z][\w.]*\w)"
 )
 _COMMAND = re.compile(f"{_ONE}(?: && {_ONE})*")
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?= UTC)")
 _ALSO_TAKES = re.compile(r"\), which also takes volume (\w+) from")
 _NO_BACKUP = re.compile(r"\bno (known |scheduled )?backup")
-EMPTY = "covey service start --empty"
+EMPTY, MOVE = "covey service start --empty", "covey volume move"
 
 
 class Hint(NamedTuple):
@@ -44,10 +45,6 @@ def hints_in(text: str) -> Iterator[Hint]:
 
 def names_a_copy(text: str) -> bool:
     return any(not each.command.startswith(EMPTY) for each in hints_in(text))
-
-
-def says_apart(text: str) -> bool:
-    return bool(re.search(r"\(but \w+ is on w\d+\)|has separate copies on nodes", text))
 
 
 def mentions(text: str, words: Sequence[str]) -> bool:

@@ -80,7 +80,6 @@ class CopiesWorld(StandbysWorld):
         self.images: dict[str, Image] = {}  # by node
         self.printed = list[str]()
         self.out_of_touch_ms = defaultdict[str, float](float)  # by node: when it last had no session
-        self.has_volumes_apart = False  # a recovery has put the volumes of one task on two nodes
         self.is_recovering = self._is_resting = self._is_done = False
         self._changed_ms = 0.0  # the last commit of anything but a series
 
@@ -124,11 +123,6 @@ class CopiesWorld(StandbysWorld):
             try:
                 while not self._is_done:
                     self.clock.run(self.clock.now_ms + 1_000)
-            except InvariantViolation as violation:
-                # "Known copies" in the manual: the user brings such volumes together, which this operator cannot do.
-                if not (self.has_volumes_apart and str(violation).startswith(("(b)", "(d) volume"))):
-                    raise
-                self.seen["ended with volumes apart"] += 1
             finally:
                 abort(play)
             check_valid(self.tables, at_rest=False)

@@ -130,17 +130,19 @@ async def make_switch(world: "StandbysWorld", leader: StandbyLeader, planned: Pl
     return is_verified
 
 
-async def reunite(world: "StandbysWorld", leader: StandbyLeader, node_id: str) -> None:
-    """Copy `rows` to the node of `uploads`, as is advised once a switch has taken only one of the two."""
-    (planned,) = plan_moves(leader.view, ["rows"], node_id)
+async def reunite(world: "StandbysWorld", leader: StandbyLeader, node_id: str, name: str = "rows") -> None:
+    """Copy a volume to the node of a task's other one, as is advised once a switch has taken only one of the two."""
+    (planned,) = plan_moves(leader.view, [name], node_id)
     move = replace(planned, id=world.new_name("move"), standby_volumes=())
     world.trace(f"$ volume move {move}")
     await leader.update(lambda draft: begin_move(draft, move))
-    source, target = world.nodes[move.from_node_id].volumes["rows"], world.nodes[node_id]
-    target.volumes["rows"] = copy = FakeVolume(target.new_id())
-    target.on_volume("rows")
+    source, target = world.nodes[move.from_node_id], world.nodes[node_id]
+    for each in move.volumes:
+        target.volumes[each] = FakeVolume(target.new_id())
+        target.on_volume(each)
     await _wait(world, leader, move)
-    copy.rows = source.rows
+    for each in move.volumes:
+        target.volumes[each].rows = source.volumes[each].rows
     await leader.update(lambda draft: end_move(draft, move, verified=True))
 
 

@@ -295,7 +295,7 @@ class PlannerCluster:
 
     def _report_volumes(self, draft: Draft, node_id: str) -> None:
         if draft.get(Node, node_id).description.feature_level >= VOLUME_LOCATIONS.level:
-            write_inventory(draft, node_id, self.disks.get(node_id, {}).values())
+            write_inventory(draft, node_id, self.disks.get(node_id, {}).values(), now_ns=self.now_ns())
 
     def volume(self, node_id: str, name: str, **fields: Any) -> None:
         """Create or replace a volume of a node, as people do."""

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.derived.known_copies import KnownCopies
+from covey.derived.recovery_plan import RecoveryStep
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.backups import Backup, SeriesEntry, series_by_copy
 from covey.model.objects import BackupSeries, SpareCopy
@@ -135,6 +136,74 @@ def test_a_backup_that_is_too_close_to_tell_does_not_outrank_the_standby(cluster
     for apart_ns, switches in ((limits.copy_moments_apart_ns, 1), (limits.copy_moments_apart_ns + 1, 0)):
         cluster.equal_at["data"] = cluster.series()[0].good_at_ns - apart_ns
         assert len(cluster.recover().switches) == switches
+
+
+def _go_back(cluster: RenamingCluster, *, has_standby: bool) -> Backup:
+    """Restore an earlier backup than the newest, in place of the files of service db."""
+    if has_standby:
+        cluster.covered("db", mount("data"), saved=True)
+    else:
+        cluster.add("db", mount("data"))
+    cluster.save()
+    (earlier,) = cluster.listed[0].backups
+    cluster.save()
+    (series,) = cluster.listed
+    cluster.listed = [replace(series, backups=(earlier, *series.backups))]
+    cluster.send()
+    step = RecoveryStep(
+        "db", "1", backups=(f"{series.name}:{earlier.id}",), node_id="c", force=True, stop=("db",)
+    )
+    cluster.take(step)
+    return earlier
+
+
+@pytest.mark.parametrize("has_standby", [True, False])
+def test_a_recovery_takes_the_backup_that_the_user_has_gone_back_to(
+    cluster: RenamingCluster, has_standby: bool
+) -> None:
+    earlier = _go_back(cluster, has_standby=has_standby)
+    cluster.lose()
+    plan = cluster.recover()
+    assert (plan.switches, plan.steps[0].backup_at_ns, plan.steps[0].warnings) == ((), earlier.at_ns, ())
+    _, backup, *rest = KnownCopies(cluster.tables).of_volume("data")
+    assert (backup.at_ns, backup.command.endswith(f":{earlier.id}")) == (earlier.at_ns, True)
+    assert [(each.kind, each.is_removed) for each in rest] == [("standby", True)] * has_standby
+
+
+def test_a_standby_of_the_restored_files_counts_again(cluster: RenamingCluster) -> None:
+    _go_back(cluster, has_standby=True)
+    cluster.send()
+    cluster.lose()
+    assert ([each.warnings for each in cluster.recover().switches], cluster.recover().steps) == ([()], ())
+
+
+def test_a_standby_of_replaced_files_is_taken_with_a_warning_if_no_backup_can_be_read(
+    cluster: RenamingCluster,
+) -> None:
+    _go_back(cluster, has_standby=True)
+    cluster.lose()
+    (switch,) = cluster.recover(unreadable="no answer").switches
+    assert "still has the files that a restore has replaced" in switch.warnings[-1]
+
+
+def test_after_a_revert_the_newest_backup_counts_again(cluster: RenamingCluster) -> None:
+    earlier = _go_back(cluster, has_standby=False)
+    cluster.volume("c", "data", used=True, restored_ns=cluster.now_ns())
+    cluster.lose()
+    assert cluster.recover().steps[0].backup_at_ns > earlier.at_ns
+
+
+def test_a_recovery_restores_no_backup_of_a_volume_that_is_intact(cluster: RenamingCluster) -> None:
+    cluster.covered("work", mount("data"), mount("scratch"), saved=True)
+    cluster.save()
+    cluster.send()
+    cluster.make_incomplete("data")
+    cluster.write(lambda draft: draft.put(copies.found_gone_back(copies.get_or_new(draft, "c", "scratch"))))
+    plan = cluster.recover("work")
+    assert [each.move.volumes for each in plan.switches] == [("scratch",)]
+    (step,) = plan.steps
+    assert (step.skipped.startswith("volume data is intact on node c; "), step.is_note) == (True, False)
+    assert step.skipped.endswith("bring its volumes together: covey volume move data --to b")
 
 
 def test_a_second_loss_does_not_take_the_mark_from_unsent_writes(cluster: RenamingCluster) -> None:

@@ -410,7 +410,7 @@ def test_no_warning_is_left_after_a_recovery_and_the_removal(cluster: LosingClus
     cluster.lose_c()
     cluster.take(*cluster.recovery().steps)
     (note,) = left_notes(cluster.tables, find_service(cluster.tables, id), cluster.running(id))
-    assert ("started with a restored backup" in note, "switch back" in note) == (True, False)
+    assert ("started with restored files" in note, "switch back" in note) == (True, False)
     cluster.remove_c()
     assert left_notes(cluster.tables, find_service(cluster.tables, id), cluster.running(id)) == []
 

@@ -115,7 +115,7 @@ def test_a_restored_service_is_not_said_to_lack_its_data() -> None:
     cluster.crash(id)
     cluster.run(8)
     (note,) = left_notes(cluster.tables, cluster.service(id), cluster.live(id))
-    assert "uses a restored backup" in note
+    assert "uses restored files" in note
 
 
 def test_networks_that_cannot_be_closed_are_named() -> None:

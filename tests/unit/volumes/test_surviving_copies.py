@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.known_copies import KnownCopies
 from covey.errors import FailedPrecondition, Unavailable
+from covey.model.assignments import ReportedTrash, TrashReport
 from covey.model.conditions import DISK_LOW
 from covey.model.objects import Meta, Node, NodeCondition, SpareCopy
 from covey.model.states import NodeState
@@ -552,3 +553,10 @@ def test_entries_whose_id_or_name_could_not_be_typed_are_not_stored(cluster: Tra
     )
     cluster.write(lambda draft: write_inventory(draft, cluster.keeper, [], trash=report))
     assert [each.entry_id for each in cluster.tables.all(SpareCopy)] == [entry.id]
+
+
+def test_a_report_keeps_an_entry_that_was_restored_while_the_volumes_were_listed() -> None:
+    restored, other = ReportedTrash("a" * 12, "data"), ReportedTrash("b" * 12, "logs")
+    now = TrashReport((other,), ("logs",))
+    assert now.since(TrashReport((restored, other))) == TrashReport((other, restored), ("logs",))
+    assert now.since(None) == now
