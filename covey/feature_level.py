@@ -196,6 +196,14 @@ def newest(features: Iterable[Feature]) -> Feature:
     return max(features, key=lambda feature: feature.level, default=BASELINE)
 
 
+def needed_for_dumps(setting: str) -> Feature:
+    """Return what a node needs to make and load the dumps of a value of `--backup-database`."""
+    kinds = dict(option_of(ServiceSpec, "backup_database").members_since)
+    if setting in kinds:
+        return DATABASES._replace(level=kinds[setting], name=f"backup-database {setting}")
+    return DATABASES
+
+
 def needed_by_managers(value: Struct) -> Feature:
     """Return the newest option that is set in a spec; `BASELINE` if the first release knows them all."""
     if isinstance(value, StoredFileSpec) and CERTIFICATE_LABEL in value.labels:

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from covey.errors import InvalidArgument
 
-from .dump_readers import DumpReader, MariadbReader, PostgresReader
+from .dump_readers import DumpReader, MariadbReader, MongodbReader, PostgresReader
 
 DUMP_EDGE_BYTES = 256  # how much of the beginning and of the end of a dump is checked to see that it is whole
 
@@ -102,7 +102,8 @@ class DatabaseKind(NamedTuple):
             else:
                 with suppress(ValueError):
                     words += shlex.split(each)
-        found = {self.options[name]: value for name, value in pairwise(words) if name in self.options}
+        pairs = (*pairwise(words), *(each.partition("=")[::2] for each in words if "=" in each))
+        found = {self.options[name]: value for name, value in pairs if name in self.options}
         return [f"{name}={value}" for name, value in found.items()]
 
 
@@ -148,6 +149,26 @@ DATABASES: Mapping[str, DatabaseKind] = {
             "triggers, routines or events; set MARIADB_ROOT_PASSWORD in place of a random password",
         },
     ),
+    "mongodb": DatabaseKind(
+        ("/data/db",),
+        title="MongoDB",
+        script="mongodb.sh",
+        needs_clean_after=("load",),
+        options={"--port": "COVEY_PORT"},
+        reader=MongodbReader,
+        begins=rb"MongoDB dump, members: \d+( [\w.:\[\]-]+)?\n\x6d\xe2\x99\x81",
+        ends=rb"\x08EOF\x00\x01\x12CRC\x00.{8}\x00\xff{4}",  # of any collection; mongorestore checks that none is missing
+        failures={
+            ScriptExit.NO_PROGRAM: "the image lacks mongosh, mongodump or mongorestore; add them to it, "
+            + _OR_BY_COMMAND,
+            ScriptExit.NO_LOGIN: "MongoDB refuses the login; set MONGO_INITDB_ROOT_USERNAME and "
+            "MONGO_INITDB_ROOT_PASSWORD, or their _FILE forms, to the present ones of a user with the role root",
+            ScriptExit.NOT_LOADABLE: "MongoDB must be a standalone server or a primary to load a dump, and a sharded "
+            "cluster needs --backup-command. If other members of its replica set have the data, accept this one as it "
+            "is, and it copies theirs; if none has, restore while the service has no --replSet, and then set up the "
+            "replica set again",
+        },
+    ),
     "redis": DatabaseKind(
         # Other files, such as the ACL file, are saved as files: the server needs them to start.
         ("/data/dump.rdb", "/data/appendonlydir", "/data/appendonly.aof", "/data/.covey-load"),
@@ -185,7 +206,7 @@ DATABASES: Mapping[str, DatabaseKind] = {
         },
     ),
 }
-_OTHER_NAMES = {"postgresql": "postgres", "pg": "postgres", "sqlite3": "sqlite"}
+_OTHER_NAMES = {"postgresql": "postgres", "pg": "postgres", "mongo": "mongodb", "sqlite3": "sqlite"}
 
 
 def database_setting(text: str) -> str:
@@ -196,7 +217,7 @@ def database_setting(text: str) -> str:
         return ""
     if kind not in DATABASES:
         raise InvalidArgument(
-            f"{text!r} is not a supported database; use postgres, mariadb, redis or "
+            f"{text!r} is not a supported database; use postgres, mariadb, mongodb, redis or "
             "sqlite:PATH, or dump another one with --backup-command"
         )
     if not DATABASES[kind].takes_path:

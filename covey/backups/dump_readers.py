@@ -49,6 +49,28 @@ class DumpReader:
         yield self._part, piece
 
 
+_STANDALONE = b"MongoDB dump, members: 0"
+
+
+class MongodbReader(DumpReader):
+    """Says whether a dump is of one moment, by its first line (`scripts/mongodb.sh`)."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._head = b""
+
+    def feed(self, piece: bytes) -> Iterator[tuple[DumpPart, bytes]]:
+        """See `DumpReader.feed`."""
+        self._head += piece[: len(_STANDALONE) - len(self._head)]
+        self.notes = [
+            "the dump is not of one moment, as its server was standalone: it may have only some of the writes that "
+            "were made during the backup"
+            if self._head == _STANDALONE
+            else "the dump is of one moment: it has the oplog of its replica set"
+        ]
+        yield self._part, piece
+
+
 _MARIADB_HEADING = re.compile(
     rb"\n(?:-- (Current Database:|Table structure for table) `(.*)`|USE mysql;"
     rb"|LOCK TABLES `.*` WRITE;|UNLOCK TABLES;|CREATE TABLE `.*` \((?:\n  .*)+)(?=\n)"

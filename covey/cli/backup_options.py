@@ -17,14 +17,14 @@ BACKUP_OPTIONS = (
     SingleOption(
         "--backup-database",
         ParsedType("kind", BACKUP_DATABASE.checked),
-        "Save a dump of the database, since a copy of its files may be unusable: postgres, mariadb, redis or "
+        "Save a dump of the database, since a copy of its files may be unusable: postgres, mariadb, mongodb, redis or "
         "sqlite:PATH. Other files in its volumes are saved too. none saves only files.",
     ),
     SingleOption(
         "--backup-command",
         ParsedType("command", BACKUP_COMMAND.checked),
         "For other databases: save what this command prints in the running task, and not the volumes: "
-        "'mongodump --archive'. none saves the volumes again.",
+        "'mysqldump shop'. none saves the volumes again.",
     ),
     SingleOption(
         "--standby",

@@ -740,7 +740,7 @@ class ServiceSpec(Spec, frozen=True):
     backup: Annotated[BackupPolicy | None, Option(since=4, managers_only=True)] = None
     backup_command: Annotated[str, Option(since=4, managers_only=True)] = ""
     """Its output in the running task is saved in place of the volumes."""
-    backup_database: Annotated[str, Option(since=5, managers_only=True)] = ""
+    backup_database: Annotated[str, Option(since=5, members_since=(("mongodb", 8),), managers_only=True)] = ""
     """The kind of database that is dumped: see `covey.backups.databases`."""
     error_limit: Annotated[
         ErrorLimit | None, Option(since=7, managers_only=True, label="update-max-errors")

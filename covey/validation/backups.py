@@ -19,6 +19,7 @@ from .schedules import check_times, step_doubts
 _KNOWN_DUMPS = {
     "postgres": re.compile(r"\bpg_dumpall\b"),
     "mariadb": re.compile(r"\bmariadb-dump\b.*--all-databases"),
+    "mongodb": re.compile(r"\bmongodump\b(?!.*\s(-[dh]|--(db|host|uri)|\S*mongodb(\+srv)?:))"),
     "redis": re.compile(r"\bredis-cli\b.*--rdb\b"),
     "sqlite:PATH": re.compile(r"\bsqlite3\b.*\.dump\b"),
 }

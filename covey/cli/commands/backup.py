@@ -240,7 +240,7 @@ def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
     epilog=example(
         "covey backup restore shop_files --node w2",
         "covey backup restore shop_db --into staging_db",
-        "covey backup restore shop_mongo --command 'mongorestore --archive'",
+        "covey backup restore shop_mysql --command 'mysql shop'",
         "covey backup restore cluster.images",
         "covey backup restore --force shop_files.1.shop_uploads.3fa81c09d2:5e0c77ab",
     )

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from covey.backups.dumped_files import dumped_mounts, saved_mounts
-from covey.feature_level import DATABASES
+from covey.feature_level import BASELINE, DATABASES, Feature, needed_for_dumps
 from covey.model.backups import ONLY_SERVICES, has_dump, policy_text
 from covey.model.names import listed
 from covey.model.objects import Node, VolumeLocation
@@ -54,11 +54,14 @@ def backup_label_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list
 def require_able_nodes(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> None:
     """Refuse to begin a kind of backup that a node cannot make. Its backups would end when a task came to that node."""
 
-    def is_new_kind(each: ServiceSpec | None) -> bool:
-        return each is not None and bool(each.backup_database or (each.backup and each.backup.dump_covers))
+    def needed(each: ServiceSpec | None) -> Feature:
+        if each is not None and each.backup_database:
+            feature = needed_for_dumps(each.backup_database)
+            return DATABASES._replace(name="backup-database") if feature is DATABASES else feature
+        has_covers = each is not None and each.backup is not None and each.backup.dump_covers
+        return DATABASES._replace(name="dump-covers") if has_covers else BASELINE
 
-    if is_new_kind(spec) and not is_new_kind(before):
-        feature = DATABASES._replace(name="backup-database" if spec.backup_database else "dump-covers")
+    if (feature := needed(spec)).level > needed(before).level:
         require_nodes(feature, *(each for each in view.all(Node) if each.description.feature_level))
 
 

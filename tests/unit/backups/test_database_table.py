@@ -17,6 +17,7 @@ POSTGRES = (
     + b"--\n-- PostgreSQL database dump complete\n--\n\n"
 )
 MARIADB = b"-- MariaDB dump 10.19\n" + ROWS + b"-- Dump completed\n"
+MONGODB = b"\n\x6d\xe2\x99\x81" + ROWS + b"\x08EOF\x00\x01\x12CRC\x001234\n678\x00\xff\xff\xff\xff"
 END = b"-- End of the databases\n"
 
 
@@ -37,6 +38,8 @@ def is_whole(kind: str, dump: bytes) -> bool:
         ("postgres", POSTGRES + b"\\unrestrict " + b"k" * 63 + b"\n\n" + END),
         ("mariadb", MARIADB + END),
         ("mariadb", b"/*M!999999\\- enable the sandbox mode */ \n" + MARIADB + b"FLUSH PRIVILEGES;\n" + END),
+        ("mongodb", b"MongoDB dump, members: 0" + MONGODB),
+        ("mongodb", b"MongoDB dump, members: 3 db-1.shop_default:27017" + MONGODB),
         ("redis", b"REDIS0010" + ROWS + b"\xff1234\n678"),
         ("redis", b"VALKEY080" + ROWS + b"\xff12345678" + b"0f" * 20),
         ("sqlite", sqlite_file(4096)),
@@ -48,6 +51,10 @@ def test_a_dump_is_whole_only_with_both_its_ends(kind: str, dump: bytes) -> None
     assert [each for each in DATABASES if is_whole(each, dump)] == [kind]
     for part in (b"", dump[1:], dump[:-1], dump[: len(dump) // 2], dump[: -len(END)], dump + b"error"):
         assert not is_whole(kind, part)
+
+
+def test_the_address_in_a_dump_of_mongodb_cannot_change_the_command_that_a_warning_prints() -> None:
+    assert not is_whole("mongodb", b"MongoDB dump, members: 1 db';reboot'" + MONGODB)
 
 
 def test_only_a_role_or_tablespace_that_exists_is_harmless() -> None:
@@ -68,6 +75,7 @@ def test_only_a_role_or_tablespace_that_exists_is_harmless() -> None:
             ["sh", "-c", "exec redis-server --requirepass 'a b' --port 1"],
             ["COVEY_REQUIREPASS=a b", "COVEY_PORT=1"],
         ),
+        (["redis-server", "--port=7000", "--dir=a=b"], ["COVEY_PORT=7000"]),
         (["redis-server", "it's", "--requirepass"], []),
     ],
 )

@@ -2,7 +2,7 @@
 
 import pytest
 
-from covey.backups.dump_readers import DumpPart, DumpReader, MariadbReader, PostgresReader
+from covey.backups.dump_readers import DumpPart, DumpReader, MariadbReader, MongodbReader, PostgresReader
 from covey.backups.postgres_statements import EMPTY_PATH, WIDEN_PATH
 
 BEGIN = b"UPDATE pg_catalog.pg_database SET datistemplate = false WHERE datname = 'it''s';\n"
@@ -85,3 +85,16 @@ def test_an_error_names_its_table() -> None:
 def test_only_sequences_of_later_databases_get_a_placeholder() -> None:
     (text,) = parts(MariadbReader(), SEQUENCES, 64).values()
     assert (text.count(b"CREATE SEQUENCE"), b"EXISTS `z`.`s`;\nCREATE TABLE" in text) == (1, True)
+
+
+@pytest.mark.parametrize("piece_bytes", [1, 1000])
+@pytest.mark.parametrize(
+    ("members", "note"), [(b"0", "is not of one moment"), (b"10 db:1", "is of one moment")]
+)
+def test_a_dump_of_mongodb_says_whether_it_is_of_one_moment(
+    members: bytes, note: str, piece_bytes: int
+) -> None:
+    dump, reader = b"MongoDB dump, members: " + members + b"\narchive", MongodbReader()
+    pieces = (dump[at : at + piece_bytes] for at in range(0, len(dump), piece_bytes))
+    assert b"".join(data for piece in pieces for _, data in reader.feed(piece)) == dump
+    assert [note in each for each in reader.notes] == [True]

@@ -59,7 +59,7 @@ def test_a_dump_stands_only_for_the_files_of_its_database(spec: ServiceSpec, fil
 @pytest.mark.parametrize(
     ("given", "said"),
     [
-        ({"backup_database": "mongo"}, "--backup-command"),
+        ({"backup_database": "mysql"}, "--backup-command"),
         ({"backup_database": "sqlite:app.db"}, "absolute path"),
         ({"backup_database": "redis:/data"}, "takes no path"),
         ({"backup_database": "postgres"}, "dump-covers=PATH"),

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup
 from covey.errors import CoveyError, FailedPrecondition
+from covey.feature_level import needed_by_managers
 from covey.model.assignments import ReportedVolume
 from covey.model.backups import Backup, SeriesEntry
 from covey.model.objects import (
@@ -312,6 +313,34 @@ def test_a_database_is_refused_until_all_nodes_know_it(cluster: BackupCluster) -
     with pytest.raises(FailedPrecondition, match="upgrade or remove b"):
         require_able_nodes(cluster.tables, after, before)
     require_able_nodes(cluster.tables, after, after)
+
+
+def test_mongodb_is_refused_until_all_nodes_know_it(cluster: BackupCluster) -> None:
+    before = replace(cluster.revision(cluster.deploy()).spec, backup_database="postgres")
+    after = replace(before, backup_database="mongodb")
+    assert (needed_by_managers(before).level, needed_by_managers(after).level) == (5, 8)
+    cluster.describe("b", feature_level=7)
+    with pytest.raises(FailedPrecondition, match=r"backup-database mongodb .* upgrade or remove b"):
+        require_able_nodes(cluster.tables, after, before)
+    require_able_nodes(cluster.tables, before, None)
+    require_able_nodes(cluster.tables, after, after)
+
+
+def test_an_older_node_is_not_emptied_for_a_dump_of_mongodb(cluster: BackupCluster) -> None:
+    id = cluster.deploy("db", "", replace(PG, target="/data/db"))
+    cluster.update(
+        id, lambda spec: replace(spec, backup=backup_policy("* * * * *"), backup_database="mongodb")
+    )
+    cluster.begun()
+    (dump,) = cluster.begun(MINUTE_S)
+    cluster.finish(dump)
+    cluster.stop(id)
+    cluster.run(2)
+    chosen = [newest(dump.series, database="mongodb")]
+    node = plan_restore(cluster.tables, chosen, "", "", force=True).node
+    cluster.describe(node.id, feature_level=7)
+    with pytest.raises(FailedPrecondition, match="backup-database mongodb can be used once the node runs"):
+        plan_restore(cluster.tables, chosen, "", "", force=True)
 
 
 # --- checks ---
