@@ -105,9 +105,25 @@ def earlier_backup_notes(names: Iterable[str], all_series: Iterable[BackupSeries
 
 def first_backup_notes(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
     """Say that a schedule which a change has set protects nothing until its first time."""
-    if spec.backup is None or (before is not None and before.backup is not None):
-        return []
-    return [
-        f"service {spec.name} has no backup from its new schedule yet; once it has its data, make the first: "
-        f"covey backup run {spec.name}"
-    ]
+    notes = list[str]()
+    if spec.backup is not None and (before is None or before.backup is None):
+        notes.append(
+            f"service {spec.name} has no backup from its new schedule yet; once it has its data, make the first: "
+            f"covey backup run {spec.name}"
+        )
+    if (moment := _moment_of_dumps(spec)) and not (before and _moment_of_dumps(before) == moment):
+        notes.append(f"service {spec.name}: {moment}")
+    return notes
+
+
+def _moment_of_dumps(spec: ServiceSpec) -> str:
+    """Say whether the dumps of MongoDB are of one moment. Its configuration file may also name a replica set."""
+    container = spec.task.container
+    if spec.backup is None or spec.backup_database != "mongodb":
+        return ""
+    if any("--replSet" in each for each in (*container.command, *container.args)):
+        return "its dumps are of one moment, as they have the oplog of its replica set"
+    return (
+        "its dumps are of one moment only if MongoDB runs as a replica set, for which one member is enough; those of "
+        "a standalone server may have only some of the writes that are made meanwhile"
+    )

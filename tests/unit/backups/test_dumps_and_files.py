@@ -13,6 +13,7 @@ from covey.model.specs import ContainerSpec, Mount, ServiceSpec, TaskSpec
 from covey.model.states import MountKind
 from covey.parse.backup import backup_policy
 from covey.validation.backups import backup_doubts, check_backup
+from covey.wording.backups import first_backup_notes
 from manager.backups.sources import BackupItem, SlotCopies, ephemeral_data_warnings, without_covered
 
 PG = "/var/lib/postgresql/data"
@@ -40,6 +41,7 @@ def service(
             [(".covey-load", "appendonly.aof", "appendonlydir", "dump.rdb"), ()],
         ),
         (service(PG, subpath="pg", backup_database="postgres"), [("pg",)]),
+        (service("/data/db", "/data/configdb", backup_database="mongo"), [(".",), ()]),
         (service("/db", "/up", more="dump-covers=/db", backup_database="mariadb"), [(".",), ()]),
         (
             service("/d/", backup_database="sqlite:/d//x/a"),
@@ -79,6 +81,7 @@ def test_a_dump_that_would_save_the_wrong_thing_is_refused(given: dict[str, str]
     [
         ("pg_dumpall -U postgres", "postgres"),
         ('mariadb-dump --all-databases --single-transaction -p"$MARIADB_ROOT_PASSWORD"', "mariadb"),
+        ('mongodump --archive -u root -p "$PASSWORD"', "mongodb"),
         ("redis-cli --rdb /tmp/saved.rdb >&2 && cat /tmp/saved.rdb", "redis"),
         ("sqlite3 -bail /data/app.db .dump", "sqlite:PATH"),
     ],
@@ -89,6 +92,19 @@ def test_a_command_for_a_known_database_and_one_beside_other_volumes_are_warned_
     known, several = backup_doubts(service("/db", "/uploads", backup_command=command))
     assert (f"--backup-database {kind} " in known, "dump-covers=PATH" in several) == (True, True)
     assert backup_doubts(service("/db", "/uploads", backup_command="dump", more="dump-covers=/db")) == []
+
+
+@pytest.mark.parametrize(
+    ("args", "said"),
+    [((), "are of one moment only if"), (("sh", "-c", "mongod --replSet=rs0"), "are of one moment,")],
+)
+def test_whether_the_dumps_of_mongodb_are_of_one_moment_is_noted_once(
+    args: tuple[str, ...], said: str
+) -> None:
+    spec = service("/data/db", backup_database="mongodb")
+    spec = replace(spec, task=replace(spec.task, container=replace(spec.task.container, args=args)))
+    assert [said in each for each in first_backup_notes(spec, service("/data/db"))] == [True]
+    assert first_backup_notes(spec, spec) == []
 
 
 def series(volume: str, *hours: int, **facts: object) -> SeriesEntry:
