@@ -159,14 +159,14 @@ def test_a_load_keeps_the_login_of_its_target_and_fails_if_anything_is_missing(d
         before, dump = await answer(db, CONTENTS), await db.dump()
 
         await start(
-            db, "mongod", "--config", "/etc/mongod.conf", env={"MONGO_INITDB_ROOT_PASSWORD": "another"}
+            db, "mongod", "--config", "/etc/mongod.conf", env={"MONGO_INITDB_ROOT_PASSWORD": "of-staging"}
         )
         assert await db.load(dump) == []
         await answer(db, DAMAGE, 27200)
         assert await db.load(dump) == [], "as with a bind mount, which is not emptied"
         await db.kill_and_start()
         assert await answer(db, CONTENTS, 27200) == before
-        assert (await db.run("grep -rl another /tmp /data/db"))[1] == ""
+        assert (await db.run("grep -rls of-staging /tmp /data/db"))[1] == ""
 
         with pytest.raises(FailedPrecondition, match=r"(?s)has not loaded the whole dump.*checksum"):
             await db.load(dump.replace(b"c19999\0", b"c19998\0"))
@@ -180,14 +180,17 @@ def test_a_load_keeps_the_login_of_its_target_and_fails_if_anything_is_missing(d
 
 def test_a_member_without_a_login_loads_only_where_that_is_safe(db: DatabaseBed) -> None:
     member, no_login = ("mongod", "--replSet", "rs0"), dict.fromkeys(LOGIN, "")
-    second = "mkdir /tmp/second; exec mongod --replSet rs0 --port 27300 --dbpath /tmp/second --nounixsocket >/dev/null"
-    hand_over = """rs.add("localhost:27300");
+    second = (
+        "mkdir /tmp/second; "
+        "exec mongod --replSet rs0 --port 27300 --dbpath /tmp/second --nounixsocket --bind_ip 127.0.0.1 >/dev/null"
+    )
+    hand_over = """rs.add("127.0.0.1:27300");
         while (!db.hello().secondary) try { rs.stepDown(3600, 5) } catch { sleep(500) }"""
 
     async def steps() -> None:
         await start(db, *member, env=no_login)
         await db.until_healthy()
-        await answer(db, INITIATE.replace("HOST", "localhost:27017") + FILL)
+        await answer(db, INITIATE.replace("HOST", "127.0.0.1:27017") + FILL)
         before, dump = await answer(db, CONTENTS), await db.dump()
         async with db.running(second):
             await db.until(lambda: succeeds(db, shlex.join(client("", 27300))))
@@ -199,11 +202,11 @@ def test_a_member_without_a_login_loads_only_where_that_is_safe(db: DatabaseBed)
         await start(db, *member, env=no_login)
         with pytest.raises(FailedPrecondition, match="replica set with several members"):
             await db.load(of_two)
-        (warning,) = await db.load(dump.replace(b"localhost:27017\n", b"127.0.0.1:27999\n", 1))
-        assert "knows its member as localhost:27017" in warning
+        (warning,) = await db.load(dump.replace(b"127.0.0.1:27017\n", b"127.0.0.2:27999\n", 1))
+        assert "knows its member as 127.0.0.1:27017" in warning
         assert await answer(db, CONTENTS) == before
         await db.shell(warning[warning.index("mongosh") :].replace("27999", "27017"))
-        assert await answer(db, "print(db.hello().me)") == "127.0.0.1:27017\n"
+        assert await answer(db, "print(db.hello().me)") == "127.0.0.2:27017\n"
 
         await start(db, env=no_login)
         assert await db.load(of_two) == []

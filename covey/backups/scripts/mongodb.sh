@@ -41,7 +41,7 @@ if (options.sharding) stop('$NOT_LOADABLE', "the server is part of a sharded clu
 if (isLoad && !state.setName && attempt({replSetGetStatus: 1}).code == 94) { // NotYetInitialized
     if (env.COVEY_MEMBERS > 1) stop('$NOT_LOADABLE', "the dump is of a replica set with several members");
     const _id = options.replication.replSet || options.replication.replSetName;
-    for (const host of [env.COVEY_MEMBER, "localhost:" + env.COVEY_PORT])
+    for (const host of [env.COVEY_MEMBER, "127.0.0.1:" + env.COVEY_PORT])
         if (host && attempt({replSetInitiate: {_id, members: [{_id: 0, host}]}}).ok) break;
 }
 const members = (state.hosts || []).concat(state.passives || [], state.hidden ? [state.me] : []).length;
@@ -153,7 +153,7 @@ report_skipped() {
 }
 
 warn_of_address() {
-    [ "$member" = "localhost:$port" ] && [ "$member" != "$COVEY_MEMBER" ] || return 0
+    [ "$member" = "127.0.0.1:$port" ] && [ "$member" != "$COVEY_MEMBER" ] || return 0
     login=
     [ "$access" = open ] || login=" -u '$(printf %s "$user" | sed "s/'/'\"'\"'/g")'"
     warn "the replica set knows its member as $member, so clients fail unless they use directConnection=true. To give it \
