@@ -197,11 +197,11 @@ def newest(features: Iterable[Feature]) -> Feature:
 
 
 def needed_for_dumps(setting: str) -> Feature:
-    """Return what a node needs to make and load the dumps of a value of `--backup-database`."""
+    """Return what a node needs to make and load the dumps of a value of `--backup-database`, which may be empty."""
     kinds = dict(option_of(ServiceSpec, "backup_database").members_since)
     if setting in kinds:
         return DATABASES._replace(level=kinds[setting], name=f"backup-database {setting}")
-    return DATABASES
+    return DATABASES if setting else BACKUPS
 
 
 def needed_by_managers(value: Struct) -> Feature:

@@ -11,7 +11,7 @@ from covey import limits
 from covey.derived.serving import is_healthy
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition
-from covey.feature_level import BACKUP_CHECKS, BACKUPS, needed_for_dumps
+from covey.feature_level import BACKUP_CHECKS, BACKUPS, DATABASES, needed_for_dumps
 from covey.ids import new_id
 from covey.model.backups import (
     ONLY_SERVICES,
@@ -346,8 +346,9 @@ def _obstacle(view: View, item: BackupItem) -> str:
     if node is None or node.status.state is NodeState.DOWN:
         name = item.node_id if node is None else node_name(node)
         return f"node {name} is down; start it, or restore the last backup: covey backup restore {service}"
-    database = "" if item.source.volume else item.spec.backup_database
-    if too_old := node_refusal(needed_for_dumps(database) if database or item.without else BACKUPS, node):
+    for_files = DATABASES if item.without else BACKUPS
+    feature = for_files if item.source.volume else needed_for_dumps(item.spec.backup_database)
+    if too_old := node_refusal(feature, node):
         return too_old
     if moving := next((each for each in item.slot.copies if each.move), None):
         return f"volume {moving.name} is being moved; a backup has to wait for that"

@@ -20,14 +20,7 @@ from covey.backups.selection import ChosenBackup
 from covey.derived.slot_key import is_global_place, slot_number
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import (
-    BACKUPS,
-    GUARDED_RESTORES,
-    SET_ASIDE,
-    FeatureScope,
-    cluster_level,
-    needed_for_dumps,
-)
+from covey.feature_level import GUARDED_RESTORES, SET_ASIDE, FeatureScope, cluster_level, needed_for_dumps
 from covey.model.backups import SeriesEntry, has_dump, series_name, time_text
 from covey.model.missing_data import awaits_lost_data
 from covey.model.names import listed, node_name
@@ -401,8 +394,7 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
     there, level = f"node {node_name(node)}", node.description.feature_level
     if node.status.state is not NodeState.READY:
         raise FailedPrecondition(f"{there} is not ready; choose another one with --node")
-    feature = needed_for_dumps(plan.database) if plan.database else BACKUPS
-    require_nodes(feature._replace(scope=FeatureScope.NODE), node)
+    require_nodes(needed_for_dumps(plan.database)._replace(scope=FeatureScope.NODE), node)
     for name in names:
         if any(each.move for each in view.find(VolumeLocation, BY_VOLUME, name)):
             raise FailedPrecondition(f"volume {name} is being moved; restore it afterwards")
