@@ -3,15 +3,18 @@
 # shell: runs the programs that read and write volumes
 
 import asyncio
+import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import aclosing, asynccontextmanager
+from contextlib import ExitStack, aclosing, asynccontextmanager
 from functools import cached_property, partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from covey.errors import AlreadyExists, Unavailable
+from covey.derived.copied_folder import folder_text, parse_folder
+from covey.errors import AlreadyExists, InvalidArgument, NotFound, Unavailable
 from covey.model.assignments import VolumeReport
+from covey.model.objects import Storage
 
 from .folder_copies import FolderCopies
 from .io.volume_program import VolumeFault, measure, pack
@@ -45,13 +48,18 @@ class CopyingVolumes(StoredVolumes):
         self, name: str, folder: str, uses: int, check: Callable[[], Awaitable[None]], *, stays_current: bool
     ) -> Sequence[str]:
         """See `NodeVolumes.copy_folder`."""
-        with self._as_busy(name, _COPYING):
+        source = parse_folder(folder)
+        with self._as_busy(name, _COPYING), ExitStack() as stack:
+            if source.volume:
+                stack.enter_context(self._as_busy(source.volume, "copied"))
+            path = await self._path_of(source)
             await self._require_replaceable(name)
             async with self._restore_target(VolumeRecord(name)) as volume:
-                await self._change(partial(self._copies.begin, name, folder))
+                await self._change(partial(self._copies.begin, name, source, path))
                 self.changed.set()
                 await check()  # from `begin` on, no container gets the folder unnoticed
-                fill = partial(self._stage_folder, volume, folder)
+                await self._path_of(source)  # nor can one replace it by a link
+                fill = partial(self._stage_folder, volume, path)
                 warnings = await self._replace_files(
                     volume, fill, uses, "copy-folder", is_backup=False, labels=volume.labels
                 )
@@ -59,6 +67,20 @@ class CopyingVolumes(StoredVolumes):
                     await self._change(partial(self._copies.complete, name))
             self.changed.set()
             return warnings
+
+    async def _path_of(self, folder: Storage) -> str:
+        """Return where a folder is on the node. One in a volume must have files, and be reached without links."""
+        if not (name := folder.volume):
+            return folder.path
+        await self._resume(name)
+        if (volume := await asyncio.to_thread(self._records.read, name)) is None:
+            raise NotFound(f"there is no volume {name} on this node; check the name and --node")
+        if volume.options:
+            raise InvalidArgument(
+                f"volume {name} has mount options, so it is no plain local one; give the folder's path on the node"
+            )
+        await self._change(partial(self._records.require_data, name))
+        return await asyncio.to_thread(_folder_within, self._volumes.named(name), folder)
 
     async def _require_replaceable(self, name: str) -> None:
         report = await self.report()
@@ -103,3 +125,20 @@ class CopyingVolumes(StoredVolumes):
         await super()._remove_if_unfilled(name, uses)
         if await asyncio.to_thread(self._records.read, name) is None:
             await self._change(partial(self._copies.forget, name))
+
+
+def _folder_within(top: Path, folder: Storage) -> str:
+    """Find a folder in the volume at `top`. Tasks make its links, which the node would follow to its own files."""
+    path, text = top.resolve() / folder.path.lstrip("/"), folder_text(folder)
+    if os.path.realpath(path) != str(path):
+        raise InvalidArgument(
+            f"{text} is a symbolic link, or lies behind one; name the folder that it leads to"
+        )
+    if os.path.exists(path) and not os.path.isdir(path):
+        raise InvalidArgument(f"{text} is not a folder; a volume can only replace a folder")
+    if not (os.path.isdir(path) and os.listdir(path)):
+        raise NotFound(
+            f"{text} is missing or empty on this node; check the path and --node. If there is nothing to copy, "
+            "mount the new volume with --accept-risk"
+        )
+    return str(path)

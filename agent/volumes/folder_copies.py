@@ -1,7 +1,8 @@
 """Remembers which volumes are copies of folders that no container could write to since: `STATE/agent/folder-copies.json`.
 
 The node keeps this, and not the managers, since only it sees every container and resolves symbolic links. An entry
-lasts until the volume's files may change. It stops being current before a container gets the folder writable.
+lasts until the volume's files may change. It stops being current before a container gets the folder writable,
+or the volume that the folder is in.
 """
 
 import logging
@@ -14,8 +15,10 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from covey.derived.copied_folder import folder_text
 from covey.errors import Conflict
 from covey.io import files
+from covey.model.objects import Storage
 
 from .node_volumes import VolumeUser, is_named, overlaps, written_folders
 
@@ -26,6 +29,7 @@ class _CopiedFolder(msgspec.Struct, frozen=True):
     folder: str  # as the user has named it
     real_path: str
     is_current: bool = False
+    volume: str = ""  # that the folder is in
 
 
 class FolderCopies:
@@ -53,12 +57,12 @@ class FolderCopies:
         with self._lock:
             return {name: each.folder for name, each in self._entries.items() if each.is_current}
 
-    def begin(self, name: str, folder: str) -> None:
-        """Note that a copy begins."""
-        entry = _CopiedFolder(folder, os.path.realpath(folder))
+    def begin(self, name: str, folder: Storage, path: str) -> None:
+        """Note that the copy of a folder begins, which is at `path` on the node."""
+        entry = _CopiedFolder(folder_text(folder), os.path.realpath(path), volume=folder.volume)
         with self._lock:
             self._undisturbed.add(name)
-            self._store({**self._entries, name: entry})
+            self._store({**self._without(name), name: entry})
 
     def require_undisturbed(self, name: str) -> None:
         """Raise `Conflict` if a container has got the folder since `begin`."""
@@ -74,7 +78,12 @@ class FolderCopies:
     def forget(self, name: str) -> None:
         """Note that the files of a volume are about to be replaced or removed."""
         with self._lock:
-            self._store({other: each for other, each in self._entries.items() if other != name})
+            self._store(self._without(name))
+
+    def _without(self, name: str) -> dict[str, _CopiedFolder]:
+        """Return the entries as they are once a volume has other files: the copies of its folders are outdated."""
+        kept = ((other, each) for other, each in self._entries.items() if other != name)
+        return {other: replace(e, is_current=False) if e.volume == name else e for other, e in kept}
 
     def note_use(self, container: VolumeUser) -> bool:
         """Note that a container is about to get its mounts. Returns whether an entry has changed."""
@@ -87,6 +96,7 @@ class FolderCopies:
             hit = {
                 name for name, e in self._entries.items() if any(overlaps(e.real_path, f) for f in folders)
             }
+            hit |= {name for name, each in self._entries.items() if each.volume in volumes}
             self._undisturbed -= hit | volumes
             kept = ((name, each) for name, each in self._entries.items() if name not in volumes)
             return self._store({name: replace(e, is_current=False) if name in hit else e for name, e in kept})

@@ -210,6 +210,8 @@ class NodeVolumes(Protocol):
     ) -> Sequence[str]:
         """Do as `restore` with the files of a folder, but do not note a restore. Raises `AlreadyExists` for other data.
 
+        `folder` is written as in `covey.derived.copied_folder`.
+
         `check` raises if a task can write to the folder. If a container gets it after that, `Conflict` is raised. With
         `stays_current`, the report names the folder until a container gets it or the volume writable.
         """

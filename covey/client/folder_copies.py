@@ -1,15 +1,19 @@
 """Copies a folder of a node into a named volume there, so that backups, moves and the trash can protect its files."""
 
 import posixpath
+import shlex
 from collections.abc import Sequence
+from pathlib import PurePosixPath
 from typing import NamedTuple
 
-from covey.errors import FailedPrecondition, InvalidArgument
-from covey.feature_level import FOLDER_COPIES
+from covey.derived.copied_folder import folder_text, parse_folder
+from covey.errors import FailedPrecondition, NotFound
+from covey.feature_level import FOLDER_COPIES, SUBFOLDER_COPIES
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Task
+from covey.model.objects import Node, Storage, Task
 from covey.model.specs import Mount
 from covey.model.storage import storage_of
+from covey.model.volume_doubts import copies_to_follow
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CopyFolder
 from covey.version_gate import older_managers, refusal, require_nodes
@@ -26,25 +30,27 @@ class FolderCopy(NamedTuple):
 
 
 class _Writer(NamedTuple):
-    """A service that has the folder writable, with the newest task of each slot."""
+    """A service that has the folder writable at `target`, with the newest task of each slot."""
 
     service: str
-    mount: Mount
+    target: str
     tasks: Sequence[Task]
 
 
 async def copy_folder(cluster: ClusterClient, path: str, name: str, node: Node | None = None) -> FolderCopy:
-    """Copy a folder into the volume `name`. Without a `node`, it is the one on which services last had the folder."""
-    if not path.startswith("/"):
-        raise InvalidArgument(
-            f"{path!r} is not an absolute path; give the folder's path on its node, as `covey service inspect` shows it"
-        )
-    folder, nodes = posixpath.normpath("/" + path.lstrip("/")), await cluster.nodes()
-    if (await cluster.cluster()).feature_level < FOLDER_COPIES.level:
-        raise refusal(FOLDER_COPIES, older_managers(FOLDER_COPIES, nodes))
-    writers = await _find_writers(cluster, folder)
+    """Copy a folder into the volume `name`. Without a `node`, it is the one on which services last had the folder.
+
+    `path` is absolute, or `VOLUME:/PATH` for a folder in a volume.
+    """
+    source, nodes = parse_folder(path), await cluster.nodes()
+    folder, feature = folder_text(source), SUBFOLDER_COPIES if source.volume else FOLDER_COPIES
+    if (await cluster.cluster()).feature_level < feature.level:
+        raise refusal(feature, older_managers(feature, nodes))
+    writers = await _find_writers(cluster, source)
+    if node is None and source.volume:
+        node = await _node_of_volume(cluster, nodes, source.volume)
     node = node or _only_node(nodes, writers, folder)
-    require_nodes(FOLDER_COPIES, node)
+    require_nodes(feature, node)
     others = await _check_other_copies(cluster, nodes, node, folder, name)
     elsewhere = (
         each.service
@@ -65,27 +71,46 @@ async def copy_folder(cluster: ClusterClient, path: str, name: str, node: Node |
         )
     notes = [f"volume {name} on node {node_name(node)} has the files of {folder}, which is unchanged"]
     notes += (
-        f"before {each.service} starts again, mount the volume at {each.mount.target} instead: in its stack file, or by "
-        f"covey service update --mount-add source={name},target={each.mount.target} {each.service}"
+        f"before {each.service} starts again, mount the volume at {each.target} instead: in its stack file, or by "
+        f"covey service update --mount-add {shlex.quote(f'source={name},target={each.target}')} {each.service}; "
+        f"then: covey service start {each.service}"
         for each in writers
     )
     return FolderCopy(notes, warnings)
 
 
-async def _find_writers(cluster: ClusterClient, folder: str) -> list[_Writer]:
+async def _node_of_volume(cluster: ClusterClient, nodes: Sequence[Node], name: str) -> Node:
+    ids = {each.node_id for each in copies_to_follow(await cluster.list_volume_locations(name))}
+    holders = [each for each in nodes if each.id in ids]
+    if not holders:
+        raise NotFound(f"no node has files in a local volume {name}; see `covey volume ls`")
+    if len(holders) > 1:
+        raise FailedPrecondition(
+            f"volume {name} is on {listed(sorted(map(node_name, holders)))}; choose the node with --node"
+        )
+    return holders[0]
+
+
+def _target(mount: Mount, folder: Storage) -> str:
+    """Return the path at which a mount lets tasks write to a folder; empty if it does not."""
+    storage = storage_of(mount, mount.source)
+    if storage is None or mount.read_only or storage.server or storage.volume != folder.volume:
+        return ""
+    if not PurePosixPath(folder.path).is_relative_to(storage.path):
+        return ""
+    return posixpath.normpath(f"{mount.target}/{posixpath.relpath(folder.path, storage.path)}")
+
+
+async def _find_writers(cluster: ClusterClient, folder: Storage) -> list[_Writer]:
     found = list[_Writer]()
     for detail in await cluster.services():
         for mount in detail.revision.spec.task.container.mounts:
-            storage = storage_of(mount, mount.source)
-            if (
-                storage
-                and not (mount.read_only or storage.volume or storage.server)
-                and storage.path == folder
-            ):
+            target = _target(mount, folder)
+            if target and (folder.volume or target == posixpath.normpath(mount.target)):
                 placed = (each for each in await cluster.tasks(service_id=detail.service.id) if each.node_id)
                 in_order = sorted(placed, key=lambda each: each.meta.created_at_ns)
                 newest = {each.slot or each.node_id: each for each in in_order}
-                found.append(_Writer(detail.service.name, mount, list(newest.values())))
+                found.append(_Writer(detail.service.name, target, list(newest.values())))
     return found
 
 

@@ -17,6 +17,8 @@ The functions are pure, and are not part of the public API.
 * `releases`: which releases of a stack a rollback undoes.
 * `database_servers`: whether a task is a database server, and on which files; `server_programs`: those that are known.
 * `split_volumes`: databases and shared files that have separate copies on several nodes.
+* `replica_copies`: the separate copies that replicas have written, also those that scaling down has left.
+* `copied_folder`: how the source of `covey volume copy-folder` is written.
 * `container_lifecycle`: the requests that each state of a single container allows.
 * `objects_by_id`: lets these functions read objects from dictionaries instead of the store.
 """

@@ -100,7 +100,7 @@ def split_words(split: Split, names: NodeNames) -> tuple[str, str]:
     if split.is_database:
         several = next((e.name for e in specs if most_replicas(e) > 1 and not e.mode.kind.everywhere), "")
         keep = (
-            f"`covey service scale {several}=1` keeps that of its lowest slot"
+            f"`covey service scale --accept-risk {several}=1` keeps that of its lowest slot"
             if several
             else "stop all but one"
         )

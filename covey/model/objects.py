@@ -1017,7 +1017,7 @@ class VolumeLocation(Part, frozen=True):
     former_lineage: Annotated[str, Option(since=6)] = ""
     """While `awaits_dump`: the lineage of the replaced files, which returns with them."""
     copied_from: Annotated[str, Option(since=7)] = ""
-    """The folder of its node whose files it has. No task could write to either since the copy."""
+    """The folder of its node, or `VOLUME:/PATH`, whose files it has. No task could write to either since the copy."""
     standby: Annotated[Standby | None, Option(since=7)] = None
     """It is a standby, and its id is `covey.model.standbys.standby_id`. `node_id` is empty while no node can keep it."""
     retirement: Annotated[Retirement | None, Option(since=7)] = None

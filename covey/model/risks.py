@@ -7,7 +7,7 @@ from .objects import Storage
 
 
 class RiskKind(Enum):
-    """The first three are about a path at which a slot has data, and the others about database servers."""
+    """The first three are about a path at which a slot has data, and the others about replicas and servers."""
 
     OTHER_FILES = auto()
     OLDER_FILES = auto()
@@ -16,6 +16,10 @@ class RiskKind(Enum):
     """A database gets a separate copy on another node."""
     SHARED_FILES = auto()
     """Two servers get the same files on a file server."""
+    SPLIT_VOLUME = auto()
+    """Another replica gets a separate copy of a volume that the service has written."""
+    LEFT_COPY = auto()
+    """Scaling down leaves such a copy without a slot."""
 
 
 class Risk(NamedTuple):

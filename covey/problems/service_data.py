@@ -1,36 +1,97 @@
 """The problems of services that run, but not on the files that their users expect."""
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 
 from covey.derived.copy_advice import better_left, newer_than_backup
+from covey.derived.database_servers import database_server
 from covey.derived.lost_data import open_losses, replace_command
-from covey.derived.split_volumes import MountingService, find_splits, may_split, split_words
+from covey.derived.replica_copies import ReplicaCopies, common_mounts, left_words, replica_copies
+from covey.derived.split_volumes import MountingService, Split, find_splits, may_split, split_words
 from covey.derived.stable_revision import current_revision, stable_revision
-from covey.model.objects import MountedStorage, Service, VolumeLocation
+from covey.model.objects import MountedStorage, Node, Service, Storage, Task, VolumeLocation
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age
-from covey.model.storage import storage_at, storage_text
+from covey.model.storage import storage_at, storage_of, storage_text
 from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SEPARATE
+from covey.model.volumes import volume_name
 
 from .facts import ProblemFacts
 
 
 def split_files(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find split databases and split shared files. Only the tasks of services with mounts are read."""
+    """Find split databases, split shared files, and the copies that scaling down has left.
+
+    All of one volume have one key, so that the problem lasts while replicas stop, start or go.
+    """
     specs = ((each, stable_revision(facts.view, each).spec) for each in facts.view.all(Service))
-    users = [MountingService(s, spec, facts.view.tasks_of(s.id)) for s, spec in specs if may_split(s, spec)]
-    shared = {each.name for each in facts.view.all(VolumeLocation) if each.shared} if users else set[str]()
-    for split in find_splits(users, shared):
-        name, files = split.users[0].service.name, storage_text(split.storage)
+    with_mounts = [(s, spec) for s, spec in specs if spec.task.container.mounts and not s.pending_delete]
+    if not with_mounts:
+        return
+    volumes = defaultdict[str, list[VolumeLocation]](list)
+    for copy in facts.view.all(VolumeLocation):
+        volumes[copy.name].append(copy)
+    users = [MountingService(s, spec, facts.view.tasks_of(s.id)) for s, spec in with_mounts]
+    shared = {name for name, copies in volumes.items() if any(each.shared for each in copies)}
+    splits = {e.storage: e for e in find_splits((u for u in users if may_split(u.service, u.spec)), shared)}
+    left = dict[Storage, tuple[str, Sequence[VolumeLocation]]]()
+    for user in users:
+        for mount, in_use, idle in _claimed_copies(facts, user, volumes):
+            storage = storage_of(mount, mount.source) or Storage(volume=mount.source)
+            if len(in_use) > 1 and not mount.read_only:
+                server = database_server(user.spec, user.tasks)
+                nodes = frozenset(each.node_id for each in in_use)
+                splits.setdefault(
+                    storage, Split(storage, (user,), nodes, bool(server and mount in server.mounts))
+                )
+            if idle:
+                left[storage] = user.service.name, idle
+    yield from (
+        _scaled_down(facts, storage, *each) for storage, each in left.items() if storage not in splits
+    )
+    for storage, split in splits.items():
+        name, names = split.users[0].service.name, NodeNames(facts.nodes)
+        cause, remedy = split_words(split, names)
+        if storage in left:
+            cause += f"; no task mounts what is on {left_words(*left[storage], names)[0]}"
         yield ClusterProblem(
-            f"split:{files}",
+            f"split:{storage_text(storage)}",
             ProblemKind.DATA_SPLIT,
             ProblemSeverity.CRITICAL if split.is_database else ProblemSeverity.WARNING,
             f"{name}: its database is split" if split.is_database else f"{name}: its shared files are split",
-            *split_words(split, NodeNames(facts.nodes)),
+            cause,
+            remedy,
             service=name,
         )
+
+
+def _claimed_copies(
+    facts: ProblemFacts, user: MountingService, volumes: Mapping[str, Sequence[VolumeLocation]]
+) -> Iterator[ReplicaCopies]:
+    """Sort the copies of a service. Without replicas it only pauses, so all of its slots still count."""
+    spec, first = user.spec, Task(service_id=user.service.id)
+    own = {e.source: volumes.get(volume_name(e, spec, first, Node()), ()) for e in common_mounts(spec)}
+    if spec.one_off is not None or all(len(each) < 2 for each in own.values()):
+        return iter(())
+    slots = {*range(1, spec.mode.replicas + 1), *(t.slot for t in user.tasks if t.desired_state.wants_up)}
+    every = {claim.slot for copies in own.values() for each in copies for claim in each.claims}
+    return replica_copies(facts.view, spec, own, slots if spec.mode.replicas else every)
+
+
+def _scaled_down(
+    facts: ProblemFacts, storage: Storage, service: str, left: Sequence[VolumeLocation]
+) -> ClusterProblem:
+    nodes, remedy = left_words(service, left, NodeNames(facts.nodes))
+    return ClusterProblem(
+        f"split:{storage_text(storage)}",
+        ProblemKind.DATA_LEFT,
+        ProblemSeverity.WARNING,
+        f"{service}: scaling down has left files behind",
+        f"no task mounts what replicas of {service} wrote to volume {left[0].name} on {nodes}",
+        remedy,
+        service=service,
+    )
 
 
 def left_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:

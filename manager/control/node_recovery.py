@@ -414,7 +414,11 @@ class _Planner:
         saved = slot.loss.volumes if self.has_dump(slot) else [each.source.volume for each in series]
         self.volumes[slot.name] = saved
         self._providers = dict.fromkeys(saved, step) | self._providers
-        return replace(step, is_note=bool(step.skipped) and slot.loss.is_accepted)
+        return replace(step, is_note=bool(step.skipped) and self._is_unwanted(slot))
+
+    def _is_unwanted(self, slot: LostSlot) -> bool:
+        """Tell whether the user has accepted the loss of a slot's data, and does not ask for it now."""
+        return slot.loss.is_accepted and not slot.waiting and slot.service.name not in self._replaced
 
     def _obstacle(self, slot: LostSlot) -> str:
         """Say why a backup is not the way for a slot that waits, and what is; empty if it is."""
@@ -471,7 +475,7 @@ class _Planner:
                 f"the destination lacks its backup of {moment_text(slot.loss.backup_at_ns)}; check `covey backup "
                 f"destination`, or go on without it: covey service update --accept-risk {slot.service.name}"
             )
-            return replace(step, skipped=text, is_note=slot.loss.is_accepted)
+            return replace(step, skipped=text, is_note=self._is_unwanted(slot))
         if not slot.waiting:
             ways = (
                 self._other_copies(slot, lacking)

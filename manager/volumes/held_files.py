@@ -71,10 +71,10 @@ class SlotHistory:
     def slots_without_tasks(self) -> list[SlotKey]:
         """The slots that have data whether or not they have a task, the lowest first."""
         numbers = claimed_slots(self._view, self._service or Service(name=self._name))
-        return [SlotKey(each) for each in numbers or [1] * bool(self._spec_before_zero)]
+        return [SlotKey(each) for each in numbers or [1] * bool(self.spec_before_zero)]
 
     @cached_property
-    def _spec_before_zero(self) -> ServiceSpec | None:
+    def spec_before_zero(self) -> ServiceSpec | None:
         """The last spec with replicas of a service that was scaled to zero, and has run no task since.
 
         Nothing says where its folders were then.
@@ -94,7 +94,7 @@ class SlotHistory:
         """Return the spec with which a slot has last run, as far as that is known."""
         task = self.last_tasks.get(slot)
         revision = None if task is None else self._view.get(Revision, task.revision_id)
-        return (self._spec_before_zero or self._spec) if revision is None else revision.spec
+        return (self.spec_before_zero or self._spec) if revision is None else revision.spec
 
     def files(self, slot: SlotKey) -> Iterator[HeldFiles]:
         """Yield the data of a slot: by its last task, or else by its claims."""
@@ -133,7 +133,7 @@ class SlotHistory:
         # A claim follows moves and restores, which the last task does not know of.
         if copy := next((each for each in claimed if each.name == source_on(each.node_id)), None):
             return _of_copy(mounted, copy)
-        if task is None and not self._spec_before_zero:
+        if task is None and not self.spec_before_zero:
             return None
         source = source_on("" if task is None else task.node_id)
         held = HeldFiles(mounted.path, mounted.storage, storage_of(mount, source) or mounted.storage)

@@ -23,6 +23,8 @@ def note_loss(draft: Draft, service_id: str, slot: int, node: Node, copies: Sequ
         draft, node, slot, [each for each in copies if not is_restored(draft, service, slot, each)]
     )
     if loss.volumes:
+        same = (each for each in service.lost_data if (each.slot, each.node_id) == (slot, node.id))
+        loss = replace(loss, is_accepted=any(each.volumes and each.is_accepted for each in same))
         # Entries that are dealt with stay only until their slot's next loss, which bounds their number.
         kept = (
             each
@@ -30,6 +32,20 @@ def note_loss(draft: Draft, service_id: str, slot: int, node: Node, copies: Sequ
             if each.slot != slot or (each.volumes and not each.is_accepted and each.node_id != node.id)
         )
         draft.put(replace(service, lost_data=(*kept, loss)))
+
+
+def accept_loss(
+    draft: Draft, service_id: str, slot: int, node: Node, copies: Sequence[VolumeLocation]
+) -> None:
+    """Record that a user has chosen to let a slot go on without its copies on a lost node."""
+    if draft.get(Node, node.id) is not None:  # the removal of a node has noted it
+        note_loss(draft, service_id, slot, node, copies)
+    if service := draft.get(Service, service_id):
+        entries = (
+            replace(each, is_accepted=True) if (each.slot, each.node_id) == (slot, node.id) else each
+            for each in service.lost_data
+        )
+        draft.put(replace(service, lost_data=tuple(entries)))
 
 
 def note_recovered(draft: Draft, service: Service, place: str, volumes: Collection[str]) -> None:

@@ -62,6 +62,14 @@ def overlook_second_copies(patch: pytest.MonkeyPatch) -> None:
     _overlook(patch, RiskKind.SECOND_COPY)
 
 
+def overlook_split_volumes(patch: pytest.MonkeyPatch) -> None:
+    _overlook(patch, RiskKind.SPLIT_VOLUME)
+
+
+def overlook_left_copies(patch: pytest.MonkeyPatch) -> None:
+    _overlook(patch, RiskKind.LEFT_COPY)
+
+
 def overlook_old_copies(patch: pytest.MonkeyPatch) -> None:
     """Only slots that have data are checked."""
     patch.setattr(check, "old_copy_risks", lambda *_: ())
@@ -113,6 +121,8 @@ PLANTED: dict[Plant, str] = {
     overlook_empty_volumes: "has no files at .* nobody was told",
     overlook_old_copies: "has older files at .* nobody was told",
     overlook_second_copies: "starts a second copy .* nobody was told",
+    overlook_split_volumes: "has split .* nobody was told",
+    overlook_left_copies: "has left .* nobody was told",
     report_every_change: "a false alarm",
     guard_only_the_own_slot: "two servers run on",
     take_tools_for_servers: "waits, and no server is in its way",

@@ -11,11 +11,13 @@ files will each slot have at each path, and are they the ones that it has now? I
 * `data_directories`: databases that will look for their files in another directory.
 * `forecast`: which slots a service will have, and which node and files each will get.
 * `servers`: databases that get a second copy, or share the files on a file server.
+* `replicas`: other services that get a second copy of a volume, and the copies that scaling down leaves.
 * `texts`: what each risk is called, and its remedy.
 
 Invariants:
 
 * A risk is reported once, by the change that causes it. What would happen without the change is not its risk.
 * What the user has declared or asked for is no risk: `separate`, a limited `--data-wait`, a restore, `compose up -V`.
+* A risk that the user has accepted does not return as a problem that asks for acceptance.
 * Planners never call this, so nothing automatic is refused.
 """

@@ -4,17 +4,21 @@ from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from covey.derived.lost_data import data_on
 from covey.derived.stable_revision import current_revision
 from covey.model.objects import MountedStorage, Node, Revision, Service, Task, VolumeLocation, VolumeMove
 from covey.model.risks import Risk
+from covey.model.states import NodeState
 from covey.model.storage import storage_at
 from manager.control.risks import warn_or_refuse
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
+from manager.volumes.lost_data import accept_loss
 
 from .better_copies import empty_start_risks, gone_back_risks, removed_node_risks
 from .data_directories import directory_risks
 from .old_copies import old_copy_risks
+from .replicas import replica_risks
 from .servers import server_risks
 from .slot_files import slot_risks
 
@@ -26,20 +30,26 @@ def check_change(
     *,
     accepted: bool,
     plan: bool = False,
+    automatic: bool = False,
     named: Collection[str] = (),
     others: Sequence[str] = (),
 ) -> list[str]:
     """Return the warnings for all that a draft does to data, or refuse it. Call it last in a request's transaction.
 
-    A change that is `accepted` is not refused, and neither is a `plan`. It also accepts what the services that it has
-    `named` have left before. `others` are the texts of its further risks, so that one refusal names all.
+    A `plan` or an `automatic` change is not refused. Neither is one that is `accepted`, and what it leaves is no problem
+    afterwards. It also accepts what the services that it has `named` have left before.
+
+    `others` are the texts of its further risks, so that one refusal names all.
     """
     risks = find_risks(draft)
-    warnings = warn_or_refuse(draft, [*others, *(each.text for each in risks)], accepted=accepted, plan=plan)
+    texts = [*others, *(each.text for each in risks)]
+    warnings = warn_or_refuse(draft, texts, accepted=accepted or automatic, plan=plan)
+    if accepted:
+        _accept_losses(draft, risks)
     settled = set(named if accepted else ())
     for name in sorted(settled.union(each.service for each in risks if each.left is not None)):
         own = [each for each in risks if each.service == name]
-        _record_left_files(draft, name, own, forgets_earlier=name in settled)
+        _record_left_files(draft, name, () if accepted else own, forgets_earlier=name in settled)
     return warnings
 
 
@@ -53,6 +63,7 @@ def find_risks(draft: Draft) -> list[Risk]:
         risks += [*of_slots, *gone_back_risks(draft.base, draft, service)]
         risks += directory_risks(draft.base, draft, service, {each.path for each in of_slots})
         risks += server_risks(draft.base, draft, service, {each.path for each in of_slots})
+        risks += replica_risks(draft.base, draft, service)
     return [*risks, *removed_node_risks(draft)]
 
 
@@ -88,6 +99,16 @@ def _may_have_data(draft: Draft, service: Service) -> bool:
         return False
     has_mounts = any(each.spec.task.container.mounts for each in draft.find(Revision, BY_SERVICE, service.id))
     return has_mounts or bool(draft.find(VolumeLocation, BY_SERVICE, service.name))
+
+
+def _accept_losses(draft: Draft, risks: Sequence[Risk]) -> None:
+    """Accept the loss of the slots that leave a lost node by this change, which the scheduler may record only later."""
+    leaving = {(each.service, slot) for each in risks if each.left is None for slot in each.slots}
+    for node in draft.base.all(Node) if leaving else ():
+        is_lost = node.status.state is NodeState.DOWN or draft.get(Node, node.id) is None
+        for service, slot, copies in data_on(draft.base, node.id) if is_lost else ():
+            if (service.name, slot) in leaving:
+                accept_loss(draft, service.id, slot, node, copies)
 
 
 def _record_left_files(draft: Draft, name: str, risks: Sequence[Risk], *, forgets_earlier: bool) -> None:

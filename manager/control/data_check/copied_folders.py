@@ -1,7 +1,8 @@
-"""Recognizes the switch from a folder to the volume that `covey volume copy-folder` has made of it."""
+"""Recognizes the switch from a folder of a node or volume to the copy that `covey volume copy-folder` has made."""
 
 import posixpath
 
+from covey.derived.copied_folder import folder_text
 from covey.derived.slot_key import SlotKey
 from covey.model.objects import Storage, Task, VolumeLocation
 from covey.model.volume_doubts import copies_to_follow
@@ -19,7 +20,8 @@ def gets_copied_folder(before: View, after: Forecast, slot: SlotKey, held: HeldF
     own = next((each for each in copies if each.node_id == held.node_id), None)
     if own is None or not own.copied_from or own.lost:
         return False
-    if held.storage != Storage(path=posixpath.normpath(f"{own.copied_from}/{new.path}")):
+    source = posixpath.normpath(f"{own.copied_from}/{new.path}")
+    if held.storage.server or posixpath.normpath(folder_text(held.storage)) != source:
         return False
     tasks = before.find(Task, BY_SERVICE, after.service.id)
     if any(each.node_id == held.node_id and not each.status.state.terminal for each in tasks):

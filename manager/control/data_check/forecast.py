@@ -98,6 +98,26 @@ class Forecast:
             nodes = self._next_nodes(slot, data, held, history)
         return NextFiles(storage) if held.node_id in nodes else NextFiles(storage, leaves=True, nodes=nodes)
 
+    def nodes_of(self, slot: SlotKey, *, is_first: bool) -> frozenset[str] | None:
+        """Return the nodes that a slot can get; None if it has no data to follow."""
+        if slot.node_id:
+            return frozenset((slot.node_id,))
+        data = self.data(slot)
+        if not (is_first or self._binds_further_slot(slot, data)):
+            return None
+        return data.nodes if data.copies else self.fallback_nodes(slot, data) if data.excluded else None
+
+    def _binds_further_slot(self, slot: SlotKey, data: SlotData) -> bool:
+        """Tell whether a slot follows its `data` even once the first slot has it. Otherwise it gets a copy of its own."""
+        sharing, own = self.sharing, (self.service.name, slot.number)
+        return any(
+            not sharing.common.get(copy.name)
+            or copy.name in sharing.gathered
+            or any((claim.service, claim.slot) == own for claim in copy.claims)
+            for copies in (*data.copies, data.excluded)
+            for copy in copies
+        )
+
     def data(self, slot: SlotKey) -> SlotData:
         """Return the copies that a slot has to follow."""
         return SlotData((), ()) if self._volumes is None else self._volumes.find(self.task(slot))

@@ -10,7 +10,6 @@ from covey.model.risks import Risk, RiskKind
 from covey.model.volumes import depends_on_node, local_mounts, volume_name
 from manager.store.view import BY_VOLUME, View
 from manager.volumes.held_files import SlotHistory
-from manager.volumes.service_volumes import SlotData
 
 from . import texts
 from .forecast import Forecast
@@ -59,7 +58,7 @@ def _arrivals(forecast: Forecast, history: SlotHistory) -> dict[_OldCopy, list[S
     """Find the old copies that slots will have, with those slots. New slots may get their nodes in another order."""
     found = defaultdict[_OldCopy, list[SlotKey]](list)
     spec, slots = forecast.spec, forecast.all_slots(history)
-    nodes = {slot: _nodes_of(forecast, slot, is_first=slot == slots[0]) for slot in slots}
+    nodes = {slot: forecast.nodes_of(slot, is_first=slot == slots[0]) for slot in slots}
     for mount in (each for each in local_mounts(spec) if not depends_on_node(each)):
         free = forecast.ready_nodes.difference(*(each for each in nodes.values() if each and len(each) == 1))
         for slot, possible in nodes.items():
@@ -71,25 +70,3 @@ def _arrivals(forecast: Forecast, history: SlotHistory) -> dict[_OldCopy, list[S
             if possible and possible <= old:
                 found[_OldCopy(mount.target, volume, min(possible))].append(slot)
     return found
-
-
-def _nodes_of(forecast: Forecast, slot: SlotKey, *, is_first: bool) -> frozenset[str] | None:
-    """Return the nodes that a slot can get; None if it has no data to follow."""
-    if slot.node_id:
-        return frozenset((slot.node_id,))
-    data = forecast.data(slot)
-    if not (is_first or _binds_further_slot(forecast, slot, data)):
-        return None
-    return data.nodes if data.copies else forecast.fallback_nodes(slot, data) if data.excluded else None
-
-
-def _binds_further_slot(forecast: Forecast, slot: SlotKey, data: SlotData) -> bool:
-    """Tell whether a slot follows its `data` even once the first slot has it. Otherwise it gets a copy of its own."""
-    sharing, own = forecast.sharing, (forecast.service.name, slot.number)
-    return any(
-        not sharing.common.get(copy.name)
-        or copy.name in sharing.gathered
-        or any((claim.service, claim.slot) == own for claim in copy.claims)
-        for copies in (*data.copies, data.excluded)
-        for copy in copies
-    )

@@ -5,10 +5,12 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
+from covey.derived.copied_folder import folder_text
 from covey.derived.copy_advice import copy_name, restore_advice, way_back, ways_among
 from covey.derived.database_servers import OWN_VOLUMES
 from covey.derived.known_copies import UNDER_WAY, KnownCopy
 from covey.derived.lost_data import loss_of
+from covey.derived.replica_copies import left_words
 from covey.derived.stable_revision import stable_revision
 from covey.model.backups import moment_text
 from covey.model.names import listed
@@ -18,13 +20,14 @@ from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from covey.model.storage import storage_text
 from covey.model.volume_doubts import NodeNames
-from covey.model.volume_sharing import USE_SEPARATE
+from covey.model.volume_sharing import SHARED, USE_SEPARATE, spreading_rule
+from covey.model.volumes import has_members
 from manager.store.view import BY_NAME, View
 from manager.volumes.claims import satisfied
 from manager.volumes.held_files import HeldFiles
 from manager.volumes.rejoined_hosts import rejoined_as
 
-from .forecast import NextFiles
+from .forecast import Forecast, NextFiles
 
 _SLOTS_NAMED_MAX = 3
 
@@ -53,10 +56,11 @@ def _mount_remedy(before: View, service: str, held: HeldFiles, new: Storage | No
     left = {each.storage for found in before.find(Service, BY_NAME, service) for each in found.left_files}
     if kind is RiskKind.OLDER_FILES or new in left:
         return f"that is a return to earlier files: what it has written since stays in {storage_text(old)}"
-    if new is not None and new.volume and new.path == "/" and not (old.volume or old.server):
+    is_folder = not old.server and (not old.volume or old.path != "/")
+    if new is not None and new.volume not in ("", old.volume) and new.path == "/" and is_folder:
         node = NodeNames(before.all(Node)).typed(held.node_id) if held.node_id else "NODE"
-        copy = f"covey volume copy-folder --node {node} {shlex.quote(old.path)} {new.volume}"
-        return f"{keep}, or first stop the service and copy it ({copy})"
+        copy = f"covey volume copy-folder --node {node} {shlex.quote(folder_text(old))} {new.volume}"
+        return f"{keep}, or first stop the service (covey service stop {service}) and copy it ({copy})"
     if new is None or (new.volume and kind is not RiskKind.NO_FILES):
         return keep
     if new.volume and old.volume and old.path == new.path == "/":
@@ -185,6 +189,35 @@ def replicas_split(service: str, storage: Storage) -> str:
     return (
         f"service {service}: replicas of a database get separate copies of {storage_text(storage)} on different "
         f"nodes, which are not synchronized; {remedy}, or {USE_SEPARATE}"
+    )
+
+
+def files_split(forecast: Forecast, path: str, copies: Sequence[VolumeLocation]) -> str:
+    """Say that replicas will not all see the files of a volume. `copies` are those that the service has written."""
+    spec, sharing, names = forecast.spec, forecast.sharing, NodeNames(forecast.view.all(Node))
+    first, *others = sorted(copies, key=lambda e: min(c.slot for c in e.claims if c.service == spec.name))
+    who = "replicas that the autoscaler adds" if spec.autoscale else "tasks"
+    remedy = "set --volume-sharing shared (x-volume-sharing in a stack file), which keeps them on that node"
+    if spec.mode.kind.everywhere or has_members(spec) or spreading_rule(spec) or sharing.spreading_partner():
+        remedy = "use a volume on a file server"
+    elif others:
+        remove = (f"covey volume rm --force --node {names.typed(e.node_id)} {e.name}" for e in others)
+        settle = f"first save and remove the copies of earlier replicas ({', '.join(remove)})"
+        remedy = settle if sharing.mode == SHARED else f"{settle}, and {remedy}"
+    cause = f" ({sharing.obstacle})" if sharing.obstacle else ""
+    return (
+        f"service {spec.name}: {who} on other nodes get separate copies of volume {first.name} at {path}, without "
+        f"the files on node {names.shown(first.node_id)}{cause}; to give all the same files, {remedy}; "
+        f"or {USE_SEPARATE}"
+    )
+
+
+def copies_left(view: View, service: str, left: Sequence[VolumeLocation]) -> str:
+    """Say that scaling down takes the last slots from these copies of a volume."""
+    nodes, remedy = left_words(service, left, NodeNames(view.all(Node)))
+    return (
+        f"service {service}: scaling down leaves what replicas wrote to volume {left[0].name} on {nodes}, where no "
+        f"task mounts it; afterwards, {remedy}"
     )
 
 

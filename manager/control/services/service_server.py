@@ -189,7 +189,7 @@ class ServiceServer:
             )
             record_image_changes(draft, time.time_ns())
             warnings = rollback_warnings(draft, specs(), before)
-            warnings += check_change(draft, accepted=caller.accepts_risk or request.automatic)
+            warnings += check_change(draft, accepted=caller.accepts_risk, automatic=request.automatic)
             return pb.RollBackServiceResponse(revision=restored[0].number, warnings=warnings)
 
         return await self._store.update(roll_back)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from covey.derived.database_servers import OWN_VOLUMES, Evidence, database_server, writable_mounts
+from covey.derived.replica_copies import written_copies
 from covey.derived.split_volumes import MountingService, find_splits, may_split, split_words
 from covey.derived.stable_revision import stable_revision
 from covey.model.names import listed
@@ -86,7 +87,8 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
     nodes = sharing.allowed_nodes
     if spec.mode.kind.everywhere and len(nodes) > 1 and not sharing.mode:
         for name in (each.source for each in local_mounts(spec) if "{{" not in each.source):
-            if (others := sharing.partners(name)) and not any(each.shared for each in sharing.copies(name)):
+            is_shared = any(each.shared for each in sharing.copies(name))
+            if (others := sharing.partners(name)) and not (is_shared or _is_checked(sharing, name)):
                 yield (
                     f"a global service gets a separate copy of volume {name} on each node, so not all of its tasks see "
                     f"the files of {others[0].name}; use a volume on a file server, or {USE_SEPARATE}"
@@ -121,8 +123,13 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
                 f"new replicas follow volume {name}, which they only read, so all may run on one node; to spread them, "
                 "use a secret, a config or a volume on a file server"
             )
-        elif writes and not sharing.gathered:
+        elif writes and not sharing.gathered and not _is_checked(sharing, name):
             yield _separate_copies_text(sharing, name)
+
+
+def _is_checked(sharing: VolumeSharing, name: str) -> bool:
+    """Tell whether the service has written to a volume, so that the check for data reports a second copy."""
+    return bool(written_copies(sharing.spec.name, sharing.copies(name)))
 
 
 def _separate_copies_text(sharing: VolumeSharing, name: str) -> str:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.data.test_risky_changes import REFUSAL, warnings
+from tests.e2e.data.test_risky_changes import REFUSAL, command_in, warnings
 from tests.support.clusters.dev_cluster import DevCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
@@ -55,3 +55,30 @@ def test_a_folder_becomes_a_volume(dev: DevCluster, quick_commands, tmp_path: Pa
     assert dev.covey("exec", "notes_app", "stat", "-c", "%u:%g", "/data/rows").strip() == "999:998"
     assert (folder / "rows").read_text().count("start") == 2
     assert "notes_app" not in dev.covey("cluster", "status")
+
+
+def test_a_folder_of_a_volume_gets_its_own(dev: DevCluster, quick_commands) -> None:
+    dev.covey("cluster", "update", "--risky-changes", "refuse")
+    script = "mkdir -p '/data/my media'; echo start >> '/data/my media/rows'; exec idle"
+    dev.create("chat", "--mount", "source=chat,target=/data", dev.tools, "sh", "-c", script)
+    change = ("service", "update", "--mount-add", "source=media,target=/data/my media", "chat")
+
+    def has_rows(count: int) -> bool:
+        return dev.covey("exec", "chat", "cat", "/data/my media/rows").count("start") == count
+
+    said = dev.refused(*change)
+    stop, copy = command_in(said, "service stop"), command_in(said, "volume copy-folder")
+    assert "chat can write to chat:/my media" in dev.refused(*copy)
+    dev.covey(*stop)
+    dev.covey(*copy)
+    dev.covey("service", "start", "chat")
+    dev.until("a second row", lambda: has_rows(2))
+    dev.covey(*stop)
+    assert REFUSAL in dev.refused(*change)
+
+    said = warnings(dev, "volume", "copy-folder", "chat:/my media", "media")
+    assert "warning" not in said.lower()
+    assert "will have" not in warnings(dev, *command_in(said, "service update"))
+    dev.covey("service", "start", "chat")
+    dev.until("a third row", lambda: has_rows(3))
+    assert "chat" not in dev.covey("cluster", "status")

@@ -15,7 +15,7 @@ from agent.volumes.io.volume_mounts import VolumeMounts
 from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.volume_records import VolumeRecords
 from agent.volumes.volumes import Volumes
-from covey.errors import AlreadyExists, Conflict
+from covey.errors import AlreadyExists, Conflict, InvalidArgument, NotFound
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 
@@ -109,3 +109,41 @@ async def test_a_container_that_comes_during_the_copy_ends_it(tmp_path: Path, fo
         with pytest.raises(Conflict, match="has begun to write to the folder"):
             await copy(volumes, folder, lambda: mounted(volumes, folder))
         assert await volumes.list() == []
+
+
+async def test_the_copy_of_a_folder_in_a_volume_ends_with_any_change_of_that_volume(
+    tmp_path: Path, folder: Path
+) -> None:
+    async def copy_part(source: str) -> None:
+        await volumes.copy_folder(
+            "part", source, volumes.uses("part"), lambda: asyncio.sleep(0), stays_current=True
+        )
+
+    async def part_of() -> str:
+        return {each.name: each.copied_from for each in (await volumes.report()).volumes}["part"]
+
+    (folder / "away").symlink_to(tmp_path)
+    async with agent(tmp_path) as volumes:
+        await copy(volumes, folder)
+        for text, error in (
+            ("data:/away", InvalidArgument),
+            ("data:/away/srv", InvalidArgument),
+            ("data:/sub/rows", InvalidArgument),
+            ("data:/missing", NotFound),
+            ("other:/sub", NotFound),
+        ):
+            with pytest.raises(error):
+                await copy_part(text)
+        assert [each.name for each in await volumes.list()] == ["data"]
+        for change in (
+            lambda: copy(volumes, folder),
+            lambda: mounted(volumes, "data"),
+            lambda: mounted(volumes, tmp_path / "volumes/data/data"),
+            lambda: restore(volumes, "other"),
+        ):
+            await copy_part("data:/sub")
+            assert listing(tmp_path / "volumes/part/data") == listing(folder / "sub")
+            await mounted(volumes, "data", read_only=True)
+            assert await part_of() == "data:/sub"
+            await change()
+            assert await part_of() == ""

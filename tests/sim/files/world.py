@@ -21,6 +21,7 @@ from tests.sim.clock import EPOCH_MS
 from tests.sim.containers import RunningContainer
 from tests.sim.files import commands, requests, servers, stack
 from tests.sim.files.disks import FILE_SERVER, Disks, Mounted, Place, Rows
+from tests.sim.files.replicas import REPLICA_KINDS, ReplicaFiles
 from tests.sim.files.surprises import Surprises
 from tests.sim.manager import Manager
 from tests.sim.operations.promise import Promise
@@ -67,6 +68,7 @@ class FilesWorld(OperatorWorld):
             rng.random() < 0.5,
             rng.random() < 0.5,
         )
+        self.replicas = ReplicaFiles(self)
         self._earlier_names: dict[str, str] = {}  # the hostnames of the nodes that have joined again
         self.made_ms: dict[str, float] = {}  # by revision
         self.done: set[commands.Command] = set()  # those that had a use
@@ -112,6 +114,7 @@ class FilesWorld(OperatorWorld):
 
     def _do(self, command: commands.Command) -> bool:
         self._reported = []
+        self.replicas.on_change({}, [])
         had_use = command(self)
         self._is_at_rest &= not had_use
         return had_use
@@ -146,6 +149,7 @@ class FilesWorld(OperatorWorld):
                     servers.check_nothing_else_waits(self)
                 was_undone = max(self.made_ms.values(), default=0) > self._answered_ms  # by a rollback
                 self.surprises.at_rest(() if self.faults.started or was_undone else self._reported)
+                self.replicas.at_rest(is_undisturbed=not (self.faults.started or was_undone))
                 self._reported, self._is_at_rest = [], True
                 return
 
@@ -184,6 +188,7 @@ class FilesWorld(OperatorWorld):
         self.trace(f"$ {text}")
         self.surprises.before_command()
         was_at_rest, self._reported = self._is_at_rest, []
+        before = self.replicas.written_places()
         planned = requests.call(self, *plan) if plan and self.choices.random() < 0.1 else None
         index, answer = self.tables.index, requests.call(self, method, request)
         is_refused = isinstance(answer.error, errors.Refused)
@@ -203,9 +208,11 @@ class FilesWorld(OperatorWorld):
         for line in [str(answer.error)] if answer.error else getattr(answer.response, "warnings", ()):
             self.trace(f"  {'refused' if is_refused else 'warning'}: {line}")
         if not is_refused:
-            self.surprises.on_report(answer.risks)
+            self.surprises.on_report(each for each in answer.risks if each.kind not in REPLICA_KINDS)
+            self.replicas.on_change(before if was_at_rest and not answer.error else {}, answer.risks)
             self._answered_ms = self.clock.now_ms
-            self._reported = answer.risks if was_at_rest and not answer.error else []
+            of_slots = [each for each in answer.risks if each.kind not in REPLICA_KINDS]
+            self._reported = of_slots if was_at_rest and not answer.error else []
         self._is_at_rest &= self.tables.index == index
         return not is_refused
 

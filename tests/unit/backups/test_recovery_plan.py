@@ -216,6 +216,25 @@ def test_what_a_service_has_written_since_is_replaced_only_if_asked(cluster: Los
     assert cluster.recovery().steps == ()
 
 
+@pytest.mark.parametrize("accepted", [False, True])
+@pytest.mark.parametrize("removes", [False, True])
+def test_a_loss_is_accepted_once(cluster: LosingCluster, removes: bool, accepted: bool) -> None:
+    id = cluster.add("files")
+    cluster.lose_c()
+
+    def leave() -> None:
+        if removes:
+            cluster.write(lambda draft: remove_node(draft, "c", force=False))
+        else:
+            cluster.update(id, lambda spec: with_constraints(spec, "node.id!=c"))
+
+    assert cluster.risks_of(leave, accepted=accepted)
+    cluster.run(8)
+    assert cluster.where(id) in (["a"], ["b"])
+    assert ("--accept-risk" in "".join(each.remedy for each in problems_of(cluster))) is not accepted
+    assert [each.skipped for each in cluster.recovery("files").steps] == [""], "it can still be restored"
+
+
 def test_a_stopped_service_of_a_removed_node_has_written_nothing(cluster: LosingCluster) -> None:
     id = cluster.add("files")
     cluster.lose_c()

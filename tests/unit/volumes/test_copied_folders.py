@@ -2,10 +2,22 @@
 
 import pytest
 
+from covey.derived.copied_folder import folder_text, parse_folder
+from covey.errors import InvalidArgument
 from covey.model.assignments import ReportedVolume
 from covey.model.states import Availability
 from manager.volumes.inventory import write_inventory
-from tests.support.planners.data_changes import OTHER, folder, mounting, on, updated, volume
+from tests.support.planners.data_changes import (
+    NO_FILES,
+    OTHER,
+    folder,
+    mounting,
+    on,
+    service,
+    started,
+    updated,
+    volume,
+)
 from tests.support.planners.data_cluster import DataCluster, with_mounts
 
 
@@ -55,3 +67,36 @@ def test_the_risk_names_the_command() -> None:
     cluster = copied("")
     (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", mounting(volume("new"))))
     assert "covey volume copy-folder --node c /srv/data new" in risk.text
+
+
+@pytest.mark.parametrize(
+    ("source", "node", "stops", "expected"),
+    [
+        ("data:/up", "a", True, []),
+        ("data:/up", "a", False, [OTHER]),
+        ("data:/up", "b", True, [OTHER]),
+        ("data:/", "a", True, [OTHER]),
+        ("other:/up", "a", True, [OTHER]),
+        ("/up", "a", True, [OTHER]),
+        ("", "a", True, [OTHER]),
+        ("data:/up", "", True, [NO_FILES]),
+    ],
+)
+def test_a_folder_of_a_volume_gets_its_own(source: str, node: str, stops: bool, expected) -> None:
+    cluster = started(service())
+    cluster.stop("svc-db", stops)
+    cluster.run(3)
+    if node:
+        cluster.volume(node, "new", used=True, copied_from=source)
+    assert updated(cluster, mounting(volume(), volume("new", "/data/up"))) == expected
+
+
+@pytest.mark.parametrize("text", ["", "data", "data:", "data:up", ":/up", "a/b:/up", "data:/../x", "/a\0"])
+def test_a_malformed_source_is_refused(text: str) -> None:
+    with pytest.raises(InvalidArgument, match="give the folder's path"):
+        parse_folder(text)
+
+
+@pytest.mark.parametrize(("text", "normal"), [("//a:/b/", "/a:/b"), ("data://a:b/./", "data:/a:b")])
+def test_a_source_has_one_spelling(text: str, normal: str) -> None:
+    assert folder_text(parse_folder(text)) == normal

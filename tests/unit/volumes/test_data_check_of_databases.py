@@ -72,7 +72,7 @@ def test_another_data_directory(image, mount, before, after, expected) -> None:
         (service("image=postgres", sharing="separate"), []),
         (service("image=postgres", volume("d-{{.Task.Slot}}")), []),
         (service("image=postgres constraint=node.id==a"), []),
-        (service(), []),
+        (service(), [RiskKind.SPLIT_VOLUME]),
     ],
 )
 def test_a_second_replica_of_a_database(spec, expected) -> None:
@@ -91,8 +91,9 @@ def test_a_second_replica_of_a_database(spec, expected) -> None:
         )
         == []
     )
-    assert kinds(cluster, lambda: cluster.scale("svc-db", 1)) == []
-    assert problems(cluster) == []
+    left = [RiskKind.LEFT_COPY] * (bool(expected) and spec.task.container.mounts == (volume(),))
+    assert kinds(cluster, lambda: cluster.scale("svc-db", 1)) == left
+    assert ["no task mounts" in each for each in problems(cluster)] == [True] * len(left)
 
 
 @pytest.mark.parametrize(

@@ -108,7 +108,7 @@ def test_the_way_back_is_named_and_nothing_is_to_be_copied_over_the_data(first, 
         (
             volume(),
             [volume(), volume("new", "/data/up")],
-            "as they were, or first stop the service and copy the files",
+            "(covey service stop db) and copy it (covey volume copy-folder --node a data:/up new)",
         ),
         (folder(), [folder("/b")], "same folder as before), or first stop the service and copy the files"),
     ],
@@ -122,10 +122,24 @@ def test_the_remedy_fits_the_change_of_mounts(before, after, ending) -> None:
 
 def test_the_flag_accepts_what_was_left_before() -> None:
     cluster = started(service("", folder()))
-    updated(cluster, mounting(folder("/other")), accepted=True, named=["db"])
+    updated(cluster, mounting(folder("/other")), named=["db"])
     assert problems(cluster)
     kinds(cluster, lambda: cluster.write(lambda _: None), accepted=True, named=["db"])
     assert problems(cluster) == []
+
+
+@pytest.mark.parametrize("named", [[], ["db"]])
+@pytest.mark.parametrize("mounts", [[volume("new")], [volume(), volume("new", "/data/up")], [folder()]])
+def test_one_acceptance_is_enough(mounts, named) -> None:
+    cluster = started(service())
+    assert updated(cluster, mounting(*mounts), accepted=True, named=named)
+    assert problems(cluster) == []
+
+
+def test_nobody_has_accepted_what_an_automatic_change_leaves() -> None:
+    cluster = started(service())
+    assert updated(cluster, mounting(volume("new")), automatic=True)
+    assert problems(cluster)
 
 
 def test_undoing_an_update_that_never_started_is_no_risk() -> None:

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from covey.model.risks import RiskKind
 from covey.model.specs import ServiceMode
 from covey.model.states import ServiceModeKind
 from tests.support.planners.data_changes import (
@@ -27,7 +28,7 @@ def moved(spec=None):
 
 def test_a_new_replica_gets_an_old_copy_last_and_only_after_a_report() -> None:
     cluster = moved()
-    assert kinds(cluster, lambda: cluster.scale("svc-db", 2)) == []
+    assert kinds(cluster, lambda: cluster.scale("svc-db", 2)) == [RiskKind.SPLIT_VOLUME]
     assert cluster.where("svc-db") == ["b", "c"]
     (risk,) = cluster.risks_of(lambda: cluster.scale("svc-db", 3))
     assert "a task of db will have older files at /data" in risk.text

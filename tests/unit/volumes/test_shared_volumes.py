@@ -184,7 +184,7 @@ FIRST = "order=start-first"
         (spec("app"), spec("app", FIRST, sharing="shared"), False, ""),
         (spec("app", FIRST), spec("app", f"{FIRST} image=next", database="redis"), False, "using stop-first"),
         (spec("app"), spec("app", "replicas=2"), False, "get separate copies of volume data"),
-        (spec("app", "replicas=3"), spec("app", "replicas=2"), False, ""),
+        (spec("app", "replicas=3"), spec("app", "replicas=2"), False, "scaling down leaves"),
         (spec("app"), spec("app", "replicas=2", sharing="separate"), True, ""),
         (spec("app", "", NFS), spec("app", "replicas=2", NFS), True, ""),
         (spec("app", "", NFS), spec("app", "replicas=2", NFS, database="redis"), False, "on all nodes share"),

@@ -16,6 +16,7 @@ from covey.client.host import Host
     epilog=example(
         "covey volume copy-folder /srv/gitea/data gitea_data",
         "covey volume copy-folder --node w1 /srv/files files",
+        "covey volume copy-folder chat_data:/media_store chat_media",
     ),
 )
 @click.argument("folder")
@@ -28,10 +29,11 @@ from covey.client.host import Host
 )
 @click.pass_obj
 def copy_folder(host: Host, folder: str, name: str, node: str) -> None:
-    """Copy a folder of a node into a named volume, which can be backed up.
+    """Copy a folder of a node or of a volume into a named volume.
 
-    FOLDER is an absolute path on the node, and stays as it is. Owners, modes, times and links are kept. Stop the
-    services that can write to it first, and start them with the volume in its place.
+    FOLDER is an absolute path on the node, or SOURCE:/PATH for a folder in the volume SOURCE. It stays as it is.
+    Owners, modes, times and links are kept. Stop the services that can write to it first, and start them with the
+    volume in its place.
 
     VOLUME is created on that node. If it exists, it must be empty, or an earlier copy that no task has written to.
     """

@@ -1,0 +1,130 @@
+"""The data check reports a second copy of a service's files, and the copy that scaling down leaves."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.model.risks import RiskKind
+from covey.model.specs import Autoscale, ServiceMode
+from covey.model.states import Availability, ServiceModeKind
+from manager.control.services.volume_notes import volume_warnings
+from tests.support.planners.data_changes import folder, kinds, nfs, service, started, updated, volume
+from tests.support.planners.data_cluster import DataCluster
+from tests.support.planners.problems import problems_of
+from tests.support.planners.scenario import spec_with
+
+SPLIT, LEFT = [RiskKind.SPLIT_VOLUME], [RiskKind.LEFT_COPY]
+AUTOSCALE = Autoscale(max_replicas=3, nano_cpus=10**8)
+
+
+def scaled(cluster: DataCluster, replicas: int, **options):
+    return kinds(cluster, lambda: cluster.scale("svc-db", replicas), **options)
+
+
+def listed(cluster: DataCluster) -> list[str]:
+    return [f"{each.key} {each.kind}" for each in problems_of(cluster) if each.kind.startswith("data-")]
+
+
+def sharing(mode: str):
+    return lambda spec: replace(
+        spec, task=replace(spec.task, placement=replace(spec.task.placement, volume_sharing=mode))
+    )
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        service("", volume(read_only=True)),
+        service("", volume("d-{{.Task.Slot}}")),
+        service("", volume("d-{{.Node.ID}}")),
+        service("", nfs()),
+        service("", folder()),
+        service(sharing="shared"),
+        service(sharing="separate"),
+        service("constraint=node.id==a"),
+        service("replicas=0"),
+    ],
+)
+def test_no_false_alarm(spec) -> None:
+    cluster = started(spec)
+    assert scaled(cluster, 3) == []
+    if spec.mode.replicas:
+        assert (scaled(cluster, 1), listed(cluster)) == ([], [])
+
+
+def test_nor_if_the_replicas_stay_together() -> None:
+    cluster = started(service())
+    for node in "bc":
+        cluster.set_node(node, availability=Availability.DRAIN)
+    assert (scaled(cluster, 2), scaled(cluster, 1)) == ([], [])
+    cluster = started(service("", volume(read_only=True), name="proxy"), started(service()))
+    assert (scaled(cluster, 3), cluster.where("svc-db"), scaled(cluster, 1)) == ([], ["a"] * 3, [])
+
+
+def test_the_check_takes_the_place_of_the_warning_once_there_are_files() -> None:
+    before, after = service(), service("replicas=2")
+    assert "separate copies" in "".join(volume_warnings(DataCluster().tables, after, None))
+    assert volume_warnings(started(before).tables, after, before) == []
+
+
+def test_the_problem_lasts_until_it_is_settled() -> None:
+    cluster = started(service())
+    split, left = ["split:volume data data-split"], ["split:volume data data-left"]
+    assert (scaled(cluster, 2), listed(cluster)) == (SPLIT, split)
+    assert (scaled(cluster, 3), listed(cluster)) == ([], split)
+    for stopped in (True, False):
+        assert kinds(cluster, lambda stopped=stopped: cluster.stop("svc-db", stopped)) == []
+        assert listed(cluster) == split
+    assert (scaled(cluster, 0), listed(cluster), scaled(cluster, 3)) == ([], split, [])
+    assert (scaled(cluster, 2), listed(cluster)) == (LEFT, split)
+    assert (scaled(cluster, 1, accepted=True, named=["db"]), listed(cluster)) == (LEFT, left)
+    assert updated(cluster, lambda spec: spec_with(spec, ["image=next"])) == []
+    assert (scaled(cluster, 0), scaled(cluster, 1), listed(cluster)) == ([], [], left)
+    assert (updated(cluster, sharing("shared")), listed(cluster)) == ([], left)
+    cluster.remove_volume("b", "data")
+    assert listed(cluster) == left
+    cluster.remove_volume("c", "data")
+    assert (listed(cluster), scaled(cluster, 3), cluster.where("svc-db")) == ([], [], ["a"] * 3)
+
+
+def test_declaring_separate_copies_settles_it() -> None:
+    cluster = started(service("replicas=2"))
+    assert scaled(cluster, 1) == LEFT
+    assert (updated(cluster, sharing("separate")), listed(cluster)) == ([], [])
+
+
+@pytest.mark.parametrize("mode", ["", "shared"])
+def test_a_slot_that_returns_to_its_own_copy_splits_the_files_again(mode: str) -> None:
+    cluster = started(service("replicas=2"))
+    scaled(cluster, 1)
+    updated(cluster, sharing(mode))
+    (risk,) = cluster.risks_of(lambda: cluster.scale("svc-db", 2))
+    assert "covey volume rm --force --node b data" in risk.text
+
+
+def test_other_ways_to_a_second_copy() -> None:
+    cluster = started(service())
+    assert (scaled(cluster, 0), scaled(cluster, 2)) == ([], SPLIT)
+    cluster = started(service())
+    (risk,) = cluster.risks_of(
+        lambda: cluster.update("svc-db", lambda spec: replace(spec, autoscale=AUTOSCALE))
+    )
+    assert "replicas that the autoscaler adds" in risk.text
+    assert updated(cluster, lambda spec: replace(spec, autoscale=replace(AUTOSCALE, max_replicas=5))) == []
+    assert updated(cluster, sharing("shared")) == []
+    assert updated(cluster, sharing("")) == SPLIT
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        (service(), service("replicas=2"), SPLIT),
+        (service(), replace(service(), mode=ServiceMode(ServiceModeKind.GLOBAL)), SPLIT),
+        (service("replicas=2"), service("replicas=2"), []),
+        (service(), service(), []),
+    ],
+)
+def test_a_service_that_is_created_again(before, after, expected) -> None:
+    cluster = started(before)
+    cluster.remove("svc-db")
+    cluster.wait(20)
+    assert kinds(cluster, lambda: cluster.create(after, "svc-new")) == expected
