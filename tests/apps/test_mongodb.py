@@ -168,7 +168,7 @@ def test_a_load_keeps_the_login_of_its_target_and_fails_if_anything_is_missing(d
         assert await answer(db, CONTENTS, 27200) == before
         assert (await db.run("grep -rls of-staging /tmp /data/db"))[1] == ""
 
-        with pytest.raises(FailedPrecondition, match=r"(?s)has not loaded the whole dump.*checksum"):
+        with pytest.raises(FailedPrecondition, match=r"(?s)has not loaded the whole dump.*duplicate key"):
             await db.load(dump.replace(b"c19999\0", b"c19998\0"))
         assert "covey-restore" not in await answer(db, "print(db.system.roles.distinct('role'))", 27200)
         await answer(db, "db.changeUserPassword('the owner', 'changed')", 27200)

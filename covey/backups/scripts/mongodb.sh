@@ -168,7 +168,8 @@ load() {
     evaluate "$EMPTY" || fail 1 "$said"
     set -- --bypassDocumentValidation # a document may be older than its collection's rules
     [ "$COVEY_MEMBERS" = 0 ] || set -- "$@" --oplogReplay
-    log=$(run_tool mongorestore "$@" 2>&1) || fail 1 "$(printf '%s\n' "$log" | tail -n 2)"
+    log=$(run_tool mongorestore "$@" 2>&1) ||
+        fail 1 "$(printf '%s\n' "$log" | sed '/document(s) restored successfully/d' | tail -n 1)"
     clean
     report_skipped
     warn_of_address

@@ -68,8 +68,8 @@ def test_the_password_is_in_no_argument_and_no_skipped_document_goes_unnoticed(b
         assert (await db.loaded(standalone)).failure_count == 0
         await load(member, SKIPPED + "'Document failed validation'")
         assert (await db.loaded(member)).failures == ["ERROR: Document failed validation"]
-        with pytest.raises(FailedPrecondition, match=r"(?s)has not loaded the whole dump.*Failed: no space"):
-            await load(member, "echo 'Failed: no space' >&2; exit 1")
+        with pytest.raises(FailedPrecondition, match=r"(?s)has not loaded the whole dump.*Failed: no space$"):
+            await load(member, "echo 'Failed: no space'; echo '9 document(s) restored successfully.'; exit 1")
         assert "(word)" not in await db.shell("cat /tmp/arguments")
 
     db.play(steps)
