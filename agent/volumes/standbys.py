@@ -88,21 +88,20 @@ class Standbys:
 
     async def read(self, names: Collection[str]) -> Sequence[pb.HeldStandby]:
         """See `ReadStandbys`."""
-
-        def read() -> Iterator[pb.HeldStandby]:
-            standbys = self._standbys()
-            for name in sorted({*names} or {*self._folders.names(), *standbys}):
-                found = pb.HeldStandby(name=name, held_ids=self._folders.held(name))
-                if (volume := self._volumes.record(name)) is not None:
-                    found.has_volume, found.volume_created_ns = True, volume.created_ns
-                if (standby := standbys.get(name)) is not None:
-                    found.snapshot_id, found.equal_at_ns = standby.snapshot_id, standby.equal_at_ns
-                    found.source_node_id, found.stamp_ns = standby.source_node_id, standby.note.stamp_ns
-                    found.promoted = self._volumes.is_promoted(name, standby.note.data_id)
-                yield found
-
         await self._check(names)
-        return await self._locked(lambda: list(read()))
+        return await self._locked(partial(self._read, names))
+
+    def _read(self, names: Collection[str]) -> Sequence[pb.HeldStandby]:
+        standbys, held = self._standbys(names), list[pb.HeldStandby]()
+        for name in sorted({*names} or {*self._folders.names(), *standbys}):
+            held.append(found := pb.HeldStandby(name=name, held_ids=self._folders.held(name)))
+            if (volume := self._volumes.record(name)) is not None:
+                found.has_volume, found.volume_created_ns = True, volume.created_ns
+            if (standby := standbys.get(name)) is not None:
+                found.snapshot_id, found.equal_at_ns = standby.snapshot_id, standby.equal_at_ns
+                found.source_node_id, found.stamp_ns = standby.source_node_id, standby.note.stamp_ns
+                found.promoted = self._volumes.is_promoted(name, standby.note.data_id)
+        return held
 
     async def write_times(self) -> None:
         """Make the times of the standbys durable. If that fails, they are earlier after a crash."""
@@ -290,7 +289,11 @@ class Standbys:
         await self._locked(partial(self._commit, request))
 
     def _commit(self, request: pb.CommitStandbys) -> None:
-        standbys, id, new = self._standbys(), request.snapshot_id, dict[str, CommittedSnapshot]()
+        standbys, id, new = (
+            self._standbys(request.expected),
+            request.snapshot_id,
+            dict[str, CommittedSnapshot](),
+        )
         for name, expected in request.expected.items():
             old = standbys.get(name)
             if (old.snapshot_id if old else "") not in (expected, id):
@@ -356,12 +359,13 @@ class Standbys:
         async with self._changing:
             with _disk_errors():
                 await uncancelled(self._promote(names, request, uses))
-        return await self.read(names)
+                # With the lock still held, or the answer would wait for all other promotions.
+                return await uncancelled(asyncio.to_thread(self._read, names))
 
     async def _promote(
         self, names: Sequence[str], request: pb.PromoteStandbys, uses: Mapping[str, int]
     ) -> None:
-        standbys = await asyncio.to_thread(self._standbys)
+        standbys = await asyncio.to_thread(self._standbys, names)
         if missing := [name for name in names if name not in standbys]:
             raise NotFound(f"this node has no complete standby of volume {listed(missing)}")
         id = request.snapshot_id or standbys[names[0]].snapshot_id
@@ -487,13 +491,14 @@ class Standbys:
             with _disk_errors():
                 return await uncancelled(asyncio.to_thread(work))
 
-    def _standbys(self) -> dict[str, CommittedSnapshot]:
-        """The standbys whose files are there. Somebody may have deleted some."""
+    def _standbys(self, checked: Collection[str] = ()) -> dict[str, CommittedSnapshot]:
+        """The standbys, except those whose files somebody has deleted. Only the `checked` are looked at, if given."""
         found = self._folders.standbys()
         self._images = frozenset(image for each in found.values() for image in each.images)
-        return {
-            n: e for n, e in found.items() if subvolumes.is_subvolume(self._folders.data(n, e.snapshot_id))
-        }
+        for name in found.keys() & {*(checked or found)}:
+            if not subvolumes.is_subvolume(self._folders.data(name, found[name].snapshot_id)):
+                del found[name]
+        return found
 
     def _save(self, standbys: Mapping[str, CommittedSnapshot]) -> None:
         self._folders.commit_lazily(standbys)

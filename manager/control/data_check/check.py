@@ -12,6 +12,7 @@ from covey.model.states import NodeState
 from covey.model.storage import storage_at
 from manager.control.risks import warn_or_refuse
 from manager.store.draft import Draft
+from manager.store.lookup import name_of_service
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
 from manager.volumes.lost_data import accept_loss
 
@@ -70,18 +71,17 @@ def find_risks(draft: Draft) -> list[Risk]:
 def _concerned(draft: Draft) -> list[Service]:
     """List the services with mounts that the draft changes or starts, or that use a node that it changes.
 
-    The move of a volume counts as a change of its node: the tasks that go with it leave their folders.
+    The move of a volume concerns those of its node that may use it: the tasks that go with it leave their folders.
     """
     ids = set[str]()
     for change in draft.changes():
         match change.before, change.after:
             case (_, Revision(service_id=id)) | (Service(stopped=True), Service(stopped=False, id=id)):
                 ids.add(id)
-            case (Node(id=id), _) | (
-                VolumeLocation(move=None),
-                VolumeLocation(move=VolumeMove(), node_id=id),
-            ):
+            case (Node(id=id), _):
                 ids.update(_on_node(draft.base, id))
+            case (VolumeLocation(move=None), VolumeLocation(move=VolumeMove()) as copy):
+                ids.update(id for id in {*_on_node(draft.base, copy.node_id)} if _may_use(draft, id, copy))
             case _:
                 pass
     services = (each for id in ids if (each := draft.get(Service, id)) and not each.pending_delete)
@@ -92,6 +92,14 @@ def _on_node(view: View, node_id: str) -> Iterator[str]:
     yield from (task.service_id for task in view.find(Task, BY_NODE, node_id))
     names = {claim.service for copy in view.find(VolumeLocation, BY_NODE, node_id) for claim in copy.claims}
     yield from (service.id for name in names for service in view.find(Service, BY_NAME, name))
+
+
+def _may_use(view: View, service_id: str, copy: VolumeLocation) -> bool:
+    """Tell whether a service claims a copy, or has a mount with its name or with a template."""
+    revisions = view.find(Revision, BY_SERVICE, service_id)
+    sources = (mount.source for each in revisions for mount in each.spec.task.container.mounts)
+    is_claimed = any(claim.service == name_of_service(view, service_id) for claim in copy.claims)
+    return is_claimed or any(each == copy.name or "{{" in each for each in sources)
 
 
 def _may_have_data(draft: Draft, service: Service) -> bool:

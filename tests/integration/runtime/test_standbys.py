@@ -508,3 +508,18 @@ async def test_a_kill_during_a_conversion_or_an_exchange_loses_no_file(
     has, kept = (old, ("restore", new)) if copied_to.startswith(".new") else (new, ("revert", old))
     assert (files_in(data_of(a)), await trashed(a)) == (has, [kept])
     assert not await a.runtime.volumes.faults(["db"])
+
+
+@with_agents
+async def test_a_promotion_is_answered_before_the_later_ones_are_made(
+    a: ContainerBed, b: ContainerBed
+) -> None:
+    names = [f"v{number}" for number in range(6)]
+    await task(a, "true", names)
+    await make_pass(a, b, names)
+
+    async def made_at_its_answer(name: str) -> int:
+        await promote(b, [name])
+        return sum(data_of(b, each).exists() for each in names)
+
+    assert min(await asyncio.gather(*map(made_at_its_answer, names))) <= 2
