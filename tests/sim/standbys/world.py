@@ -191,7 +191,10 @@ class StandbysWorld(OperatorWorld):
         agent = self.choices.choice(self.agents)
         if agent.running:
             agent.power_off()
-            self.clock.after(self.choices.choice((9_000, 20_000)), lambda: agent.running or agent.boot())
+            self.clock.after(
+                self.choices.choice((9_000, 20_000)),
+                lambda: self.faults_stopped or agent.running or agent.boot(),  # later, it is off on purpose
+            )
 
     def _cut_off(self) -> None:
         name = self.choices.choice(self.agents).name
