@@ -142,11 +142,15 @@ class FakeHosts:
         """The hosts on which apt has installed, in that order."""
         return [line.split()[1] for line in self.calls.splitlines() if line.startswith("install ")]
 
+    def environment(self) -> dict[str, str]:
+        """Return the variables of a command that reaches these hosts."""
+        return os.environ | self.variables | {"COVEY_HOST": f"unix://{self.folder}/none.sock"}
+
     def covey(self, *arguments: object, code: int = 0) -> str:
         """Run a command that must end with `code`; returns all that it prints."""
         done = subprocess.run(
             [sys.executable, "-m", "covey.cli", *map(str, arguments)],
-            env=os.environ | self.variables | {"COVEY_HOST": f"unix://{self.folder}/none.sock"},
+            env=self.environment(),
             cwd=self.folder,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

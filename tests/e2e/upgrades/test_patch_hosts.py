@@ -2,7 +2,10 @@
 
 import json
 import shlex
+import subprocess
 import sys
+from functools import partial
+from itertools import groupby
 from pathlib import Path
 
 import pytest
@@ -41,9 +44,10 @@ nodes.power_loss(ClusterPaths(sys.argv[1]), sys.argv[2])
 nodes.boot(ClusterPaths(sys.argv[1]), sys.argv[2])
 """
 INHIBITED = "echo 'Operation inhibited' >&2; exit 1"
-# It notes its starts and stops, and fails on a node for which its volume has a file.
+# It notes its starts and stops. A file in its volume makes it fail on a node, and another delays its stop.
 NOTES = """[ ! -e /data/not-$NODE ] || exit 1
-echo $NODE >> /data/log; trap 'echo stop >> /data/log; exit' TERM; while sleep 0.2; do :; done"""
+trap 'while [ -e /data/hold ]; do sleep 0.1; done; echo stop >> /data/log; exit' TERM
+echo $NODE >> /data/log; while sleep 0.2; do :; done"""
 
 
 def fake_hosts(dev: DevCluster, folder: Path) -> FakeHosts:
@@ -149,6 +153,40 @@ def test_services_move_back_also_in_a_second_run_unless_they_fail_there(
     obstacle.unlink()
     run_as_printed(hosts, told)
     assert [task.node for name in ("db", "picky") for task in dev.running(name)] == ["w1", "w1"]
+    assert json.loads(dev.covey("node", "inspect", "w1"))[0]["spec"]["availability"] == "pause"
+
+
+@pytest.mark.campaign
+def test_a_service_moves_back_although_the_command_is_killed_in_both_moves(
+    btrfs_dev: DevCluster, tmp_path: Path
+) -> None:
+    dev, hosts = btrfs_dev, fake_hosts(btrfs_dev, tmp_path)
+    patch = ("-H", f"unix://{dev.paths.socket('m1')}", "cluster", "patch", "--move-back", "m1", "w1", "w2")
+    with_standbys(dev, "db")
+    holds = {node: dev.paths.volumes(node) / "db/data/hold" for node in ("w1", "w2")}
+    holds["w1"].touch()
+    hosts.set("w1", offered="", reboot=f"touch {holds['w2']}\n{reboot_script(dev, tmp_path, 'w1')}")
+
+    ids = {node: json.loads(dev.covey("node", "inspect", node))[0]["id"] for node in holds}
+
+    def is_moving_to(node: str) -> bool:
+        found = dev.call(lambda client: client.list_volume_locations())
+        return any(each.move and each.move.to_node_id == ids[node] for each in found)
+
+    for source, target in (("w1", "w2"), ("w2", "w1")):
+        argv = [sys.executable, "-m", "covey.cli", *patch]
+        with subprocess.Popen(argv, env=hosts.environment(), cwd=tmp_path) as command:
+            try:
+                dev.until(f"the move to {target}", partial(is_moving_to, target), 240)
+            finally:
+                command.kill()
+        holds[source].unlink()
+        assert "reboot w1" in dev.covey("cluster", "status")
+    assert "move db back to w1" in hosts.covey(*patch, "--plan")
+    print(told := hosts.covey(*patch))
+    assert ("moving db back to w1" in told, "db: now on" in told) == (True, False)
+    assert [task.node for task in dev.running("db")] == ["w1"]
+    assert [node for node, _ in groupby(starts(dev, "w1", "db"))] == ["w1", "w2", "w1"]
     assert json.loads(dev.covey("node", "inspect", "w1"))[0]["spec"]["availability"] == "pause"
 
 
