@@ -21,6 +21,7 @@ ALLOWED = {
     "standby.py: endpoint": "an `Endpoint`",
     "standby.py: holder": "an `Endpoint`",
     "silent_addresses.py: endpoint": "an `Endpoint`",
+    "switch_records.py: each": "a `RecoverySwitch`",
     "nodes.py: each": "describes a deleted copy to the caller",
     "orchestrator.py: before": "is only compared",
 }
