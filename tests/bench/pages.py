@@ -103,6 +103,7 @@ SECTIONS = {
     "test_image_speed.py": ("Images without a registry", ""),
     "test_backup_speed.py": ("Scheduled backups", ""),
     "test_standbys.py": ("Standby copies", ""),
+    "test_switch_speed.py": ("Switches after a loss", ""),
     "test_dns_speed.py": ("DNS", ""),
     "test_forming.py": ("Forming a cluster", ""),
     "test_command_speed.py": ("The `covey` command", ""),

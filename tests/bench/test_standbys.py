@@ -1,4 +1,4 @@
-"""What a switch to a standby gives up, how long a move or a recovery takes, and what a standby costs at rest."""
+"""What a switch to a standby gives up, how long a move takes, and what a standby costs at rest."""
 
 import os
 import time
@@ -7,8 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from covey.client.switches import SwitchClient
-from covey.model.quantity import counted
 from devcluster import members, nodes, queries
 from tests.bench.costs import process_cpu_s
 from tests.bench.figures import COVEY, QUICK, REPEATS, Benchmark
@@ -23,7 +21,6 @@ MB = 1_000_000
 SIZE_MB, FILE_BYTES = 50 if QUICK else 1_000, 250_000
 REST_S, LOAD_S = (10, 12) if QUICK else (20, 30)
 WITH, WITHOUT = "with a standby", "without"
-MANY = 20
 _CLOCK = (
     'trap exit TERM; while read -r now _ </proc/uptime; do echo "$NODE $now" >>/data/times; sleep 0.05; done'
 )
@@ -135,75 +132,3 @@ def test_a_busy_database_loses_its_node(dev: DevCluster, table: Benchmark) -> No
     table.add("transactions", COVEY, "/s", ask("count(*) / extract(epoch FROM max(mtime) - min(mtime))"))
     table.add("longest lag", COVEY, "s", max(lags))
     table.add("given up by the switch", COVEY, "s", lost_s - ask("extract(epoch FROM max(mtime))"))
-
-
-def marks(dev: DevCluster, names: list[str], node: str) -> list[Path]:
-    """The files that the programs of these services make when they start on a node."""
-    return [dev.paths.volumes(node) / name / "data" / node for name in names]
-
-
-def have_written(dev: DevCluster, names: list[str], node: str) -> bool:
-    return all(each.exists() for each in marks(dev, names, node))
-
-
-def plain_start_s(dev: DevCluster, names: list[str]) -> float:
-    """Stop services on w2. Returns the seconds from `covey service start` until the last one writes."""
-    dev.covey("service", "stop", *names)
-    for each in marks(dev, names, "w2"):
-        each.unlink()
-    begun_s = time.time()
-    dev.covey("service", "start", "--detach", *names)
-    dev.until("the services to write", lambda: have_written(dev, names, "w2"))
-    return max(each.stat().st_mtime for each in marks(dev, names, "w2")) - begun_s
-
-
-def recovery_s(dev: DevCluster, table: Benchmark, count: int) -> float:
-    """Lose the node of some services. Returns the seconds from the start of the command until the last one writes."""
-    names = [f"of{count}-{number}" for number in range(count)]
-
-    dev.covey("node", "update", "--availability", "pause", "w2")
-    for name in names:
-        dev.covey(
-            *("service", "create", "--detach", "--name", name, "--standby", "on"),
-            *("--constraint", "node.role==worker", "--env", "NODE={{.Node.Hostname}}"),
-            *(
-                "--mount",
-                f"source={name},target=/data",
-                dev.tools,
-                "sh",
-                "-c",
-                "touch /data/$NODE; exec idle",
-            ),
-        )
-    dev.until("the services to write", lambda: have_written(dev, names, "w1"), 600)
-    dev.covey("node", "update", "--availability", "active", "w2")
-    dev.until("all standbys", lambda: len(until_sent(dev, 600)) == count, 600)
-    nodes.power_loss(dev.paths, "w1")
-    dev.until("a plan", lambda: dev.covey("node", "recover", "--plan", "w1"))
-    begun_s = time.time()
-    dev.covey("node", "recover", "w1", timeout_s=600)
-    dev.until("the services to write again", lambda: have_written(dev, names, "w2"))
-    copies = dev.call(lambda client: client.list_volume_locations())
-    ids = [each.moved_by for each in copies if each.name in names and each.moved_by]
-    metas = [each.meta for each in dev.call(lambda client: SwitchClient(client.channel).listed(ids))]
-    last_s = max(each.stat().st_mtime for each in marks(dev, names, "w2"))
-    column = counted(count, "service")
-    table.add("until the switches are requested", column, "s", metas[0].created_at_ns / 1e9 - begun_s)
-    table.add("until they have ended", column, "s", max(e.updated_at_ns for e in metas) / 1e9 - begun_s)
-    table.add("until the last program runs", column, "s", last_s - begun_s)
-    table.add("a start after `covey service stop`, to compare", column, "s", plain_start_s(dev, names))
-    return last_s - begun_s
-
-
-def test_twenty_services_lose_their_node(dev: DevCluster, table: Benchmark) -> None:
-    table.workload = (
-        f"One service, and then {MANY}, each with a small volume and a standby, lose their node. The time is from the "
-        "start of `covey node recover` until the program of the last one runs on the other node."
-    )
-    found = dict[int, float]()
-    for count in (1, MANY):
-        dev.power_on()
-        dev.sweep()
-        dev.covey("image", "pull", dev.tools)
-        found[count] = recovery_s(dev, table, count)
-    table.add("as a multiple of one service", counted(MANY, "service"), "", found[MANY] / found[1])
