@@ -125,7 +125,9 @@ def mounting_tasks(view: View, location: VolumeLocation) -> Iterator[MountingTas
         if node is None or revision is None:
             continue
         spec = revision.spec
-        if not any(each.source == location.name or "{{" in each.source for each in spec.task.container.mounts):
+        if not any(
+            each.source == location.name or "{{" in each.source for each in spec.task.container.mounts
+        ):
             continue  # a shortcut: each waiting switch asks this often, for all tasks of two nodes
         if any(volume_name(mount, spec, task, node) == location.name for mount in local_mounts(spec)):
             yield MountingTask(task, revision)
