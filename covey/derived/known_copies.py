@@ -254,7 +254,10 @@ class KnownCopies:
             if e.node_id != spare.node_id and not (e.lost or self._node_obstacle(e.node_id))
         ]
         alone = f"covey trash restore {spare.entry_id} && "
-        if entries == spare.entry_id and (joining := self._joining(spare.node_id, current, alone)):
+        is_lost = all(is_out_of_reach(self.view, each) for each in current)
+        if (is_lost or entries == spare.entry_id) and (
+            joining := self._joining(spare.node_id, current, alone)
+        ):
             command, used = joining, []
         elif used:
             command += f" && covey volume use {spare.name} --node {self._names.typed(spare.node_id)}"

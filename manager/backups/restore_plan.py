@@ -515,7 +515,10 @@ def _note_complete(draft: Draft, plan: RestorePlan, service: Service) -> None:
         lost = {name for each in service.lost_data if each.slot == slot for name in each.volumes}
         for name in () if claimed else sorted(lost.intersection(names)):
             claim_before_start(draft, VolumeClaim(service.name, slot), plan.node.id, name)
-        note_recovered(draft, service, plan.place, names)
+        chosen = (
+            filter(None, (plan.dump, *(each.chosen for each in plan.volumes))) if not plan.original else ()
+        )
+        note_recovered(draft, service, plan.place, names, [each.series.name for each in chosen])
 
 
 def _continue_series(draft: Draft, entry: SeriesEntry) -> None:

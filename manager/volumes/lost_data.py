@@ -48,15 +48,17 @@ def accept_loss(
         draft.put(replace(service, lost_data=tuple(entries)))
 
 
-def note_recovered(draft: Draft, service: Service, place: str, volumes: Collection[str]) -> None:
-    """Record that a slot has a restored backup. So have the other slots that shared these volumes with it."""
+def note_recovered(
+    draft: Draft, service: Service, place: str, volumes: Collection[str], series: Collection[str]
+) -> None:
+    """Record that a slot has a restored backup of these `series`. So have the other slots that shared its volumes."""
     nodes = {each.node_id for each in service.lost_data if str(each.slot) == place and each.volumes}
-    for other in [each for each in draft.all(Service) if each.lost_data] if nodes else ():
+    for other in [each for each in draft.all(Service) if each.lost_data]:
         entries = list(other.lost_data)
         for number, each in enumerate(entries):
             if other.id == service.id and str(each.slot) == place:
                 entries[number] = replace(each, volumes=())
-            elif each.node_id in nodes:
+            elif each.node_id in nodes or not {*each.series}.isdisjoint(series):
                 entries[number] = replace(each, volumes=tuple(e for e in each.volumes if e not in volumes))
         draft.put(replace(other, lost_data=tuple(entries)))
 

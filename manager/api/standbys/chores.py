@@ -399,11 +399,15 @@ def _is_unused(copy: VolumeLocation) -> bool:
 
 
 def _expected_names(view: View) -> dict[str, Sequence[str]]:
-    """Name, for each node, the volumes of which it is the source, or has the standby or a former one."""
+    """Name, for each node, the volumes of which it is the source, or has the standby or a former one.
+
+    A source that has gone back in time does not count: its old disk may have a standby that is newer than its volume.
+    """
     found = dict[str, Sequence[str]]()
     for row in all_standbys(view):
         assert row.standby is not None, "it is a standby"
-        for id in (row.node_id, row.standby.source_node_id):
+        source = copies.get_or_new(view, row.standby.source_node_id, row.name)
+        for id in (row.node_id,) if source.gone_back else (row.node_id, source.node_id):
             found[id] = [*found.get(id, ()), row.name]
     for former in spares.former_standbys(view):
         found[former.node_id] = [*found.get(former.node_id, ()), former.name]

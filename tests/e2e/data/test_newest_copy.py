@@ -1,13 +1,15 @@
 """The newest copy of a volume survives an old disk, and the removal of its service and node. All is on real Btrfs."""
 
 import json
+import os
 import re
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
-from devcluster import nodes
+from devcluster import cluster, nodes
 from tests.e2e.data.test_switches import run
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data.backups import PASSWORD
@@ -44,6 +46,20 @@ def problems(dev: DevCluster, kind: str) -> list[str]:
 def advised(text: str, begin: str) -> list[str]:
     """Find the command in a text that begins so."""
     return re.findall(rf"covey ({begin}[^()`&]*)", text)[0].split()
+
+
+def follow(dev: DevCluster, text: str, part: str) -> None:
+    """Paste into a shell the first command of a text that has this part."""
+    command = next(each for each in re.findall(r"[(`](covey [^()`]*)", text) if part in each)
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    env = os.environ | cluster.exports(dev.paths, "m1") | {"PATH": path}
+    subprocess.run(["bash", "-xo", "pipefail", "-c", command], env=env, check=True, timeout=300)
+
+
+def set_destination(dev: DevCluster, folder: Path) -> None:
+    (folder / "secret").write_text(f"RESTIC_REPOSITORY={folder}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+    dev.covey("secret", "create", "backups", str(folder / "secret"))
+    dev.covey("backup", "destination", "backups")
 
 
 def until_on(dev: DevCluster, node: str, service: str = "db") -> None:
@@ -115,9 +131,7 @@ def test_the_standby_of_a_removed_service_outlasts_its_node(dev: DevCluster) -> 
 def test_a_renamed_service_gets_its_backup_and_a_stale_standby_only_the_rest(
     dev: DevCluster, tmp_path: Path
 ) -> None:
-    (tmp_path / "secret").write_text(f"RESTIC_REPOSITORY={tmp_path}/root\nRESTIC_PASSWORD={PASSWORD}\n")
-    dev.covey("secret", "create", "backups", str(tmp_path / "secret"))
-    dev.covey("backup", "destination", "backups")
+    set_destination(dev, tmp_path)
     dev.covey("service", "update", "--standby", "1h", "--backup", "@yearly keep-last=1", "db")
     dev.create("worker", "--standby", "1s", *MOUNT, "--mount", "source=scratch,target=/scratch", dev.tools)
     dev.covey("exec", "worker", "touch", "/scratch/job")
@@ -136,4 +150,61 @@ def test_a_renamed_service_gets_its_backup_and_a_stale_standby_only_the_rest(
     until_on(dev, "w2", "worker")
     until_on(dev, "w2", "renamed")
     assert files(dev, "renamed") == files(dev, "worker") == ["first", "newer"]
+    assert dev.covey("exec", "worker", "ls", "/scratch").split() == ["job"]
+
+
+@pytest.mark.campaign
+def test_a_loss_right_after_a_restore_brings_back_the_restored_files(dev: DevCluster, tmp_path: Path) -> None:
+    set_destination(dev, tmp_path)
+    dev.covey("service", "update", "--backup", "@yearly keep-last=5", "db")
+    (good,) = re.findall(r"db\.1\.data\.\w+:\w+", dev.covey("backup", "run", "db", timeout_s=300))
+    write(dev, "mistake")
+    dev.covey("backup", "run", "db", timeout_s=300)
+    dev.covey("service", "update", "--standby", "1h", "db")
+    dev.until("a lag", lambda: all(e.lag_ns > 3 * 10**9 for e in dev.call(lambda c: c.list_standbys())))
+    run(dev, "service", "stop", "db")
+    run(dev, "backup", "restore", "--force", good)
+    run(dev, "service", "start", "db")
+    nodes.power_loss(dev.paths, "w1")
+    dev.until("the loss", lambda: problems(dev, "node-down"))
+    assert "Warning" not in run(dev, "node", "recover", "w1")
+    until_on(dev, "w2")
+    assert files(dev) == ["first"]
+    assert not problems(dev, "data-left")
+
+
+@pytest.mark.campaign
+def test_advice_brings_back_both_volumes_of_a_task_whose_node_was_removed(dev: DevCluster) -> None:
+    dev.covey("service", "update", "--mount-add", "source=logs,target=/logs", "db")
+    dev.covey("exec", "db", "touch", "/logs/line")
+    dev.until("both standbys", lambda: len(until_sent(dev)) == 2)
+    nodes.power_loss(dev.paths, "w1")
+    dev.until("the loss", lambda: problems(dev, "node-down"))
+    run(dev, "service", "start", "--empty", "db")
+    until_on(dev, "w2")
+    run(dev, "node", "rm", "--accept-risk", "w1")
+    dev.until("both pins", lambda: dev.covey("trash", "ls").count("never") == 2)
+    for _ in range(2):
+        if texts := problems(dev, "data-left"):
+            follow(dev, texts[0], "trash restore")
+            dev.until("its end", lambda texts=texts: len(problems(dev, "data-left")) < len(texts))
+    assert dev.covey("exec", "db", "ls", "/data/first", "/logs/line").split() == ["/data/first", "/logs/line"]
+    assert not problems(dev, "data-left")
+
+
+@pytest.mark.campaign
+def test_advice_brings_together_the_volumes_that_a_switch_has_parted(dev: DevCluster) -> None:
+    dev.create("worker", *MOUNT, "--mount", "source=scratch,target=/scratch", dev.tools)
+    dev.covey("exec", "worker", "touch", "/scratch/job")
+    nodes.power_loss(dev.paths, "w1")
+    dev.until("the loss", lambda: problems(dev, "node-down"))
+    assert "Still to do" in run(dev, "node", "recover", "w1", code=1)
+    dev.power_on()
+    advice = dev.until(
+        "the advice",
+        lambda: [e for e in problems(dev, "service-awaits-data") if "bring its volumes together" in e],
+    )
+    follow(dev, advice[0], "volume move")
+    until_on(dev, "w2", "worker")
+    assert files(dev, "worker") == ["first"]
     assert dev.covey("exec", "worker", "ls", "/scratch").split() == ["job"]

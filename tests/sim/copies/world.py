@@ -30,7 +30,7 @@ from tests.sim.agent import Agent
 from tests.sim.checkers import InvariantViolation, check_valid
 from tests.sim.containers import RunningContainer
 from tests.sim.copies import commands, events, services
-from tests.sim.copies.storage import Backups, Disk, Image
+from tests.sim.copies.storage import Backups, Copy, Disk, Image
 from tests.sim.copies.texts import mentions, names_a_copy
 from tests.sim.copies.writes import Retentions, WriteChecker
 from tests.sim.operations.destination import ADDRESS
@@ -88,6 +88,9 @@ class CopiesWorld(StandbysWorld):
         disk.node, disk.on_deleted = node_id, lambda copy, how: self.rows.on_deleted(copy, how)
 
         def on_volume(name: str) -> None:
+            if (node_id, name) in self.rows.on_old_disks:
+                entries = (each for each in disk.trash[-1:] if each.name == name and not each.files_ns)
+                self.rows.turned_down |= {Copy(name, "trash entry", node_id, each.rows) for each in entries}
             self.rows.on_old_disks.discard((node_id, name))
             self.sync_volume(node_id, name)
             self.agent(node_id).list_volumes()

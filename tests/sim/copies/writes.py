@@ -43,6 +43,7 @@ class WriteChecker:
         self.lacking: dict[str, str] = {}  # by volume: the start that has to be reported
         self.old_disk_ms: dict[str, float] = {}  # by volume: when it got older files, until it goes on
         self.returned_pins = set[str]()  # "Pins" in the manual: those that an old disk has brought back
+        self.turned_down = set[Copy]()  # the files of old disks that the user has replaced by other ones
         self.lost_ms = 0.0  # when the files of a disk were last destroyed
         self._written_ms = list[float]()  # by number
         self._counted = set[int]()  # all that were ever expected
@@ -74,7 +75,9 @@ class WriteChecker:
 
     def better(self, rows: Rows, copies: Iterable[Copy]) -> Copy | None:
         """Find the copy with the newest expected write, if that is later than `rows` by more than the margin."""
-        copies = (each._replace(rows=each.rows & self.expected[each.volume]) for each in copies)
+        # "The list of copies" in the manual: data that the user has replaced never counts as better.
+        wanted = (each for each in copies if each not in self.turned_down)
+        copies = (each._replace(rows=each.rows & self.expected[each.volume]) for each in wanted)
         best = max(copies, key=lambda each: self.newest_ms(each.rows), default=None)
         return best if best and self.newest_ms(best.rows) > self.newest_ms(rows) + MARGIN_MS else None
 

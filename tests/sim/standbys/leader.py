@@ -111,9 +111,13 @@ class StandbyLeader:
         await self.barrier()
         incarnation, cut_off = agent.incarnation, errors.Unavailable(f"node {node_id} does not answer")
 
+        stream = agent.stream  # the leader asks for a connection in the session
+        has_session = stream is not None and stream.has_session and stream.leading is self.leading
+
         def is_connected() -> bool:
             return (
-                agent.running
+                has_session
+                and agent.running
                 and agent.incarnation == incarnation
                 and world.network.is_up(self.manager.name, node_id)
             )

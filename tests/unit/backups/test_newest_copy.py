@@ -206,6 +206,18 @@ def test_a_recovery_restores_no_backup_of_a_volume_that_is_intact(cluster: Renam
     assert step.skipped.endswith("bring its volumes together: covey volume move data --to b")
 
 
+def test_a_switch_beside_a_restored_shared_volume_is_followed_by_the_move_to_it(
+    cluster: RenamingCluster,
+) -> None:
+    cluster.covered("web", mount("data"))
+    work = cluster.covered("work", mount("data"), mount("scratch"))
+    cluster.lose()
+    cluster.volume("a", "data", used=True, restored_ns=1)
+    cluster.switch(cluster.recover().switches[0].move)
+    cluster.run(3)
+    assert "(covey volume move scratch --to a)" in cluster.waiting(work)[0].status.err
+
+
 def test_a_second_loss_does_not_take_the_mark_from_unsent_writes(cluster: RenamingCluster) -> None:
     cluster.covered("data")
     cluster.lose()
