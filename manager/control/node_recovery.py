@@ -277,7 +277,10 @@ def _without_newer_backups(
     sources = (copies.get_or_new(view, lost.node.id, name) for name in equal_at.keys() - restored)
     needed = {each.name for each in sources if is_out_of_reach(view, each)}
     found = plan_switches(view, lost.node.id, equal_at, restored)
-    return [each for each in found if not needed.isdisjoint(each.move.volumes)]
+    found = [each for each in found if not needed.isdisjoint(each.move.volumes)]
+    # Tasks still run on an old disk, and would not follow a backup to the standby's node. The plan names it instead.
+    is_old_disk = any(copies.get_or_new(view, lost.node.id, name).gone_back for name in restored)
+    return switches if found and is_old_disk else found
 
 
 def _plan_restores(

@@ -166,7 +166,7 @@ class DataPlacer:
         apart = [self._restored(each) for each in data.left_behind(copy.node_id)]
         apart = [each for each in apart if each.node_id != copy.node_id]
         if not apart or any(
-            is_folder(e.name) or e.lost or self._rejection(e.node_id) for e in (copy, *apart)
+            is_folder(e.name) or e.lost or e.gone_back or self._rejection(e.node_id) for e in (copy, *apart)
         ):
             return ""
         return joining_move(self._draft, copy, apart[0])

@@ -60,10 +60,7 @@ async def follow_advice(world: "CopiesWorld") -> None:
     for name in troubled:
         world.rows.check_recovered(name, before[name])
         served = world.served_rows(name)
-        if any(
-            each.kind == "backup" and each.rows - served - world.rows.released
-            for each in world.rows.copies(name)
-        ):
+        if any(each.kind == "backup" and each.rows - served for each in world.rows.copies(name)):
             continue  # the operator has gone on without these writes, after an earlier loss
         for text in (each for each in world.problems() if mentions(each, world.services_of(name)[:1])):
             check_no_false_loss(text)

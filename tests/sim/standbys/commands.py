@@ -143,7 +143,7 @@ async def reunite(world: "StandbysWorld", leader: StandbyLeader, node_id: str, n
     await _wait(world, leader, move)
     for each in move.volumes:
         target.volumes[each].rows = source.volumes[each].rows
-    await leader.update(lambda draft: end_move(draft, move, verified=True))
+    await leader.update(lambda draft: end_move(draft, move, verified=True, now_ns=leader.now_ns()))
 
 
 async def _wait(

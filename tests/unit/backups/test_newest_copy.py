@@ -218,6 +218,21 @@ def test_a_switch_beside_a_restored_shared_volume_is_followed_by_the_move_to_it(
     assert "(covey volume move scratch --to a)" in cluster.waiting(work)[0].status.err
 
 
+def test_the_volumes_of_an_old_disk_switch_together_and_a_newer_backup_is_named(
+    cluster: RenamingCluster,
+) -> None:
+    cluster.covered("db", mount("data"), saved=True)
+    cluster.covered("work", mount("data"), mount("scratch"))
+    cluster.save()
+    for name in ("data", "scratch"):
+        cluster.write(
+            lambda draft, name=name: draft.put(copies.found_gone_back(copies.get_or_new(draft, "c", name)))
+        )
+    plan = cluster.recover("work")
+    assert ([each.move.volumes for each in plan.switches], plan.steps) == ([("data", "scratch")], ())
+    assert "volume data has a copy that is newer than its standby" in plan.switches[0].warnings[0]
+
+
 def test_a_second_loss_does_not_take_the_mark_from_unsent_writes(cluster: RenamingCluster) -> None:
     cluster.covered("data")
     cluster.lose()
