@@ -546,6 +546,7 @@ class ClusterClient:
             by_compose=specs.maker is StackMaker.COMPOSE,
             take_over=specs.takes_over,
             continues=continues,
+            known_warnings=specs.known_warnings,
             plan=plan,
         )
         answer = await self._change(ControlService.deploy_stack, request)

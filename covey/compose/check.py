@@ -19,7 +19,7 @@ from covey.model.specs import LogConfig, NetworkSpec, PortConfig, ServiceSpec
 from covey.model.states import Protocol, PublishMode
 from covey.model.volumes import options_fault
 from covey.parse import build_options
-from covey.parse.labelled_options import ROUTE, LabelledOption, misspelled_labels
+from covey.parse.labelled_options import PROTECTING_OPTIONS, ROUTE, LabelledOption, misspelled_labels
 
 from .manager_checks import blaming
 from .problems import Path, Problems
@@ -71,6 +71,7 @@ def _usable_isolation(service: ComposeService, path: Path, problems: Problems) -
                 problems.place_of(at),
                 at,
                 f"the value none has no effect, as the service has {other}; leave one out",
+                is_risk=True,
             )
             return replace(service, network_mode="")
     if service.ports:
@@ -189,7 +190,10 @@ def _check_label(option: LabelledOption, service: ComposeService, path: Path, pr
     if option.label in service.labels:
         own = (*path, "labels", option.label)
         problems.warn(
-            problems.place_of(own), own, "this has no effect on containers; write it in deploy.labels"
+            problems.place_of(own),
+            own,
+            "this has no effect on containers; write it in deploy.labels",
+            is_risk=option in PROTECTING_OPTIONS,
         )
     if (text := service.deploy.labels.get(option.label)) is None:
         return
@@ -306,7 +310,9 @@ def _check_label_names(service: ComposeService, path: Path, problems: Problems) 
     ):
         for label, meant in misspelled_labels(labels):
             at = (*path, *key, label)
-            problems.warn(problems.place_of(at), at, f"this has no effect; did you mean {meant}{where}?")
+            said = f"this has no effect; did you mean {meant}{where}?"
+            is_risk = any(each.label == meant for each in PROTECTING_OPTIONS)
+            problems.warn(problems.place_of(at), at, said, is_risk=is_risk)
 
 
 def _missing(problems: Problems, path: Path, noun: str, name: str, known: Iterable[str]) -> None:

@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns, size_bytes
-from covey.parse.labelled_options import ALLOW_FROM, ROUTE_LOGIN, option_like
+from covey.parse.labelled_options import ALLOW_FROM, PROTECTING_OPTIONS, ROUTE_LOGIN, option_like
 
 from .problems import Path, Place, Problems
 from .scalars import as_text
@@ -67,9 +67,9 @@ class StackItem:
         """Return where the value stands."""
         return self.node.place
 
-    def warn(self, message: str) -> None:
+    def warn(self, message: str, *, is_risk: bool = False) -> None:
         """Warn of this value."""
-        self.problems.warn(self.place, self.path, message)
+        self.problems.warn(self.place, self.path, message, is_risk=is_risk)
 
     def items(self) -> "Iterator[StackItem]":
         """Return the entries of a list."""
@@ -106,6 +106,12 @@ def _shown(item: StackItem) -> str:
             return item.node.source or as_text(value)
 
 
+_KEYS_OF_DATA = (
+    "volume_driver",
+    "volumes_from",
+)  # if they are ignored, files are not where they are meant to be
+
+
 def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str, str] = {}) -> dict[str, Any]:
     """Read a map with the readers of its keys. `no_effect` says what to use instead of keys that do nothing."""
     found = dict[str, Any]()
@@ -119,7 +125,9 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
                 problem = "there is no value; write one, or leave the key out to admit everybody"
                 item.problems.error(place, entry.path, problem)
         elif key in no_effect:
-            item.problems.warn(place, entry.path, f"this has no effect; {no_effect[key]}")
+            item.problems.warn(
+                place, entry.path, f"this has no effect; {no_effect[key]}", is_risk=key in _KEYS_OF_DATA
+            )
         elif not key.startswith("x-"):
             close = get_close_matches(key, [*known, *no_effect], 1)
             remedy = f"did you mean {close[0]}?" if close else "check its name and its indentation"
@@ -128,7 +136,10 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
             if option in CHECKED_EVERYWHERE:
                 continue  # `stray_limits` looks for these everywhere
             item.problems.warn(
-                place, entry.path, f"this has no effect; {_own_key_remedy(key, option.key, known)}"
+                place,
+                entry.path,
+                f"this has no effect; {_own_key_remedy(key, option.key, known)}",
+                is_risk=option in PROTECTING_OPTIONS,
             )
     return found
 
@@ -264,7 +275,10 @@ def mode(item: StackItem) -> FileMode:
     digits = item.node.source
     is_decimal = isinstance(value, int) and re.fullmatch("[1-7][0-7]{2,3}", digits)
     if is_decimal and (_is_usual_mode(int(digits, 8)) or not _is_usual_mode(found)):
-        item.warn(f"{digits} is a decimal number, and gives the mode {found:04o}; you may mean 0{digits}")
+        item.warn(
+            f"{digits} is a decimal number, and gives the mode {found:04o}; you may mean 0{digits}",
+            is_risk=True,
+        )
     return FileMode(found)
 
 

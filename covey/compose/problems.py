@@ -4,6 +4,7 @@ All problems of a file are collected, so that people do not mend them one by one
 name what has no effect, and come with the stack.
 """
 
+import posixpath
 from collections.abc import Iterable
 from functools import cached_property
 
@@ -28,11 +29,20 @@ class Place(Struct, frozen=True, gc=False):
 
 
 class Problem(Struct, frozen=True):
-    """Something to tell the user. `key` is the path of the value, and the message ends with what to do."""
+    """Something to tell the user. `key` is the path of the value, and the message ends with what to do.
+
+    A warning `is_risk` if data or security is at stake. Each deploy shows those; others only when they are news.
+    """
 
     place: Place
     key: str
     message: str
+    is_risk: bool = False
+
+    @property
+    def matter(self) -> str:
+        """What it says, without what changes with the folder of the files, or with their other lines."""
+        return f"{self.key or posixpath.basename(self.place.file)}: {self.message}"
 
     def __str__(self) -> str:
         return f"{self.place}: {self.key}: {self.message}" if self.key else f"{self.place}: {self.message}"
@@ -83,7 +93,7 @@ class Problems:
         """The sources of bind mounts that were written as relative paths."""
         self.made_binds = set[str]()
         """The sources of bind mounts that Compose makes if they are missing."""
-        self._warned_once = set[str]()
+        self._warned_once = dict[str, bool]()
         self._wrong = set[Path]()
         self._around_wrong = set[Path]()
 
@@ -108,15 +118,15 @@ class Problems:
         self._wrong.add(path)
         self._around_wrong.update(path[:length] for length in range(len(path)))
 
-    def warn(self, place: Place, path: Path, message: str) -> None:
+    def warn(self, place: Place, path: Path, message: str, *, is_risk: bool = False) -> None:
         """Note something that has no effect, or not the expected one."""
-        self.warnings[Problem(place, ".".join(path), message)] = None
+        self.warnings[Problem(place, ".".join(path), message, is_risk)] = None
 
-    def warn_once(self, place: Place, path: Path, message: str) -> None:
-        """Warn, unless the same was said of another place."""
-        if message not in self._warned_once:
-            self._warned_once.add(message)
-            self.warn(place, path, message)
+    def warn_once(self, place: Place, path: Path, message: str, *, is_risk: bool = False) -> None:
+        """Warn, unless the same was said of another place, and was as much of a risk there."""
+        if message not in self._warned_once or (is_risk and not self._warned_once[message]):
+            self._warned_once[message] = is_risk
+            self.warn(place, path, message, is_risk=is_risk)
 
     def place_of(self, path: Path) -> Place:
         """Find where the value at a path stands, or the nearest value around it."""

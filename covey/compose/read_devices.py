@@ -15,12 +15,12 @@ from .items import Reader, StackItem, count, each, part, size, text, truth
 from .stack import ComposeBlkio, ComposeDeviceRate
 
 
-def _or_warning(read: Reader, unset: Any) -> Reader:
+def _or_warning(read: Reader, unset: Any, *, is_risk: bool = False) -> Reader:
     def reader(item: StackItem) -> Any:
         try:
             return read(item)
         except InvalidArgument as error:
-            item.warn(f"this has no effect: {error}")
+            item.warn(f"this has no effect: {error}", is_risk=is_risk)
             return unset
 
     return reader
@@ -52,7 +52,7 @@ DEVICE_KEYS: Mapping[str, Reader] = {
     "privileged": _or_warning(truth, False),
     "pid": _NAMESPACE,
     "ipc": _NAMESPACE,
-    "userns_mode": _or_warning(lambda item: userns_mode(text(item)), ""),
+    "userns_mode": _or_warning(lambda item: userns_mode(text(item)), "", is_risk=True),
     "blkio_config": part(
         ComposeBlkio,
         {

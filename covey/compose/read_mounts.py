@@ -35,7 +35,8 @@ def volume(item: StackItem) -> ComposeServiceVolume:
     item.problems.places[(*item.path[:-1], found.target)] = item.place
     if found.type == "volume" and not found.source and found.volume not in (None, ComposeVolumeOptions()):
         item.warn(
-            "the options of a volume without a source have no effect, as in Docker's stacks; name a volume"
+            "the options of a volume without a source have no effect, as in Docker's stacks; name a volume",
+            is_risk=True,
         )
     if found.type != "bind":
         return found

@@ -96,6 +96,7 @@ def _network_options(item: StackItem) -> dict[str, str]:
             item.problems.place_of(path),
             path,
             f"this has no effect, as the network is not a bridge; {remedy}",
+            is_risk=key.removeprefix(_OF_BRIDGES) in _INSTEAD_OF_BRIDGE_OPTIONS,
         )
     return found
 

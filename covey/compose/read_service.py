@@ -212,7 +212,10 @@ def _network_mode(item: StackItem) -> str:
     if isinstance(said, str) and said.startswith((SERVICE_MODE, CONTAINER)) and said != SERVICE_MODE:
         return said
     counting = "service:NAME, none and host" if as_compose else "service:NAME and host"
-    item.warn(f"this has no effect, so the service has a network of its own; only {counting} are supported")
+    item.warn(
+        f"this has no effect, so the service has a network of its own; only {counting} are supported",
+        is_risk=said == predefined.NONE,
+    )
     return ""
 
 
@@ -267,7 +270,7 @@ def _security(item: StackItem) -> tuple[str, ...]:
         elif name in ("seccomp", "apparmor", "no-new-privileges"):
             found.append(said)
         else:
-            item.warn(f"{said!r} has no effect; use no-new-privileges, seccomp= or apparmor=")
+            item.warn(f"{said!r} has no effect; use no-new-privileges, seccomp= or apparmor=", is_risk=True)
     return tuple(found)
 
 

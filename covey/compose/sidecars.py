@@ -31,7 +31,10 @@ def with_owners_by_service(stack: Stack, problems: Problems) -> Stack:
                     f"this has no effect, so {key} has a network of its own, outside any VPN of {name!r}"
                 )
                 problems.warn(
-                    problems.place_of(path), path, f"{outcome}; put both in one stack, and write service:NAME"
+                    problems.place_of(path),
+                    path,
+                    f"{outcome}; put both in one stack, and write service:NAME",
+                    is_risk=True,
                 )
     return replace(stack, services=services)
 

@@ -44,7 +44,7 @@ def warn_of_stray_limits(tree: YamlNode, problems: Problems) -> None:
             continue  # it is judged where a service has it
         if place in counting or used.isdisjoint(_written_after(node, place)):
             warned.add(place)
-            problems.warn(place, path, f"this has no effect; {_remedy(path, meant)}")
+            problems.warn(place, path, f"this has no effect; {_remedy(path, meant)}", is_risk=True)
 
 
 def _entries(node: YamlNode, path: Path, names: Container[str]) -> Iterator[_Entry]:

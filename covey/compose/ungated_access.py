@@ -41,6 +41,7 @@ def warn_of_ungated_access(services: Mapping[str, ServiceSpec], problems: Proble
             (),
             f"these keys give tasks access to their nodes, maybe to the whole cluster, and need no --allow: {keys}. "
             "Remove them unless you trust the file and its images",
+            is_risk=True,
         )
 
 

@@ -58,6 +58,9 @@ def bounded(lookup: VariableLookup) -> VariableLookup:
     return counting
 
 
+_CREDENTIAL = re.compile("PASS|PWD|SECRET|TOKEN|KEY", re.IGNORECASE)  # an empty one may admit everybody
+
+
 def fill_in(node: YamlNode, path: Path, lookup: VariableLookup, problems: Problems) -> YamlNode:
     """Return the node with all its variables filled in. Nodes without variables stay the same ones."""
     match node.value:
@@ -71,6 +74,7 @@ def fill_in(node: YamlNode, path: Path, lookup: VariableLookup, problems: Proble
                         path,
                         f"the variable {name} is not set, so it is empty; set it in the shell or in .env, "
                         f"or write ${{{name}:-}}",
+                        is_risk=bool(_CREDENTIAL.search(name)) or "volumes" in path,
                     )
                 if filled.braces_differ:
                     problems.warn(node.place, path, BRACES_DIFFER)

@@ -14,6 +14,7 @@ The functions are pure, and are not part of the public API.
 * `copy_advice`: how to get data back, from that list.
 * `lost_data`: the slots that have data on a lost node, and its backups.
 * `recovery_plan`: the steps of `covey node recover`, as the leader plans them.
+* `known_warnings`: the harmless warnings of a stack's last deploy, which the next one leaves out.
 * `releases`: which releases of a stack a rollback undoes.
 * `database_servers`: whether a task is a database server, and on which files; `server_programs`: those that are known.
 * `split_volumes`: databases and shared files that have separate copies on several nodes.

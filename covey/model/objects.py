@@ -621,6 +621,8 @@ class Service(Part, frozen=True):
     """The data that changes of its mounts have taken from it, until somebody accepts that."""
     error_watch: Annotated[ErrorWatch | None, Option(since=7)] = None
     lost_data: Annotated[tuple[LostData, ...], Option(since=7)] = ()
+    known_warnings: Annotated[tuple[str, ...], Option(since=8)] = ()
+    """Digests of the harmless warnings of its stack's last deploy. One service of a stack has them."""
 
 
 class Scaling(Part, frozen=True):

@@ -91,7 +91,8 @@ class NewFile(Struct, frozen=True):
 class StackSpecs(Struct, frozen=True):
     """What a stack consists of. The external parts are names of what must exist already.
 
-    A stack that another command than `maker` has made is refused, unless this one `takes_over`.
+    A stack that another command than `maker` has made is refused, unless this one `takes_over`. `known_warnings` are
+    digests of the harmless warnings of its files, which the next deploy then leaves out.
     """
 
     networks: tuple[NetworkSpec, ...] = ()
@@ -102,3 +103,4 @@ class StackSpecs(Struct, frozen=True):
     external_volumes: tuple[str, ...] = ()
     maker: StackMaker = StackMaker.STACK
     takes_over: bool = False
+    known_warnings: tuple[str, ...] = ()

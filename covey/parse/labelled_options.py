@@ -166,6 +166,8 @@ BACKUP_DATABASE: Final = LabelledOption(
 )
 STANDBY: Final = LabelledOption("standby", standby_ns, lambda spec, ns: replace(spec, standby_ns=ns or 0))
 BACKUP_OPTIONS: Final = (BACKUP, BACKUP_COMMAND, BACKUP_DATABASE)
+PROTECTING_OPTIONS: Final = (*BACKUP_OPTIONS, STANDBY, DATA_WAIT, VOLUME_SHARING, ALLOW_FROM, ROUTE_LOGIN)
+"""Data or security is at risk if one of these is meant, and has no effect."""
 LABELLED_OPTIONS: Final = (
     DATA_WAIT,
     DRAIN_TIME,

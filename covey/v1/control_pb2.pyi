@@ -1188,7 +1188,7 @@ class WatchServiceResponse(_message.Message):
     def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., down_nodes: _Optional[_Mapping[str, str]] = ..., unplanned: _Optional[bool] = ...) -> None: ...
 
 class DeployStackRequest(_message.Message):
-    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over", "continues", "feature_level")
+    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over", "continues", "known_warnings", "feature_level")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
@@ -1199,6 +1199,7 @@ class DeployStackRequest(_message.Message):
     BY_COMPOSE_FIELD_NUMBER: _ClassVar[int]
     TAKE_OVER_FIELD_NUMBER: _ClassVar[int]
     CONTINUES_FIELD_NUMBER: _ClassVar[int]
+    KNOWN_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     name: str
     networks: _containers.RepeatedCompositeFieldContainer[_specs_pb2.NetworkSpec]
@@ -1210,8 +1211,9 @@ class DeployStackRequest(_message.Message):
     by_compose: bool
     take_over: bool
     continues: bool
+    known_warnings: _containers.RepeatedScalarFieldContainer[str]
     feature_level: int
-    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ..., by_compose: _Optional[bool] = ..., take_over: _Optional[bool] = ..., continues: _Optional[bool] = ..., feature_level: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ..., by_compose: _Optional[bool] = ..., take_over: _Optional[bool] = ..., continues: _Optional[bool] = ..., known_warnings: _Optional[_Iterable[str]] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class NewFile(_message.Message):
     __slots__ = ("spec", "data")

@@ -38,7 +38,7 @@ def check_backup(spec: ServiceSpec) -> None:
     if has_dump(spec):
         _check_dumped_volumes(spec, policy)
     elif not saved_mounts(spec):
-        left = f" ({listed(left_out)})" if (left_out := _left_out(spec)) else ""
+        left = f" ({listed(left_out)})" if (left_out := _left_out_texts(spec)) else ""
         raise invalid(
             "backup",
             text,
@@ -91,23 +91,39 @@ def _check_dumped_volumes(spec: ServiceSpec, policy: BackupPolicy) -> None:
 
 
 def backup_doubts(spec: ServiceSpec) -> list[str]:
-    """Say what the backups of a service do not do, although one might think so."""
+    """Say what the backups of a service do not do, although one might think so. No data is at risk by these."""
     if (policy := spec.backup) is None:
-        if spec.backup_database and (server := database_server(spec)) and server.is_certain and server.mounts:
-            return ["backup-database makes no backups without a schedule; add --backup"]
-        label = "backup-database" if spec.backup_database else "backup-command"
-        return [f"{label} has no effect without a schedule; add --backup"] if has_dump(spec) else []
+        return []
     doubts = step_doubts(policy.schedule.cron)
-    if not spec.backup_command and (left_out := _left_out(spec)):
-        doubts.append(
-            f"not saved{' as files' if has_dump(spec) else ''}: {'; '.join(left_out)}{_copy_advice(spec)}"
-        )
+    if not _leaves_data_out(spec):
+        doubts += _not_saved(spec)
     for name, is_set in (("data=external", policy.external_data), ("dump-covers", policy.dump_covers)):
         if is_set and not has_dump(spec):
             doubts.append(f"{name} has no effect without --backup-database or --backup-command")
     if policy.keep == Retention():
         doubts.append("all backups are kept forever; add settings like keep-daily=7 to remove old ones")
-    return doubts + _command_doubts(spec, policy)
+    return doubts
+
+
+def backup_risks(spec: ServiceSpec) -> list[str]:
+    """Say which data the backups of a service may lack, although one might think that they have it."""
+    if (policy := spec.backup) is None:
+        if spec.backup_database and (server := database_server(spec)) and server.is_certain and server.mounts:
+            return ["backup-database makes no backups without a schedule; add --backup"]
+        label = "backup-database" if spec.backup_database else "backup-command"
+        return [f"{label} has no effect without a schedule; add --backup"] if has_dump(spec) else []
+    return (_not_saved(spec) if _leaves_data_out(spec) else []) + _command_doubts(spec, policy)
+
+
+def _leaves_data_out(spec: ServiceSpec) -> bool:
+    """Tell whether the service writes to a mount that is not saved. What it only reads is another's to save."""
+    return any(not each.read_only for each in _left_out(spec))
+
+
+def _not_saved(spec: ServiceSpec) -> list[str]:
+    if spec.backup_command or not (left_out := "; ".join(_left_out_texts(spec))):
+        return []
+    return [f"not saved{' as files' if has_dump(spec) else ''}: {left_out}{_copy_advice(spec)}"]
 
 
 def _command_doubts(spec: ServiceSpec, policy: BackupPolicy) -> list[str]:
@@ -126,12 +142,16 @@ def _command_doubts(spec: ServiceSpec, policy: BackupPolicy) -> list[str]:
     return doubts
 
 
-def _left_out(spec: ServiceSpec) -> list[str]:
+def _left_out_texts(spec: ServiceSpec) -> list[str]:
+    return [f"{each.target} is {_why_left_out(each)}" for each in _left_out(spec)]
+
+
+def _left_out(spec: ServiceSpec) -> list[Mount]:
     saved = {mount.source for mount in saved_mounts(spec)}
     return [
-        f"{mount.target} is {why}"
+        mount
         for mount in spec.task.container.mounts
-        if (mount.kind is not MountKind.VOLUME or mount.source not in saved) and (why := _why_left_out(mount))
+        if (mount.kind is not MountKind.VOLUME or mount.source not in saved) and _why_left_out(mount)
     ]
 
 

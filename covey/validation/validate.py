@@ -24,7 +24,7 @@ from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, Publi
 
 from .access import check_access
 from .autoscale import autoscale_doubts, check_autoscale
-from .backups import backup_doubts, check_backup
+from .backups import backup_doubts, backup_risks, check_backup
 from .containers import check_container, log_doubts, log_file_doubts
 from .errors import (
     check_alias,
@@ -95,10 +95,18 @@ def doubts_about(spec: ServiceSpec) -> list[tuple[str, str]]:
         *(("route", text) for text in route_doubts(spec)),
         *(("schedule", text) for text in schedule_doubts(spec)),
         *(("backup", text) for text in backup_doubts(spec)),
-        *(("standby", text) for text in standby_doubts(spec)),
-        *(("hostname", text) for text in host_name_doubts(spec)),
+        *risks_to_data(spec),
         *(("log-opt", text) for text in log_file_doubts(spec.task.container.log)),
         *(("log-opt", text) for text in log_doubts(spec.task.container.log)),
+    ]
+
+
+def risks_to_data(spec: ServiceSpec) -> list[tuple[str, str]]:
+    """Return those `doubts_about` a spec by which data may be lost."""
+    return [
+        *(("backup", text) for text in backup_risks(spec)),
+        *(("standby", text) for text in standby_doubts(spec)),
+        *(("hostname", text) for text in host_name_doubts(spec)),
     ]
 
 

@@ -70,7 +70,8 @@ def ended_backups_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:
     if before.backup is None or spec.backup is not None:
         return []
     return [
-        f"service {spec.name}: this disables its backups ({policy_text(before.backup)}); existing backups are kept"
+        f"service {spec.name}: this disables its backups ({policy_text(before.backup)}); existing backups are kept. "
+        "To go on with them, set --backup again (x-backup in a stack file)"
     ]
 
 
@@ -111,7 +112,7 @@ def _of_dumps(view: View, spec: ServiceSpec, image_volumes: Iterable[str]) -> It
 
 
 def _of_volumes(view: View, spec: ServiceSpec, image_volumes: Iterable[str]) -> Iterator[str]:
-    """Name what is left out although the spec does not show it. `backup_doubts` names the rest."""
+    """Name what is left out although the spec does not show it. `backup_risks` names the rest."""
     if of_image := sorted(set(anonymous_targets(spec, image_volumes)) - set(anonymous_targets(spec))):
         yield (
             f"its backups do not include {listed(of_image)}, where its image declares an "

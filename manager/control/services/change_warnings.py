@@ -1,6 +1,11 @@
-"""Collects the warnings about a new spec of a service, for updates and rollbacks alike. Pure."""
+"""Collects the warnings about new specs of services, for updates, deploys and rollbacks alike. Pure.
 
-from collections.abc import Iterable, Sequence
+A harmless matter is named by the change that begins it. A risk to data or security may be named by each change.
+"""
+
+from collections.abc import Iterator, Sequence
+from enum import Enum, auto
+from typing import NamedTuple
 
 from covey.model.specs import ServiceSpec
 from covey.parse.labelled_options import misspelled_labels
@@ -10,58 +15,85 @@ from manager.store.view import View
 
 from .access_notes import access_warnings, misplaced_label_warnings
 from .backup_notes import backup_label_warnings, backup_warnings
-from .notes import dependency_warnings
+from .notes import dependency_warnings, port_warnings
 from .route_notes import route_warnings
 from .sidecars import joining_warnings, sidecar_warnings
-from .standby_notes import standby_warnings
+from .standby_notes import standby_label_warnings, standby_warnings
 from .volume_notes import volume_warnings
 
 
-def update_warnings(
-    view: View,
-    spec: ServiceSpec,
-    before: ServiceSpec | None,
-    image_volumes: Iterable[str],
-    *,
-    force: bool = False,
+class ChangeKind(Enum):
+    """Where new specs come from."""
+
+    UPDATE = auto()
+    DEPLOY = auto()
+    """From stack files. Their reader warns of what a spec shows by itself, since it knows the place."""
+    ROLLBACK = auto()
+
+
+class SpecChange(NamedTuple):
+    """A service gets a new spec. `image_volumes` are those that its image declares; `force` replaces all tasks."""
+
+    spec: ServiceSpec
+    before: ServiceSpec | None
+    image_volumes: Sequence[str] = ()
+    force: bool = False
+
+    @property
+    def own_before(self) -> ServiceSpec | None:
+        """What it had itself. A one-off task is only like the service `before`."""
+        return self.before if self.spec.one_off is None else None
+
+
+def change_warnings(
+    view: View, kind: ChangeKind, changes: Sequence[SpecChange], removed: Sequence[ServiceSpec] = ()
 ) -> list[str]:
-    """Return the warnings for creating or updating one service. `image_volumes` are those that its image declares."""
-    own = before if spec.one_off is None else None  # a one-off task is only like that service
-    return [
-        *_spec_warnings(view, spec, before, image_volumes),
-        *volume_warnings(view, spec, before, force=force),
-        *joining_warnings(spec, own),
-        *route_warnings(view, [own] if own else [], [spec]),
-        *access_warnings(view, spec, own),
-    ]
+    """Return the warnings for services that change, or are `removed`, together. `view` may be from either side."""
+    warnings = [text for each in changes for text in _of_service(view, kind, each)]
+    before = [*(had for each in changes if (had := each.own_before)), *removed]
+    after = [each.spec for each in changes]
+    warnings += route_warnings(view, before, after, is_rollback=kind is ChangeKind.ROLLBACK)
+    return list(dict.fromkeys(warnings))
 
 
 def rollback_warnings(
     view: View, restored: Sequence[ServiceSpec], before: Sequence[ServiceSpec]
 ) -> list[str]:
     """Return the warnings for rolling back services together. Both lists have them in the same order."""
-    warnings = list[str]()
-    for spec, had in zip(restored, before, strict=True):
-        warnings += access_warnings(view, spec, had, is_rollback=True) + _spec_warnings(view, spec, had, ())
-        warnings += volume_warnings(view, spec, had, is_rollback=True)
-    return list(dict.fromkeys([*warnings, *route_warnings(view, before, restored, is_rollback=True)]))
+    changes = [SpecChange(spec, had) for spec, had in zip(restored, before, strict=True)]
+    return change_warnings(view, ChangeKind.ROLLBACK, changes)
 
 
-def _spec_warnings(
-    view: View, spec: ServiceSpec, before: ServiceSpec | None, image_volumes: Iterable[str]
-) -> list[str]:
-    own = before if spec.one_off is None else None
-    warnings = list[str]()
+def _of_service(view: View, kind: ChangeKind, change: SpecChange) -> Iterator[str]:
+    spec, before, own, is_rollback = (
+        change.spec,
+        change.before,
+        change.own_before,
+        kind is ChangeKind.ROLLBACK,
+    )
     if spec.depends_on != (() if before is None else before.depends_on):
-        warnings += dependency_warnings(view, spec)
-    warnings += variable_warnings(view, spec, before) + sidecar_warnings(view, spec, before)
+        yield from dependency_warnings(view, spec)
+    yield from variable_warnings(view, spec, before)
+    yield from sidecar_warnings(view, spec, before)
+    if kind is not ChangeKind.DEPLOY:
+        yield from _of_spec_alone(change)
+    yield from backup_warnings(view, spec, own, change.image_volumes)
+    yield from standby_warnings(view, spec, own)
+    yield from volume_warnings(view, spec, before, force=change.force, is_rollback=is_rollback)
+    if not is_rollback:
+        yield from joining_warnings(spec, own)
+    yield from access_warnings(view, spec, own, is_rollback=is_rollback)
+    if before is None and spec.one_off is None:
+        yield from port_warnings(view, spec)
+
+
+def _of_spec_alone(change: SpecChange) -> Iterator[str]:
+    spec, before, own = change.spec, change.before, change.own_before
     known_doubts = [] if before is None else doubts_about(before)
-    warnings += [": ".join(each) for each in doubts_about(spec) if each not in known_doubts]
-    warnings += backup_warnings(view, spec, own, image_volumes) + backup_label_warnings(spec, own)
-    warnings += standby_warnings(view, spec, own)
+    yield from (": ".join(each) for each in doubts_about(spec) if each not in known_doubts)
     new_labels = (label for label in spec.labels if before is None or label not in before.labels)
-    warnings += [
-        f"label {label} has no effect; did you mean {meant}?"
-        for label, meant in misspelled_labels(new_labels)
-    ]
-    return warnings + misplaced_label_warnings(spec, own)
+    for label, meant in misspelled_labels(new_labels):
+        yield f"label {label} has no effect; did you mean {meant}?"
+    yield from backup_label_warnings(spec, own)
+    yield from standby_label_warnings(spec, own)
+    yield from misplaced_label_warnings(spec, own)

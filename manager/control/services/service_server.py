@@ -38,7 +38,7 @@ from manager.volumes.unfinished_restores import check_no_unfinished_restore
 
 from . import changes, details
 from .change_warnings import rollback_warnings
-from .notes import kept_replicas_warnings, port_warnings
+from .notes import kept_replicas_warnings
 from .route_notes import route_warnings
 from .spec_checker import FindImageVolumes, ResolveImage, SpecChecker
 
@@ -108,8 +108,7 @@ class ServiceServer:
             return service, check_change(draft, accepted=caller.accepts_risk)
 
         service, risks = await self._store.update(create)
-        warnings += [*risks, *port_warnings(self._store, spec)]
-        return pb.CreateServiceResponse(service_id=service.id, warnings=warnings)
+        return pb.CreateServiceResponse(service_id=service.id, warnings=[*warnings, *risks])
 
     async def _update_service(
         self, request: pb.UpdateServiceRequest, caller: Caller

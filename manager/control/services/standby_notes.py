@@ -17,10 +17,10 @@ def standby_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) 
     is_new = spec.standby_ns and not (before and before.standby_ns)
     texts = _of_new_standby(view, spec) if is_new else []
     if before and before.standby_ns and not spec.standby_ns:
-        texts.append(f"{spec.name} no longer asks for one; unless another service does, it goes to the trash")
-    had = before.task.container.labels if before else {}
-    if STANDBY.label in spec.task.container.labels and not (spec.standby_ns or STANDBY.label in had):
-        texts.append(f"label {STANDBY.label} has no effect on containers; make it a label of a service")
+        texts.append(
+            f"{spec.name} no longer asks for one; unless another service does, it goes to the trash. To keep a "
+            "standby, set --standby again (x-standby in a stack file)"
+        )
     new = tuple(
         e for e in spec.task.placement.constraints if before and e not in before.task.placement.constraints
     )
@@ -33,6 +33,14 @@ def standby_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) 
             )
             break
     return [f"standby: {text}" for text in texts]
+
+
+def standby_label_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Warn of a new label that asks for a standby, but is on containers."""
+    had = before.task.container.labels if before else {}
+    if STANDBY.label not in spec.task.container.labels or spec.standby_ns or STANDBY.label in had:
+        return []
+    return [f"standby: label {STANDBY.label} has no effect on containers; make it a label of a service"]
 
 
 def _of_new_standby(view: View, spec: ServiceSpec) -> list[str]:

@@ -4,6 +4,7 @@
   uses the same function, so a plan says what would happen.
 * `anonymous_volumes`: those of a Compose project get names, so that they outlive their tasks.
 * `kept_settings`: what a redeployed service keeps, because no stack file can say it.
+* `known_warnings` stores which harmless warnings a deploy had, so that the next one leaves them out.
 * `rollback` returns a stack to an earlier release, as `manager.releases` plans it.
 * `makers`: which command made a stack, and what the other one may do to it.
 * `name_clashes` warns of DNS names that a deploy makes ambiguous.

@@ -8,6 +8,7 @@ from random import Random
 from msgspec import Struct
 from msgspec.structs import replace
 
+from covey.derived.known_warnings import known_warnings, warning_digest
 from covey.derived.stable_revision import current_revision
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
 from covey.feature_level import PROJECT_DATA, cluster_level
@@ -30,12 +31,11 @@ from covey.v1.control_pb2 import (
 from covey.validation.networks import with_encryption
 from covey.wording.backups import first_backup_notes
 from manager.control.files.changes import create_file, roll_services, update_file
-from manager.control.files.references import variable_warnings
 from manager.control.files.revoked_data import is_revoked, may_be_revoked
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
-from manager.control.services.access_notes import access_warnings, login_renewal_warnings
-from manager.control.services.backup_notes import backup_warnings
+from manager.control.services.access_notes import login_renewal_warnings
+from manager.control.services.change_warnings import ChangeKind, SpecChange, change_warnings
 from manager.control.services.changes import (
     claim_endpoint,
     create_service,
@@ -44,10 +44,7 @@ from manager.control.services.changes import (
     update_service,
 )
 from manager.control.services.details import removal_warnings
-from manager.control.services.notes import autoscale_note, dependency_warnings, port_warnings
-from manager.control.services.route_notes import route_warnings
-from manager.control.services.sidecars import joining_warnings, sidecar_warnings
-from manager.control.services.volume_notes import volume_warnings
+from manager.control.services.notes import autoscale_note, dependency_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.releases.records import record_deploy
 from manager.releases.stacks import services_of
@@ -58,9 +55,12 @@ from manager.store.view import BY_NAME, View, file_key
 from .anonymous_volumes import anonymous_warnings, with_named_volumes
 from .fixed_addresses import with_possible_addresses
 from .kept_settings import with_kept_replicas_of, with_kept_settings
+from .known_warnings import store_known_warnings
 from .makers import check_maker, check_no_project, take_over
 from .name_clashes import clash_warnings
 from .order import DeployOrder
+
+_PROTECTING_SETTINGS = frozenset({"driver", "driver_opts", "internal"})  # of a network
 
 
 class WantedStack(Struct, frozen=True):
@@ -68,7 +68,8 @@ class WantedStack(Struct, frozen=True):
 
     If `prune` is set, services of the stack whose names are not in `members` are removed. `members` are all that its
     files have, also in a part. `image_volumes` has what the images declare, by the names of the services; None for one
-    that could not be read. If it `continues` the last deploy, both are recorded as one.
+    that could not be read. If it `continues` the last deploy, both are recorded as one. `known_warnings` identify the
+    harmless warnings of its files. With `repeats_warnings`, as in a plan, those of the last deploy are given again.
     """
 
     name: str
@@ -81,6 +82,8 @@ class WantedStack(Struct, frozen=True):
     takes_over: bool = False
     image_volumes: dict[str, tuple[str, ...] | None] = {}
     continues: bool = False
+    known_warnings: frozenset[str] = frozenset()
+    repeats_warnings: bool = False
 
 
 class DeployedPart(Struct, frozen=True):
@@ -103,6 +106,7 @@ class Deployment(Struct, frozen=True):
     warnings: tuple[str, ...]
     release: int = 0
     notes: tuple[str, ...] = ()
+    known_warnings: frozenset[str] = frozenset()
 
 
 def deploy_stack(draft: Draft, stack: WantedStack, rng: Random, now_ns: int, author: str = "") -> Deployment:
@@ -138,6 +142,7 @@ class _StackWriter:
         self._now_ns = now_ns
         self._author = author
         self._warnings = list[str]()
+        self._harmless = list[str]()  # warnings that are left out if the last deploy had them
         self._refusals = list[Refused]()
         self._unwritten = dict.fromkeys(stack.members, ServiceSpec()) | {
             each.name: each for each in stack.services
@@ -166,24 +171,8 @@ class _StackWriter:
         for renewed in self._renewed:  # services of other stacks can use them, too
             list(roll_services(self._draft, renewed, self._rng, self._author, without=mine))
             self._warnings += login_renewal_warnings(self._draft, renewed.spec)
-        after = [
-            current_revision(self._draft, each).spec
-            for each in services_of(self._draft, self._stack.name).values()
-        ]
-        self._warnings += route_warnings(self._draft, list(before.values()), after)
-        self._warnings += clash_warnings(self._draft, self._stack.name, before.values(), after)
-        notes = list[str]()
-        for spec in self._stack.services:
-            notes += first_backup_notes(spec, before.get(spec.name))
-            if spec.name not in present:
-                self._warnings += port_warnings(self._draft, spec)
-            self._warnings += dependency_warnings(self._draft, spec)
-            self._warnings += sidecar_warnings(self._draft, spec, before.get(spec.name))
-            self._warnings += joining_warnings(spec, before.get(spec.name))
-            self._warnings += access_warnings(self._draft, spec, before.get(spec.name))
-            self._warnings += variable_warnings(self._draft, spec, before.get(spec.name))
-            self._warnings += self._data_warnings(spec, before.get(spec.name))
-            self._note_suspension(spec)
+        notes = self._warn_of_changes(before)
+        digests = self._warn_of_news(known_warnings(present.values()))
         release = record_deploy(
             self._draft,
             self._stack.name,
@@ -194,7 +183,40 @@ class _StackWriter:
             continues=self._stack.continues,
             now_ns=self._now_ns,
         )
-        return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)), release, tuple(notes))
+        return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)), release, tuple(notes), digests)
+
+    def _warn_of_changes(self, before: dict[str, ServiceSpec]) -> list[str]:
+        """Warn of what the written specs change, and return the notes. Only these have the names of all volumes."""
+        services = services_of(self._draft, self._stack.name)
+        after = {name: current_revision(self._draft, each).spec for name, each in services.items()}
+        written = [
+            SpecChange(self._stored(name), before.get(name), self._stack.image_volumes.get(name) or ())
+            for name in (each.name for each in self._stack.services)
+        ]
+        removed = [spec for name, spec in before.items() if name not in after]
+        self._warnings += change_warnings(self._draft, ChangeKind.DEPLOY, written, removed)
+        self._warnings += clash_warnings(self._draft, self._stack.name, before.values(), after.values())
+        for spec in self._stack.services:
+            self._harmless += dependency_warnings(
+                self._draft, spec
+            )  # a dependency may have been removed since
+            self._note_suspension(spec)
+        return [text for each in written for text in first_backup_notes(each.spec, each.before)]
+
+    def _stored(self, name: str) -> ServiceSpec:
+        service = find_named(self._draft, name)
+        assert service is not None, "the deploy has written it"
+        return current_revision(self._draft, service).spec
+
+    def _warn_of_news(self, known: frozenset[str]) -> frozenset[str]:
+        """Add the harmless warnings that are not `known`. Stores the digests of all, and returns them."""
+        digests = {text: warning_digest(text) for text in self._harmless}
+        self._warnings += (
+            t for t, each in digests.items() if self._stack.repeats_warnings or each not in known
+        )
+        every = self._stack.known_warnings.union(digests.values())
+        store_known_warnings(self._draft, self._stack.name, every)
+        return every
 
     def _note_suspension(self, spec: ServiceSpec) -> None:
         """Remember whether the files suspend the autoscaling of a service, and say so if it stays suspended without."""
@@ -262,7 +284,8 @@ class _StackWriter:
         if cluster := find_cluster(self._draft):
             spec = with_encryption(spec, cluster.spec)
         if differing := list(_fixed_differences(network.spec, spec)):
-            self._warnings.append(
+            is_risk = not _PROTECTING_SETTINGS.isdisjoint(differing)
+            (self._warnings if is_risk else self._harmless).append(
                 f"network {spec.name} was not updated, because {listed(differing)} cannot be "
                 "changed; to apply the file's settings, remove the stack and deploy it again"
             )
@@ -329,7 +352,7 @@ class _StackWriter:
     def _service(self, spec: ServiceSpec, service: Service | None) -> DeployedPart:
         had = None if service is None else current_revision(self._draft, service).spec
         spec, warnings = with_possible_addresses(self._draft, spec, had, self._unwritten)
-        self._warnings += warnings
+        self._harmless += warnings
         self._unwritten.pop(spec.name, None)
         return self._write_service(spec, service)
 
@@ -395,15 +418,6 @@ class _StackWriter:
 
         declared = self._stack.image_volumes.get(spec.name, ())
         return with_named_volumes(spec, None if before is None else before.spec, declared, keeps_tasks)
-
-    def _data_warnings(self, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-        """They go by the stored spec, in which the anonymous volumes of a project have names."""
-        service = next(iter(self._draft.find(Service, BY_NAME, spec.name)), None)
-        stored = spec if service is None else current_revision(self._draft, service).spec
-        declared = self._stack.image_volumes.get(spec.name) or ()
-        return volume_warnings(self._draft, stored, before) + backup_warnings(
-            self._draft, stored, before, declared
-        )
 
     def _warn_of_volumes(self, spec: ServiceSpec, *, has_new_tasks: bool) -> None:
         if has_new_tasks:

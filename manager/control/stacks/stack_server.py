@@ -164,6 +164,8 @@ class StackServer:
                 maker,
                 request.take_over,
                 continues=request.continues,
+                known_warnings=frozenset(request.known_warnings),
+                repeats_warnings=request.plan,
             )
         )
 
@@ -231,13 +233,12 @@ class StackServer:
         """Change everything at once, if a log entry can hold it."""
         done, parts = list[Deployment](), parts_of(stack)
         # What cannot be done must not be half done, and only the whole shows what moves from one part to another.
-        warnings = (
-            self._write(Draft(self._store), stack, author, accepted=accepted).warnings
-            if len(parts) > 1
-            else ()
-        )
+        whole = Deployment((), (), known_warnings=stack.known_warnings)
+        if len(parts) > 1:
+            whole = self._write(Draft(self._store), stack, author, accepted=accepted)
         for each in parts:
-            part = replace(each, continues=stack.continues or any(earlier.release for earlier in done))
+            continues = stack.continues or any(earlier.release for earlier in done)
+            part = replace(each, continues=continues, known_warnings=whole.known_warnings)
             try:
                 write = partial(
                     self._write, stack=part, author=author, accepted=accepted, is_part=len(parts) > 1
@@ -252,7 +253,7 @@ class StackServer:
                     f"{error}. The stack is too large to be changed at once, and {len(done)} of {len(parts)} steps were "
                     "done before this; deploy it again to finish"
                 ) from error
-        return [*done, Deployment((), warnings)]
+        return [*done, Deployment((), whole.warnings)]
 
     def _write(
         self,

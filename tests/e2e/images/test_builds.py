@@ -139,7 +139,7 @@ def test_only_what_changed_restarts_and_a_failed_build_changes_nothing(shop: Wor
     assert "the build of team/b:latest failed" in said
     said = shop.deploy()  # so the name of a has not moved either
     assert "No changes" in said
-    assert "services.b.build: this has no effect without --build" in said
+    assert "services.b.build: this is built only with --build" in said
     assert shop.tasks("a", "b", "worker") == before
 
     shop.site("b", "b1")

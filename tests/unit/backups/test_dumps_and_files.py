@@ -12,7 +12,7 @@ from covey.model.objects import BackupSource, VolumeLocation
 from covey.model.specs import ContainerSpec, Mount, ServiceSpec, TaskSpec
 from covey.model.states import MountKind
 from covey.parse.backup import backup_policy
-from covey.validation.backups import backup_doubts, check_backup
+from covey.validation.backups import backup_risks, check_backup
 from covey.wording.backups import first_backup_notes
 from manager.backups.sources import BackupItem, SlotCopies, ephemeral_data_warnings, without_covered
 
@@ -89,9 +89,9 @@ def test_a_dump_that_would_save_the_wrong_thing_is_refused(given: dict[str, str]
 def test_a_command_for_a_known_database_and_one_beside_other_volumes_are_warned_of(
     command: str, kind: str
 ) -> None:
-    known, several = backup_doubts(service("/db", "/uploads", backup_command=command))
+    known, several = backup_risks(service("/db", "/uploads", backup_command=command))
     assert (f"--backup-database {kind} " in known, "dump-covers=PATH" in several) == (True, True)
-    assert backup_doubts(service("/db", "/uploads", backup_command="dump", more="dump-covers=/db")) == []
+    assert backup_risks(service("/db", "/uploads", backup_command="dump", more="dump-covers=/db")) == []
 
 
 @pytest.mark.parametrize(

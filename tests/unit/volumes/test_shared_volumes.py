@@ -9,7 +9,7 @@ from covey.model.reasons import TaskReason, with_error
 from covey.model.specs import Mount, ServiceMode, ServiceSpec, SpreadPreference
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState, UpdateState
 from covey.parse.labelled_options import VOLUME_SHARING, follow_labels
-from covey.validation.backups import backup_doubts
+from covey.validation.backups import backup_risks
 from manager.control.services.volume_notes import sharing_notes, volume_warnings
 from manager.control.volumes.empty_start import start_empty
 from manager.volumes.claims import forget_node
@@ -311,7 +311,7 @@ def test_members_wait_forever_only_for_their_own_data() -> None:
 
 
 def test_declaring_a_database_is_not_called_useless_without_backups() -> None:
-    (doubt,) = backup_doubts(spec("db", database="postgres"))
+    (doubt,) = backup_risks(spec("db", database="postgres"))
     assert "makes no backups" in doubt
 
 

@@ -11,12 +11,12 @@ from msgspec.structs import replace
 from covey.builds.builder import find_builder
 from covey.builds.builder_process import Build
 from covey.builds.cluster_transfers import cluster_images
-from covey.cli.app import print_notes, print_warnings
+from covey.cli.app import print_notes
 from covey.cli.service_urls import forwards_or_warning
 from covey.client.host import Host
 from covey.compose import LoadedStack
 from covey.compose.convert import with_image_names
-from covey.compose.problems import in_order
+from covey.compose.problems import Problem, in_order
 from covey.compose.read_build import SERVICE_CONTEXT
 from covey.compose.stack import ComposeBuild, ComposeService
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
@@ -31,6 +31,7 @@ from covey.parse import build_options
 from ..image.build import load_built
 from ..image.build_platform import build_for_nodes, nodes_platform
 from .build_order import bases_in_dockerfile, build_order, service_contexts
+from .file_warnings import FileWarnings
 from .files import warnings_before_errors
 
 _NOT_BUILT_YET = f"sha256:{'0' * 64}"
@@ -66,20 +67,29 @@ def with_pull_flag(loaded: LoadedStack, pull: str) -> LoadedStack:
 
 
 def with_built_images(
-    host: Host, name: str, loaded: LoadedStack, specs: StackSpecs, builds: Builds, *, quiet: bool
+    host: Host,
+    name: str,
+    loaded: LoadedStack,
+    specs: StackSpecs,
+    builds: Builds,
+    warnings: FileWarnings,
+    *,
+    quiet: bool,
 ) -> StackSpecs:
     """Build and load what `builds` says, and return the specs with the digests of these images."""
-    keys, digests = _choose(host, name, loaded, builds)
-    built = build_services(host, name, loaded, keys, bases=builds, quiet=quiet) if keys else {}
+    keys, digests = _choose(host, name, loaded, builds, warnings)
+    built = (
+        build_services(host, name, loaded, keys, bases=builds, warnings=warnings, quiet=quiet) if keys else {}
+    )
     return _pinned(specs, name, loaded, digests | built)
 
 
 def with_planned_images(
-    host: Host, name: str, loaded: LoadedStack, specs: StackSpecs, builds: Builds
+    host: Host, name: str, loaded: LoadedStack, specs: StackSpecs, builds: Builds, warnings: FileWarnings
 ) -> StackSpecs:
     """Print what a deploy would build, and return the specs as they are if these builds change nothing."""
-    keys, digests = _choose(host, name, loaded, builds)
-    planned = _builds(name, loaded, keys, builds)
+    keys, digests = _choose(host, name, loaded, builds, warnings)
+    planned = _builds(name, loaded, keys, builds, warnings)
     for key, build in ((key, build) for key, build in planned.items() if key in keys):
         echo(
             f"build image {build.names[0]} from {build.context}; if it changes, the tasks of {name}_{key} are replaced"
@@ -87,7 +97,9 @@ def with_planned_images(
     return _pinned(specs, name, loaded, dict.fromkeys(keys, _NOT_BUILT_YET) | digests)
 
 
-def _choose(host: Host, name: str, loaded: LoadedStack, builds: Builds) -> tuple[list[str], dict[str, str]]:
+def _choose(
+    host: Host, name: str, loaded: LoadedStack, builds: Builds, warnings: FileWarnings
+) -> tuple[list[str], dict[str, str]]:
     """Return the services to build, and the digests that the cluster has for those which take their image from it."""
     images = _image_names(name, loaded)
     used = {images[key] for key in loaded.stack.services}
@@ -102,11 +114,11 @@ def _choose(host: Host, name: str, loaded: LoadedStack, builds: Builds) -> tuple
         key for key, each in services.items() if not _counts(each, builds, is_built=images[key] in there)
     ]:
         path = ("services", key, "build")
-        place = loaded.problems.place_of(path)
-        warning = (
-            f"{place}: {'.'.join(path)}: this has no effect without --build, because the service has an image"
+        said = (
+            f"this is built only with --build; without it, the service runs the image {images[key]} as it is"
         )
-        print_warnings([warning] if key in loaded.stack.services else [])
+        if key in loaded.stack.services:
+            warnings.warn([Problem(loaded.problems.place_of(path), ".".join(path), said)])
         del services[key]
     digests = {key: there[images[key]] for key in services if images[key] in there}
     services = {key: each for key, each in services.items() if key in loaded.stack.services}
@@ -171,6 +183,7 @@ def build_services(
     pull: bool = False,
     args: Mapping[str, str] = {},
     bases: Builds = Builds.MISSING,
+    warnings: FileWarnings | None = None,
     quiet: bool = False,
 ) -> dict[str, str]:
     """Build the images of these services, or of all with `build`, and return the digest for each service.
@@ -185,7 +198,8 @@ def build_services(
     if not keys:
         print_notes(["there is nothing to build: none of the services has a build section"])
         return {}
-    builds = _builds(name, loaded, keys, bases, ComposeBuild(args=dict(args), no_cache=no_cache, pull=pull))
+    asked = ComposeBuild(args=dict(args), no_cache=no_cache, pull=pull)
+    builds = _builds(name, loaded, keys, bases, warnings or FileWarnings(), asked)
     builder = find_builder(os.environ)
     platform = nodes_platform(host)
     forwards = forwards_or_warning(host)
@@ -207,6 +221,7 @@ def _builds(
     loaded: LoadedStack,
     keys: Sequence[str],
     bases: Builds,
+    warnings: FileWarnings,
     asked: ComposeBuild = ComposeBuild(),  # noqa: B008
 ) -> dict[str, Build]:
     """Return the builds of these services and of their bases, in the order in which they can be done.
@@ -240,7 +255,7 @@ def _builds(
                 todo += [each for each in built_on[key] if each not in todo]
     with warnings_before_errors():
         problems.check()
-    print_warnings(map(str, in_order(problems.warnings)))
+    warnings.warn(in_order(problems.warnings))
     return {
         key: dataclasses.replace(
             found[key], own_images=tuple(name for each in built_on[key] for name in found[each].names)

@@ -2,7 +2,7 @@
 
 import dataclasses
 import os
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import click
 from click import echo
@@ -23,11 +23,13 @@ from covey.client.host import Host
 from covey.client.localhost import is_dev_cluster
 from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment, StackStep
 from covey.compose import LoadedStack, convert, load_stack, read_file
+from covey.model import reference
 from covey.model.names import name_fault
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, StackSpecs, stack_of
 
 from .builds import Builds, with_built_images, with_planned_images
+from .file_warnings import FileWarnings
 from .files import compose_files, warnings_before_errors
 from .grants import GrantChanges, find_grants, grant_options
 from .makers import check_maker, take_over_option
@@ -61,11 +63,12 @@ _with_registry_auth = click.option(
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class ReadStack:
-    """A stack as its files have it, and as specs."""
+    """A stack as its files have it, and as specs. `without_login` has the warning for each registry that gets none."""
 
     name: str
     loaded: LoadedStack
     specs: StackSpecs
+    without_login: Mapping[str, str] = dataclasses.field(default_factory=dict[str, str])
 
 
 @click.command(
@@ -128,7 +131,7 @@ def deploy(
     if with_registry_auth:
         services = read.loaded.stack.services.items()
         built = {f"{read.name}_{key}" for key, each in services if each.build and (build or not each.image)}
-        read = dataclasses.replace(read, specs=_with_logins(read.specs, built))
+        read = _with_logins(read, built)
     builds = Builds.ALL if build else Builds.NEEDED
     if planned:
         print_plan(host, read, builds, resolve_image, prune=prune)
@@ -184,7 +187,7 @@ def deploy_stack(
 
 
 def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -> StackSpecs:
-    """Check what the stack needs of nodes, and then build what `builds` says. Returns the specs to send."""
+    """Warn of the files, check what the stack needs of nodes, and build what `builds` says. Returns the specs to send."""
 
     async def check() -> None:
         if any(each.build for each in read.loaded.stack.services.values()) and not read.specs.takes_over:
@@ -194,10 +197,28 @@ def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -
         await check_own_volumes(host, read.specs)
         await warn_of_external_volumes(host, read.specs)
 
+    _warn_of_files(read, warnings := FileWarnings(host, read.name))
     run(check)
     if read.specs.maker is StackMaker.STACK:
         warn_of_written_folders(read.loaded, read.specs)
-    return with_built_images(host, read.name, read.loaded, read.specs, builds, quiet=quiet)
+    specs = with_built_images(host, read.name, read.loaded, read.specs, builds, warnings, quiet=quiet)
+    return replace(specs, known_warnings=tuple(sorted(warnings.digests)))
+
+
+def _warn_of_files(read: ReadStack, warnings: FileWarnings) -> None:
+    loaded = read.loaded
+    warnings.warn(loaded.warnings)
+    if loaded.from_dotenv:
+        warnings.note_if_new(
+            f"from the file .env, which Docker does not read: {', '.join(loaded.from_dotenv)}"
+        )
+    if names := ", ".join(dict(loaded.corrected)):
+        warnings.warn_if_new(
+            f"earlier releases of Covey read other values for {names}; they are now read as Compose reads them. "
+            "If a database was set up with such a password, it still has the old one"
+        )
+    for registry, text in read.without_login.items():
+        warnings.warn_if_new(text, f"no login for {registry}")
 
 
 def send_stack(
@@ -244,7 +265,8 @@ def _without_moved_ports(
 def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImages, *, prune: bool) -> None:
     """Print what a deploy would build and change."""
     name, hidden = read.name, [value for _, value in read.loaded.corrected]
-    specs = with_planned_images(host, name, read.loaded, read.specs, builds)
+    _warn_of_files(read, warnings := FileWarnings())
+    specs = with_planned_images(host, name, read.loaded, read.specs, builds, warnings)
 
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
@@ -290,7 +312,7 @@ def diff(
 def read_stack(
     host: Host, files: Sequence[str], name: str | None, grants: GrantChanges, *, takes_over: bool = False
 ) -> ReadStack:
-    """Read stack files, and print their warnings."""
+    """Read stack files. Their warnings come with the deploy or the plan."""
     with warnings_before_errors():
         loaded = load_stack(files, os.environ, read_file, os.getcwd(), name or "")
     read = converted_stack(host, loaded, name or loaded.stack.name, grants)
@@ -298,7 +320,7 @@ def read_stack(
 
 
 def converted_stack(host: Host, loaded: LoadedStack, name: str, grants: GrantChanges) -> ReadStack:
-    """Turn a loaded stack into specs, and print its warnings."""
+    """Turn a loaded stack into specs."""
     if not name:
         raise click.UsageError(
             "the stack has no name; write one after the options, or `name: shop` into the file"
@@ -307,30 +329,23 @@ def converted_stack(host: Host, loaded: LoadedStack, name: str, grants: GrantCha
         raise click.UsageError(f"the stack name {name!r} {fault}")
     with warnings_before_errors():
         specs = convert(loaded, name, read_file, find_grants(host, name, loaded.stack, grants))
-    print_warnings(map(str, loaded.warnings))
-    if loaded.from_dotenv:
-        print_notes([f"from the file .env, which Docker does not read: {', '.join(loaded.from_dotenv)}"])
-    if names := ", ".join(dict(loaded.corrected)):
-        print_warnings(
-            [
-                f"earlier releases of Covey read other values for {names}; they are now read as Compose reads them. "
-                "If a database was set up with such a password, it still has the old one"
-            ]
-        )
     return ReadStack(name, loaded, specs)
 
 
-def _with_logins(specs: StackSpecs, built: Collection[str]) -> StackSpecs:
+def _with_logins(read: ReadStack, built: Collection[str]) -> ReadStack:
     """Add the logins for the registries of the images, except for those of the services that are `built`."""
+    specs = read.specs
     images = sorted({spec.task.container.image for spec in specs.services if spec.name not in built})
     logins = {image: find_registry_login(image) for image in images}
-    print_warnings(dict.fromkeys(warning for login, warning in logins.values() if login is None))
+    missing = {
+        reference.parse(image).registry: text for image, (login, text) in logins.items() if login is None
+    }
     services = []
     for spec in specs.services:
         login, _ = logins.get(spec.task.container.image, (None, ""))
         container = replace(spec.task.container, registry_auth=login)
         services.append(replace(spec, task=replace(spec.task, container=container)))
-    return replace(specs, services=tuple(services))
+    return dataclasses.replace(read, specs=replace(specs, services=tuple(services)), without_login=missing)
 
 
 def orphans(deployment: StackDeployment, read: ReadStack) -> list[StackStep]:

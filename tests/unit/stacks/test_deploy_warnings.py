@@ -1,0 +1,225 @@
+"""A deploy says what `service update` and a rollback say, and says a harmless matter once."""
+
+import ast
+import inspect
+from collections.abc import AsyncIterator
+from random import Random
+from typing import NoReturn
+
+import pytest
+from msgspec.structs import replace
+
+from covey.compose import LoadedStack, convert, load_stack, read_file
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Cluster, Service
+from covey.model.stacks import StackSpecs
+from covey.v1 import control_pb2 as pb
+from covey.v1 import specs_pb2
+from covey.wire.codec import to_message
+from covey.wire.method import Caller, Role
+from manager.control.services import change_warnings, service_server, spec_checker
+from manager.control.services.service_server import ServiceServer
+from manager.control.services.spec_checker import SpecChecker
+from manager.control.stacks import deploy, rollback
+from manager.control.stacks.stack_server import StackServer
+from manager.releases.stacks import services_of
+from manager.store.store import Store
+from tests.fakes.fake_log import FakeLog
+
+pytestmark = pytest.mark.anyio
+CALLER = Caller(Role.LOCAL)
+DATA = "volumes: [data:/data]"
+
+
+def file_of(*keys: str, rest: str = "", folder: str = "/app") -> LoadedStack:
+    text = "\n    ".join(("services:\n  web:", "image: web:1", *keys)) + f"\nvolumes:\n  data:\n{rest}\n"
+
+    def read(path: str, required: bool = True) -> bytes | None:
+        return text.encode() if path.endswith(".yml") else None
+
+    return load_stack([f"{folder}/stack.yml"], {}, read, folder)
+
+
+def specs_of(loaded: LoadedStack) -> StackSpecs:
+    return convert(loaded, "shop", read_file)
+
+
+class Manager:
+    """The servers of one manager."""
+
+    def __init__(self, store: Store) -> None:
+        async def ask(*_: object) -> NoReturn:
+            raise AssertionError("no registry is asked")
+
+        self.store = store
+        self.stacks = StackServer(store, Random(1), SpecChecker(store, ask), "")
+        self.services = ServiceServer(store, Random(2), ask, "")
+
+    @property
+    def web(self) -> Service:
+        return services_of(self.store, "shop")["shop_web"]
+
+    async def deploy(self, specs: StackSpecs, *, plan: bool = False) -> list[str]:
+        request = pb.DeployStackRequest(
+            name="shop",
+            feature_level=FEATURE_LEVEL,
+            networks=[to_message(each, specs_pb2.NetworkSpec) for each in specs.networks],
+            services=[to_message(each, specs_pb2.ServiceSpec) for each in specs.services],
+            resolve_images=pb.RESOLVE_IMAGES_NEVER,
+            known_warnings=specs.known_warnings,
+            plan=plan,
+        )
+        return list((await self.stacks._deploy_stack(request, CALLER)).warnings)
+
+    async def update(self, specs: StackSpecs) -> list[str]:
+        request = pb.UpdateServiceRequest(
+            service_id=self.web.id,
+            version=self.web.meta.version,
+            spec=to_message(specs.services[0], specs_pb2.ServiceSpec),
+            feature_level=FEATURE_LEVEL,
+        )
+        return list((await self.services._update_service(request, CALLER)).warnings)
+
+    async def roll_back(self) -> list[str]:
+        request = pb.RollBackStackRequest(name="shop")
+        return list((await self.stacks._roll_back_stack(request, CALLER)).warnings)
+
+
+@pytest.fixture
+async def manager() -> AsyncIterator[Manager]:
+    store = await Store.start(FakeLog())
+    await store.update(lambda draft: draft.put(Cluster(id="c", feature_level=FEATURE_LEVEL)))
+    yield Manager(store)
+    await store.close()
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "said"),
+    [
+        ([DATA, "x-standby: 5s"], [DATA], "no longer asks for one"),
+        ([DATA], [DATA, "x-standby: 5s"], "runs without one until"),
+        ([DATA, "x-backup: '@daily keep-last=1'"], [DATA], "disables its backups"),
+        ([DATA], [DATA, "x-backup: '@daily keep-last=1'"], "until the cluster has a destination"),
+        (["ports: [80:80]", "x-allow-from: 10.0.0.0/8"], ["ports: [80:80]"], "removes its allow list"),
+        ([DATA], [DATA, "deploy: {update_config: {order: start-first}}"], "at the same time"),
+    ],
+)
+async def test_a_deploy_an_update_and_a_rollback_say_the_same(
+    manager: Manager, before: list[str], after: list[str], said: str
+) -> None:
+    old, new = specs_of(file_of(*before)), specs_of(file_of(*after))
+    await manager.deploy(old)
+    by_update = await manager.update(new)
+    assert any(said in each for each in by_update)
+    await manager.deploy(old)
+    assert await manager.deploy(new, plan=True) == by_update
+    assert await manager.deploy(new) == by_update
+    await manager.deploy(old)
+    keeps_limits = bool(old.services[0].endpoint.allow_from)  # a rollback never admits more clients
+    assert await manager.roll_back() == ([] if keeps_limits else by_update)
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        [DATA, "x-backup: '@daily'"],
+        ["volumes: [data:/data, /srv:/files]", "x-standby: 5s"],
+        [DATA, "labels: {covey.standby: 5s}"],
+        [DATA, "labels: {covey.backup: '@daily'}"],
+        [DATA, "labels: {covey.allow-from: 10.0.0.0/8}"],
+        [DATA, "deploy: {labels: {covey.standbi: 5s}}"],
+    ],
+)
+async def test_what_a_spec_shows_by_itself_is_said_once_by_the_reader(
+    manager: Manager, keys: list[str]
+) -> None:
+    plain, specs = specs_of(file_of(DATA)), specs_of(loaded := file_of(*keys))
+    await manager.deploy(plain)
+    by_deploy = await manager.deploy(specs)
+    await manager.deploy(plain)
+    only_by_update = [each for each in await manager.update(specs) if each not in by_deploy]
+    assert len(only_by_update) == len(loaded.warnings) == 1
+
+
+def test_no_request_collects_the_warnings_of_specs_by_itself() -> None:
+    """A new one that is added to a request, and not to `change_warnings`, would be missing from the others."""
+    of_other_things = {
+        "login_renewal_warnings",
+        "clash_warnings",
+        "kept_replicas_warnings",
+        "removal_warnings",
+    }
+    allowed = {
+        deploy: {"anonymous_warnings", "dependency_warnings", "known_warnings", "store_known_warnings"},
+        service_server: {"route_warnings"},  # of a removal
+        spec_checker: set[str](),
+        rollback: set[str](),
+    }
+    shared = {change_warnings.change_warnings.__name__, change_warnings.rollback_warnings.__name__}
+    for module, own in allowed.items():
+        imports = (
+            each for each in ast.parse(inspect.getsource(module)).body if isinstance(each, ast.ImportFrom)
+        )
+        names = {name.name for each in imports for name in each.names if name.name.endswith("_warnings")}
+        assert names & shared, module.__name__
+        assert names - shared - of_other_things == own, module.__name__
+
+
+async def test_a_harmless_matter_is_news_when_it_begins_or_changes(manager: Manager) -> None:
+    def with_network(settings: str) -> StackSpecs:
+        return specs_of(file_of(rest=f"networks:\n  default: {{{settings}}}"))
+
+    plain, other = with_network(""), with_network("ipam: {config: [{subnet: 10.9.0.0/24}]}")
+    await manager.deploy(plain)
+    (warning,) = await manager.deploy(other)
+    version = manager.web.meta.version
+    assert await manager.deploy(other) == []
+    assert manager.web.meta.version == version, "the same warnings write nothing"
+    assert await manager.deploy(other, plan=True) == [warning]
+    assert await manager.deploy(plain) == []
+    assert await manager.deploy(other) == [warning]
+    for _ in range(2):
+        assert "internal cannot be changed" in "".join(await manager.deploy(with_network("internal: true")))
+
+
+async def test_the_digests_of_the_files_stay_until_the_next_deploy(manager: Manager) -> None:
+    specs = specs_of(file_of(DATA))
+    await manager.deploy(replace(specs, known_warnings=("b", "a" * 99)))
+    await manager.deploy(specs, plan=True)
+    await manager.update(specs_of(file_of(DATA, "user: nobody")))
+    assert manager.web.known_warnings == ("a" * 10, "b")
+    await manager.deploy(specs)
+    assert not manager.web.known_warnings
+
+
+def test_a_matter_is_the_same_in_another_folder_and_line() -> None:
+    (here,), (there,) = file_of("links: [db]").warnings, file_of(DATA, "links: [db]", folder="/b").warnings
+    assert (str(here) == str(there), here.matter == there.matter) == (False, True)
+
+
+@pytest.mark.parametrize(
+    ("keys", "is_risk"),
+    [
+        (["links: [db]"], False),
+        (["expose: [80]"], False),
+        (["environment: {A: $COLOUR}"], False),
+        ([DATA, "x-backup: '@daily'"], False),
+        (["volumes: [data:/data, other:/other:ro]", "x-backup: '@daily keep-last=1'"], False),
+        (["labels: {covey.linger: 5s}"], False),
+        (["environment: {A: $DB_PASSWORD}"], True),
+        (["volumes: ['/srv/$NAME:/data']"], True),
+        (["volumes: [data:/data, /srv:/files]", "x-backup: '@daily keep-last=1'"], True),
+        (["volumes: [data:/data, /srv:/files]", "x-standby: 5s"], True),
+        (["volumes: ['/var/run/docker.sock:/docker.sock']"], True),
+        (["volumes_from: [db]"], True),
+        (["network_mode: none"], True),
+        (["network_mode: 'container:vpn'"], True),
+        (["security_opt: ['label:disable']"], True),
+        ([DATA, "labels: {covey.backup: '@daily'}"], True),
+        ([DATA, "x-standbi: 5s"], True),
+        (["deploy: {x-allow-from: 10.0.0.0/8}"], True),
+    ],
+)
+def test_which_warnings_of_files_are_risks(keys: list[str], is_risk: bool) -> None:
+    specs_of(loaded := file_of(*keys, rest="  other:"))
+    assert [each.is_risk for each in loaded.warnings] == [is_risk]
