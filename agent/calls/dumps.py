@@ -100,14 +100,14 @@ async def load_dump(node: NodeParts, call: ReceivedCall, dump: AsyncGenerator[by
         request, task_id = call.request.load_backup, known_task_id(node, call)
         if request.database:
             return await _load_database(node, task_id, request, dump)
-        return LoadedDump(warnings=await _load_by_command(node, task_id, request.command, dump))
+        return await _load_by_command(node, task_id, request.command, dump)
 
 
 class _Stderr:
     """Collects what a command writes to standard error, to quote it in a message.
 
-    It keeps the end of the text. For a `database` it skips the harmless lines, and also keeps the first `errors` and
-    the script's `warnings`, `covered` paths and `login`.
+    It keeps the end of the text, and counts the errors. For a `database` it skips the harmless lines, and also keeps the
+    first `errors` and the script's `warnings`, `covered` paths and `login`.
     """
 
     def __init__(self, database: DatabaseKind | None = None) -> None:
@@ -119,11 +119,13 @@ class _Stderr:
     def add(self, data: bytes) -> None:
         if self._database is None:
             self._keep(data)
-            return
         *lines, rest = (self._open_line + data).split(b"\n")
         self._open_line = rest[:_LINE_BYTES_MAX]
         for line in lines:
             text = line[:_LINE_BYTES_MAX].decode(errors="replace")
+            if self._database is None:
+                self.error_count += bool(_ERROR.match(text))
+                continue
             if self._database.is_harmless(text):
                 continue
             if text.startswith(_LOGIN):  # it has a password, so no message may quote it
@@ -194,7 +196,7 @@ async def _dump_by_command(node: NodeParts, task_id: str, command: str) -> Async
 
 async def _load_by_command(
     node: NodeParts, task_id: str, command: str, dump: AsyncIterator[bytes]
-) -> list[str]:
+) -> LoadedDump:
     stderr, late = _Stderr(), ""
     if not await wait_for_server(node, task_id, (await _facts(node, task_id)).args):
         late = f", and no database server had begun to listen in {limits.backup_database_ready_s} s"
@@ -205,7 +207,11 @@ async def _load_by_command(
         raise FailedPrecondition(f"the command exited early, with code {code}{late}{stderr.quoted}")
     if code != 0:
         raise FailedPrecondition(f"the command exited with code {code}{late}{stderr.quoted}")
-    return [f"the command has succeeded{late}{stderr.quoted}"] if late or stderr.quoted else []
+    if stderr.error_count or late:
+        errors = ", but printed errors" * bool(stderr.error_count)
+        check = "the dump may be loaded only in part, so check the data"
+        return LoadedDump(warnings=[f"the command exited with code 0{errors}{late}; {check}{stderr.quoted}"])
+    return LoadedDump(notes=[f"the command has loaded the dump{stderr.quoted}"] if stderr.quoted else [])
 
 
 async def _dump_database(

@@ -28,6 +28,7 @@ from covey.model.states import ClientRole, FileKind, NodeRole
 from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
 from covey.v1 import dispatcher_pb2, logs_pb2, objects_pb2, specs_pb2, types_pb2
+from covey.wire.accepted_risks import take_accepted_risks
 from covey.wire.codec import from_message, to_message
 from covey.wire.metadata import Metadata, operator_metadata, risk_metadata, stale_reads, user_metadata
 from covey.wire.method import RequestT, ResponseT, ServerStream, Unary
@@ -79,7 +80,8 @@ class ClusterClient:
 
     async def _change(self, method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
         await require_known_options(self._channel, request)
-        return await change_once(lambda: self._channel.call(method, request))
+        take_accepted_risks(response := await change_once(lambda: self._channel.call(method, request)))
+        return response
 
     async def _pages(self, method: ServerStream[RequestT, ResponseT], request: RequestT) -> list[ResponseT]:
         async def read() -> list[ResponseT]:

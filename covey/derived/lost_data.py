@@ -128,6 +128,12 @@ def open_losses(view: StoredObjects, service: Service) -> list[LostData]:
     return [each for each in losses if each.volumes and each.backup_at_ns and not each.is_accepted]
 
 
+def is_given_up(view: StoredObjects, service: Service, slot: int, node_id: str) -> bool:
+    """Tell whether somebody has accepted that a slot goes on without its data on a node, and that node is gone."""
+    own = (each for each in service.lost_data if (each.slot, each.node_id) == (slot, node_id))
+    return any(each.is_accepted for each in own) and view.get(Node, node_id) is None
+
+
 def replace_command(view: StoredObjects, service: Service, loss: LostData) -> str:
     """Return the command that restores the backup of a loss, in place of what the service has written since."""
     is_there = view.get(Node, loss.node_id) is not None

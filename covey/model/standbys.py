@@ -5,6 +5,7 @@ from covey import limits
 from .objects import Part, VolumeLocation
 from .specs import Mount, ServiceSpec
 from .states import MountKind
+from .storage import may_hold_data
 from .volumes import ANONYMOUS_LABEL, depends_on_node, is_shared, local_mounts, mounted_type
 
 
@@ -68,7 +69,7 @@ def uncovered_mounts(spec: ServiceSpec) -> list[str]:
     for each in spec.task.container.mounts:
         if each.read_only or each in covered:
             continue
-        if each.kind is MountKind.BIND:
+        if each.kind is MountKind.BIND and may_hold_data(each):
             found.append(f"the bind mount at {each.target}")
         elif each.kind is MountKind.VOLUME and not is_shared(mounted_type(each.volume_options)):
             found.append(f"the volume at {each.target}")

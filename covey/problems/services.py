@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.copy_advice import better_left
 from covey.derived.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
+from covey.derived.lost_data import is_given_up
 from covey.derived.serving import serves
 from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
@@ -48,21 +49,23 @@ def service_key(name: str) -> str:
 
 def of_services(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the problems of all services. Whoever started a one-off task sees how it ends, so that is none."""
-    for service in facts.view.all(Service):
-        if service.id not in facts.sound_services:
-            check = ServiceCheck(facts, service)
-            if found := check.shared_files():
-                yield found
-            if check.is_wanted and check.stable.spec.one_off is None:
-                yield from filter(
-                    None, (check.of_tasks(), check.rolled_back(), check.left_data(), check.out_of_memory())
-                )
+    hinted = set[str]()
+    unsound = (each for each in facts.view.all(Service) if each.id not in facts.sound_services)
+    for service in sorted(unsound, key=lambda each: f"{each.name}:"):  # as their titles are listed
+        check = ServiceCheck(facts, service, hinted)
+        if found := check.shared_files():
+            yield found
+        if check.is_wanted and check.stable.spec.one_off is None:
+            yield from filter(
+                None, (check.of_tasks(), check.rolled_back(), check.left_data(), check.out_of_memory())
+            )
 
 
 class ServiceCheck:
-    """Judges one service."""
+    """Judges one service. `hinted` collects the nodes for whose data a service in the same list has the ways out."""
 
-    def __init__(self, facts: ProblemFacts, service: Service) -> None:
+    def __init__(self, facts: ProblemFacts, service: Service, hinted: set[str] | None = None) -> None:
+        self._hinted = set[str]() if hinted is None else hinted
         self._facts, self._service, self._name = facts, service, service.name
         self._tasks = facts.view.tasks_of(service.id)
         self.stable = stable_revision(facts.view, service)
@@ -118,7 +121,11 @@ class ServiceCheck:
         for task in self._tasks:
             missing = task.missing_data and left_data(task)
             is_news = task.desired_state.wants_up and self._is_recent(task.status.at_ns)
-            is_meant = missing and (missing.is_restored or missing.is_new_member)
+            is_meant = missing and (
+                missing.is_restored
+                or missing.is_new_member
+                or is_given_up(self._facts.view, self._service, task.slot, missing.node_id)
+            )
             if missing and is_news and not (is_meant or missing.is_lost):  # see `emptied_volumes`
                 node_exists = self._facts.view.get(Node, missing.node_id) is not None
                 is_kept = node_exists and not is_folder(missing.volume)
@@ -243,8 +250,17 @@ class ServiceCheck:
             return None
         first, missing = waiting[0], awaited_data(waiting[0])
         assert missing is not None, "only those are listed"
-        is_leaders = task_reason(first.status) in (TaskReason.AWAITS_DATA, TaskReason.AWAITS_DATA_FOREVER)
-        why = first.status.err if is_leaders else waiting_summary(missing)
+        reason, why = task_reason(first.status), waiting_summary(missing)
+        if reason in (
+            TaskReason.AWAITS_DATA,
+            TaskReason.AWAITS_DATA_FOREVER,
+        ):  # the leader's, with a long hint
+            if missing.is_lost or missing.node_id not in self._hinted:
+                why = first.status.err
+            elif reason == TaskReason.AWAITS_DATA:
+                why += ", but only for a time"
+            if not missing.is_lost:  # that hint is about one volume
+                self._hinted.add(missing.node_id)
         cause = f"task {self._name}.{first.slot} {why}"
         found = self._problem(ProblemKind.SERVICE_AWAITS_DATA, "waits for data", cause, _since(waiting))
         return replace(found, caused_by=self._outage(waiting))

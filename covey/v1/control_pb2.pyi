@@ -661,12 +661,14 @@ class UpdateNodeRequest(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ..., reboot: _Optional[_Union[_objects_pb2.NodeReboot, _Mapping]] = ..., ends_reboot: _Optional[bool] = ...) -> None: ...
 
 class UpdateNodeResponse(_message.Message):
-    __slots__ = ("node", "warnings")
+    __slots__ = ("node", "warnings", "risks")
     NODE_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     node: _objects_pb2.Node
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ..., warnings: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class PlanNodeUpdateRequest(_message.Message):
     __slots__ = ("update",)
@@ -701,12 +703,14 @@ class RemoveNodeRequest(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., force: _Optional[bool] = ...) -> None: ...
 
 class RemoveNodeResponse(_message.Message):
-    __slots__ = ("volumes", "warnings")
+    __slots__ = ("volumes", "warnings", "risks")
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     volumes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeLocation]
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CreateServiceRequest(_message.Message):
     __slots__ = ("spec", "resolve_image", "docker_wording", "stopped")
@@ -721,12 +725,14 @@ class CreateServiceRequest(_message.Message):
     def __init__(self, spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., docker_wording: _Optional[str] = ..., stopped: _Optional[bool] = ...) -> None: ...
 
 class CreateServiceResponse(_message.Message):
-    __slots__ = ("service_id", "warnings")
+    __slots__ = ("service_id", "warnings", "risks")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, service_id: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, service_id: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ServiceDetail(_message.Message):
     __slots__ = ("service", "revision", "running", "desired", "completed", "awaited_data", "left_data", "stable_revision", "awaited_promotions")
@@ -793,10 +799,12 @@ class UpdateServiceRequest(_message.Message):
     def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., docker_wording: _Optional[str] = ..., scale: _Optional[bool] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class UpdateServiceResponse(_message.Message):
-    __slots__ = ("warnings",)
+    __slots__ = ("warnings", "risks")
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, warnings: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class UpdateServiceImageRequest(_message.Message):
     __slots__ = ("service_id", "version", "image")
@@ -855,12 +863,14 @@ class ServiceRollback(_message.Message):
     def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., revision: _Optional[int] = ...) -> None: ...
 
 class RollBackServiceResponse(_message.Message):
-    __slots__ = ("revision", "warnings")
+    __slots__ = ("revision", "warnings", "risks")
     REVISION_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     revision: int
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, revision: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, revision: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class StopServiceRequest(_message.Message):
     __slots__ = ("service_id", "precondition")
@@ -895,10 +905,12 @@ class StartServiceRequest(_message.Message):
     def __init__(self, service_id: _Optional[str] = ...) -> None: ...
 
 class StartServiceResponse(_message.Message):
-    __slots__ = ("warnings",)
+    __slots__ = ("warnings", "risks")
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, warnings: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CreateOneOffRequest(_message.Message):
     __slots__ = ("spec", "resolve_image", "leased", "like_service_id", "docker_wording")
@@ -1246,16 +1258,18 @@ class StackStep(_message.Message):
     def __init__(self, action: _Optional[_Union[StackAction, str]] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., replaces_tasks: _Optional[bool] = ..., revision_before: _Optional[int] = ..., tasks: _Optional[_Union[PlanServiceResponse, _Mapping]] = ..., restores: _Optional[int] = ...) -> None: ...
 
 class DeployStackResponse(_message.Message):
-    __slots__ = ("steps", "warnings", "release", "notes")
+    __slots__ = ("steps", "warnings", "release", "notes", "risks")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     RELEASE_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[StackStep]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     release: int
     notes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., release: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
+    risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., release: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListReleasesRequest(_message.Message):
     __slots__ = ("name",)
@@ -1282,16 +1296,18 @@ class RollBackStackRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ..., plan: _Optional[bool] = ..., to: _Optional[int] = ..., last_release: _Optional[int] = ...) -> None: ...
 
 class RollBackStackResponse(_message.Message):
-    __slots__ = ("steps", "warnings", "notes", "target")
+    __slots__ = ("steps", "warnings", "notes", "target", "risks")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     TARGET_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[StackStep]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     notes: _containers.RepeatedScalarFieldContainer[str]
     target: int
-    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., target: _Optional[int] = ...) -> None: ...
+    risks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., target: _Optional[int] = ..., risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListTasksRequest(_message.Message):
     __slots__ = ("service_id", "node_id")

@@ -166,7 +166,7 @@ def _copy_advice(spec: ServiceSpec) -> str:
 
 def _why_left_out(mount: Mount) -> str:
     if mount.kind is MountKind.BIND:
-        return "" if mount.read_only else "a bind mount"
+        return "a bind mount" if may_hold_data(mount) else ""
     if mount.kind is not MountKind.VOLUME:
         return ""
     if not mount.source:

@@ -12,6 +12,7 @@
 * `authentication`: who is calling, according to a certificate or to a manager that forwards the call.
 * `authorization`: the one place that decides whether a caller may call a method.
 * `metadata`: what is sent along with messages.
+* `accepted_risks`: lets a command show the risks that `--accept-risk` has accepted as notes.
 * `receiving`: reads messages so that a cancelled reader leaks none.
 * `request_features`: which feature level a request needs.
 * `status`: converts our errors to gRPC statuses and back.

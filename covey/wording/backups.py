@@ -11,6 +11,12 @@ from covey.model.specs import ServiceSpec
 from .text import ago, first_line, table
 
 _CLOCKS_DIFFER_NS = 60 * 10**9
+_UNKNOWN_ROOT_PASSWORD = (
+    "MARIADB_RANDOM_ROOT_PASSWORD",
+    "MARIADB_ROOT_PASSWORD_HASH",
+    "MARIADB_ROOT_PASSWORD_HASH_FILE",
+    "MYSQL_RANDOM_ROOT_PASSWORD",
+)
 
 
 def series_table(
@@ -104,7 +110,7 @@ def earlier_backup_notes(names: Iterable[str], all_series: Iterable[BackupSeries
 
 
 def first_backup_notes(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Say that a schedule which a change has set protects nothing until its first time."""
+    """Say that a schedule which a change has set protects nothing until its first time, and what it never saves."""
     notes = list[str]()
     if spec.backup is not None and (before is None or before.backup is None):
         notes.append(
@@ -113,6 +119,11 @@ def first_backup_notes(spec: ServiceSpec, before: ServiceSpec | None) -> list[st
         )
     if (moment := _moment_of_dumps(spec)) and not (before and _moment_of_dumps(before) == moment):
         notes.append(f"service {spec.name}: {moment}")
+    if _dumps_no_accounts(spec) and not (before and _dumps_no_accounts(before)):
+        notes.append(
+            f"service {spec.name}: without root's password, its dumps have only what MARIADB_USER can read, and no "
+            "accounts; the image creates that user again. To save other accounts too, use MARIADB_ROOT_PASSWORD"
+        )
     return notes
 
 
@@ -127,3 +138,12 @@ def _moment_of_dumps(spec: ServiceSpec) -> str:
         "its dumps are of one moment only if MongoDB runs as a replica set, for which one member is enough; those of "
         "a standalone server may have only some of the writes that are made meanwhile"
     )
+
+
+def _dumps_no_accounts(spec: ServiceSpec) -> bool:
+    """`mariadb.sh` logs in as the application's user if the image has chosen root's password, or has only its hash."""
+    container = spec.task.container
+    names = {name for name, _, value in (each.partition("=") for each in container.env) if value}
+    names.update(each.env for each in container.secrets)
+    is_dumped = spec.backup is not None and spec.backup_database == "mariadb"
+    return is_dumped and not names.isdisjoint(_UNKNOWN_ROOT_PASSWORD)

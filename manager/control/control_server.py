@@ -198,7 +198,7 @@ class ControlServer:
             return change(draft), check_change(draft, accepted=caller.accepts_risk)
 
         node, risks = await self._store.update(write)
-        return pb.UpdateNodeResponse(node=to_message(node, objects_pb2.Node), warnings=risks)
+        return pb.UpdateNodeResponse(node=to_message(node, objects_pb2.Node), warnings=risks, risks=risks)
 
     async def _remove_node(self, request: pb.RemoveNodeRequest, caller: Caller) -> pb.RemoveNodeResponse:
         name = name_of_node(self._store, request.node_id)
@@ -213,7 +213,9 @@ class ControlServer:
                 "node %s was removed with the volumes %s", name, listed([each.name for each in volumes])
             )
         return pb.RemoveNodeResponse(
-            volumes=[to_message(each, objects_pb2.VolumeLocation) for each in volumes], warnings=risks
+            volumes=[to_message(each, objects_pb2.VolumeLocation) for each in volumes],
+            warnings=risks,
+            risks=risks,
         )
 
     # --- tasks ---

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from covey.derived.copy_advice import better_left, left_backup_text
 from covey.derived.known_copies import KnownCopies
-from covey.derived.lost_data import open_losses
+from covey.derived.lost_data import is_given_up, open_losses
 from covey.model.backups import unloaded_text
 from covey.model.missing_data import awaited_data, earlier_data_text, left_data, left_text
 from covey.model.names import listed
@@ -40,6 +40,8 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
         )
         if missing.is_new_member or (missing.is_restored and not node_exists):
             continue  # the recovery is complete, and there is nothing to go back to
+        if is_given_up(view, service, task.slot, missing.node_id):
+            continue
         copy = view.get(VolumeLocation, id)
         if not node_exists or (copy is not None and (id in copies or task.desired_state.wants_up)):
             told.add(id)

@@ -96,6 +96,23 @@ warn_of_system_databases() {
         ) made WHERE db IN ('mysql', 'sys') AND definer NOT LIKE 'mariadb.sys@%' AND name NOT LIKE '%GeometryColumn' ORDER BY 1"
 }
 
+# A user does not see the databases that it may not read, but their directories show. That accounts are not saved is
+# noted when the backups are set up.
+warn_of_unreadable_databases() {
+    data=$(sql -e 'SELECT @@datadir')
+    only="without root's password in MARIADB_ROOT_PASSWORD, only what $user can read is saved"
+    if [ ! -d "${data%/}/mysql" ]; then
+        warn "$only; whether there are other databases is unknown, as $data cannot be read"
+        return
+    fi
+    readable=$(sql -e 'SELECT CAST(CONVERT(schema_name USING filename) AS BINARY) FROM information_schema.schemata')
+    warn_of "$only; set it, or grant $user these databases" "$(for each in "${data%/}"/*/; do
+        each=${each%/}
+        case ${each##*/} in mysql | sys | performance_schema) continue ;; esac
+        case $(ls -A "$each" 2>/dev/null) in *.frm*) has_line "$readable" "${each##*/}" || printf '%s\n' "${each##*/}" ;; esac
+    done)"
+}
+
 # The tables that users have created in the database `mysql`.
 dump_added_tables() {
     system='(columns|global|procs|proxies|tables)_priv|(column|(innodb_)?(index|table))_stats|(general|slow)_log'
@@ -164,9 +181,7 @@ dump() {
         warn_of_system_databases
     else
         refuse_what_others_defined
-        warn_of_rows "without root's password in MARIADB_ROOT_PASSWORD, no accounts are saved, and only what $user can read" \
-            "SELECT COALESCE(GROUP_CONCAT(schema_name ORDER BY 1 SEPARATOR ', '), 'nothing')
-             FROM information_schema.schemata WHERE schema_name <> 'information_schema'"
+        warn_of_unreadable_databases
         with_lines "$@" --no-tablespaces # in hex, a row may pass max_allowed_packet, which only root can raise
     fi
     echo '-- End of the databases'

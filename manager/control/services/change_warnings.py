@@ -15,6 +15,7 @@ from manager.store.view import View
 
 from .access_notes import access_warnings, misplaced_label_warnings
 from .backup_notes import backup_label_warnings, backup_warnings
+from .image_volumes import used_volumes
 from .notes import dependency_warnings, port_warnings
 from .route_notes import route_warnings
 from .sidecars import joining_warnings, sidecar_warnings
@@ -77,7 +78,7 @@ def _of_service(view: View, kind: ChangeKind, change: SpecChange) -> Iterator[st
     yield from sidecar_warnings(view, spec, before)
     if kind is not ChangeKind.DEPLOY:
         yield from _of_spec_alone(change)
-    yield from backup_warnings(view, spec, own, change.image_volumes)
+    yield from backup_warnings(view, spec, own, used_volumes(spec, change.image_volumes))
     yield from standby_warnings(view, spec, own)
     yield from volume_warnings(view, spec, before, force=change.force, is_rollback=is_rollback)
     if not is_rollback:

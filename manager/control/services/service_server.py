@@ -108,7 +108,7 @@ class ServiceServer:
             return service, check_change(draft, accepted=caller.accepts_risk)
 
         service, risks = await self._store.update(create)
-        return pb.CreateServiceResponse(service_id=service.id, warnings=[*warnings, *risks])
+        return pb.CreateServiceResponse(service_id=service.id, warnings=[*warnings, *risks], risks=risks)
 
     async def _update_service(
         self, request: pb.UpdateServiceRequest, caller: Caller
@@ -139,10 +139,10 @@ class ServiceServer:
             record_image_changes(draft, time.time_ns())
             return check_change(draft, accepted=caller.accepts_risk, named=[spec.name])
 
-        warnings += await self._store.update(update)
+        warnings += (risks := await self._store.update(update))
         if spec.autoscale is not None and (service := self._store.get(Service, request.service_id)):
             warnings += kept_replicas_warnings(spec, current_revision(self._store, service).spec)
-        return pb.UpdateServiceResponse(warnings=warnings)
+        return pb.UpdateServiceResponse(warnings=warnings, risks=risks)
 
     async def _update_service_image(
         self, request: pb.UpdateServiceImageRequest, caller: Caller
@@ -188,8 +188,10 @@ class ServiceServer:
             )
             record_image_changes(draft, time.time_ns())
             warnings = rollback_warnings(draft, specs(), before)
-            warnings += check_change(draft, accepted=caller.accepts_risk, automatic=request.automatic)
-            return pb.RollBackServiceResponse(revision=restored[0].number, warnings=warnings)
+            risks = check_change(draft, accepted=caller.accepts_risk, automatic=request.automatic)
+            return pb.RollBackServiceResponse(
+                revision=restored[0].number, warnings=warnings + risks, risks=risks
+            )
 
         return await self._store.update(roll_back)
 
@@ -217,7 +219,8 @@ class ServiceServer:
             changes.start_service(draft, request.service_id)
             return check_change(draft, accepted=caller.accepts_risk)
 
-        return pb.StartServiceResponse(warnings=await self._store.update(start))
+        risks = await self._store.update(start)
+        return pb.StartServiceResponse(warnings=risks, risks=risks)
 
     async def _start_service_empty(
         self, request: pb.StartServiceEmptyRequest, caller: Caller

@@ -59,11 +59,13 @@ def _order_warnings(
         return
     servers = (database_server(each, tasks) for each in (spec, before) if each and writable_mounts(spec))
     if server := next((each for each in servers if each and each.mounts), None):
+        if not is_new and before and (known := database_server(before)) and known.mounts:
+            return  # it was said when start-first began
         holds = "may hold" if server.evidence in (Evidence.NAME, Evidence.PATH) else "holds"
         kind = "volume" if server.mounts[0].kind is MountKind.VOLUME else "folder"
         yield (
             f"using stop-first instead of start-first: its {kind} {holds} the files of {server.title}, and two servers "
-            "on the same files would corrupt them"
+            "on the same files would corrupt them; set the order stop-first"
         )
         return
     if sharing.mode or not (name := next((each.source for each in writable_volumes(spec)), "")):

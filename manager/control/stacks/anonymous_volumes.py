@@ -14,6 +14,7 @@ from covey.model.project_data import (
     with_label,
 )
 from covey.model.specs import ServiceSpec
+from manager.control.services.image_volumes import used_volumes
 
 _NAMED = "mount a named volume there if the files matter"
 
@@ -60,7 +61,7 @@ def anonymous_warnings(
     """Warn of the volumes that a service which gets new tasks does not keep. Jobs are expected to start afresh."""
     if spec.mode.kind.job:
         return []
-    if targets := anonymous_targets(spec, image_volumes or ()):
+    if targets := anonymous_targets(spec, used_volumes(spec, image_volumes or ())):
         why = "as it has canaries" if is_project and spec.canary is not None else "as in Swarm"
         remedy = "remove the canaries if the files matter" if is_project and spec.canary else _NAMED
         return [

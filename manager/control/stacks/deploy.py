@@ -44,6 +44,7 @@ from manager.control.services.changes import (
     update_service,
 )
 from manager.control.services.details import removal_warnings
+from manager.control.services.image_volumes import unused_volume_notes
 from manager.control.services.notes import autoscale_note, dependency_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.releases.records import record_deploy
@@ -100,12 +101,16 @@ class DeployedPart(Struct, frozen=True):
 
 
 class Deployment(Struct, frozen=True):
-    """What deploying a stack did, and what people must know. `release` is its number; 0 if it changed nothing."""
+    """What deploying a stack did, and what people must know. `release` is its number; 0 if it changed nothing.
+
+    `risks` are those of the `warnings` that the check for data has found.
+    """
 
     parts: tuple[DeployedPart, ...]
     warnings: tuple[str, ...]
     release: int = 0
     notes: tuple[str, ...] = ()
+    risks: tuple[str, ...] = ()
     known_warnings: frozenset[str] = frozenset()
 
 
@@ -201,7 +206,10 @@ class _StackWriter:
                 self._draft, spec
             )  # a dependency may have been removed since
             self._note_suspension(spec)
-        return [text for each in written for text in first_backup_notes(each.spec, each.before)]
+        notes = list[str]()
+        for spec, had, declared, _ in written:
+            notes += first_backup_notes(spec, had) + ([] if had else unused_volume_notes(spec, declared))
+        return notes
 
     def _stored(self, name: str) -> ServiceSpec:
         service = find_named(self._draft, name)

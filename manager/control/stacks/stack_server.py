@@ -95,6 +95,7 @@ class StackServer:
         parts = [part for each in done for part in each.parts]
         response = _response(parts, [*warnings, *(text for each in done for text in each.warnings)])
         response.notes.extend(text for each in done for text in each.notes)
+        response.risks.extend(text for each in done for text in each.risks)
         response.release = max(each.release for each in done) if stores_releases(self._store) else 0
         return response
 
@@ -115,7 +116,7 @@ class StackServer:
             name, to, last = request.name, request.to, request.last_release
             done = roll_back_stack(draft, name, rng, time.time_ns(), author, to=to, last_release=last)
             risks = check_change(draft, accepted=caller.accepts_risk, plan=request.plan, others=done.risks)
-            return replace(done, warnings=(*risks, *done.warnings))
+            return replace(done, warnings=(*risks, *done.warnings), risks=tuple(risks))
 
         if request.plan:
             done = write(Draft(self._store))
@@ -124,7 +125,11 @@ class StackServer:
             done, tasks = await self._store.update(write), None
         steps = _response(done.parts, (), tasks).steps
         return pb.RollBackStackResponse(
-            steps=steps, warnings=done.warnings, notes=done.notes, target=done.target
+            steps=steps,
+            warnings=done.warnings,
+            notes=done.notes,
+            target=done.target,
+            risks=() if request.plan else done.risks,
         )
 
     def _checked(self, request: pb.DeployStackRequest) -> WantedStack:
@@ -253,7 +258,7 @@ class StackServer:
                     f"{error}. The stack is too large to be changed at once, and {len(done)} of {len(parts)} steps were "
                     "done before this; deploy it again to finish"
                 ) from error
-        return [*done, Deployment((), whole.warnings)]
+        return [*done, Deployment((), whole.warnings, risks=whole.risks)]
 
     def _write(
         self,
@@ -271,7 +276,7 @@ class StackServer:
             [e.name for e in stack.services],
         )
         risks = check_change(draft, accepted=accepted, plan=plan or is_part, named=named)
-        return done if is_part else replace(done, warnings=(*risks, *done.warnings))
+        return done if is_part else replace(done, warnings=(*risks, *done.warnings), risks=tuple(risks))
 
     async def _plan_tasks(
         self, planned: Sequence[DeployedPart], change: Callable[[Draft, Random], Sequence[DeployedPart]]

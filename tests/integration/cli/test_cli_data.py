@@ -119,6 +119,17 @@ def test_the_copy_of_a_host_that_has_joined_again_is_not_called_old(cluster: Fak
     assert "volume rm" not in said  # by the host's name, that would remove the data
 
 
+def test_an_accepted_risk_is_a_note(cluster: FakeCluster) -> None:
+    create_db(cluster)
+    update, risk = (
+        ("service", "update", "-d", "--mount-add=source=new,target=/data", "db"),
+        "task db.1 will have",
+    )
+    assert f"Warning: {risk}" in covey(cluster, *update, "--accept-risk", "--plan")[1]
+    said = covey(cluster, *update, "--accept-risk")[1]
+    assert (f"Note: accepted: {risk}" in said, "Warning" in said) == (True, False)
+
+
 def test_accepting_that_data_was_left_says_so(cluster: FakeCluster) -> None:
     create_db(cluster)
     covey(cluster, "service", "update", "-d", "--mount-add=source=new,target=/data", "db")

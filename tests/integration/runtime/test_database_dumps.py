@@ -167,7 +167,13 @@ def test_mariadb_with_a_random_root_password_is_dumped_by_its_user(bed: Containe
         await db.until_healthy()
         await db.ask("DROP TABLE only_at_first; CREATE VIEW one AS SELECT 1; UPDATE orders SET note = x'00'")
         dump = await db.dump()
-        assert db.saved.warnings[0].endswith("no accounts are saved, and only what app can read: shop")
+        assert not db.saved.warnings, "the user can read all that there is"
+        more = "CREATE DATABASE `a-b`; CREATE TABLE `a-b`.t (n INT); GRANT ALL ON `a-b`.* TO app;"
+        more += "CREATE DATABASE other; CREATE TABLE other.t (n INT);"
+        await db.start_empty(env={"FIRST_START": f"{env['FIRST_START']} {more}"})
+        await db.dump()
+        (warning,) = db.saved.warnings
+        assert warning.endswith("grant app these databases: other")
         first = f"{env['FIRST_START']} CREATE VIEW of_root AS SELECT 1;"
         await db.start_empty(env={"FIRST_START": first, "MARIADB_ROOT_PASSWORD": "the image ignores it"})
         with pytest.raises(FailedPrecondition, match=r"set MARIADB_ROOT_PASSWORD.*\nit said: of_root"):

@@ -137,9 +137,13 @@ def test_a_command_waits_only_for_a_server_that_may_come(
     async def steps() -> None:
         await db.start_empty("mongod", "client")
         assert not (await db.loaded(b"rows", command="cat")).warnings
+        chatty = await db.loaded(b"rows", command="cat; echo 2 documents restored >&2")
+        assert (list(chatty.warnings), "2 documents" in chatty.notes[0]) == ([], True)
+        failing = await db.loaded(b"rows", command="cat; (echo 'ERROR:  no such role'; seq 2000) >&2")
+        assert "code 0, but printed errors" in failing.warnings[0]
         await db.start_empty("mongod", "temporary")
         (warning,) = (await db.loaded(b"rows", command="cat")).warnings
-        assert warning == "the command has succeeded, and no database server had begun to listen in 3 s"
+        assert "code 0, and no database server had begun to listen in 3 s; the dump may be" in warning
         with pytest.raises(FailedPrecondition, match="code 1, and no database server had begun"):
             await db.loaded(b"rows", command="false")
 

@@ -125,3 +125,26 @@ def test_a_label_on_containers_is_warned_of(project: Project, label: str) -> Non
     assert "has no effect on containers; use --backup" in warned(spec)
     assert warned(spec, spec) == ""
     assert "single containers are not backed up" in warned(replace(spec, one_off=OneOff()))
+
+
+def with_container(spec: ServiceSpec, **fields: object) -> ServiceSpec:
+    return replace(spec, task=replace(spec.task, container=replace(spec.task.container, **fields)))
+
+
+def test_the_config_volume_of_mongodb_is_noted_once_unless_it_is_used(project: Project) -> None:
+    def said(spec: ServiceSpec) -> tuple[str, str]:
+        done = project.up(spec, ("/data/configdb", "/data/db"), StackMaker.STACK)
+        return "".join(done.warnings), "".join(done.notes)
+
+    mongo = with_mounts(SAVED, replace(mount("files"), target="/data/db"))
+    warnings, notes = said(mongo)
+    assert (warnings, "/data/configdb are not kept" in notes) == ("", True)
+    assert said(with_container(mongo, image="mongo:9")) == ("", "")
+    assert "without the files in /data/configdb" in said(with_container(mongo, args=("--configsvr",)))[0]
+
+
+def test_that_mariadb_saves_no_accounts_is_noted_when_it_begins(project: Project) -> None:
+    known = replace(SAVED, backup_database="mariadb")
+    random = with_container(known, env=("MARIADB_RANDOM_ROOT_PASSWORD=yes",))
+    specs = (known, random, with_container(random, image="mariadb:12"))
+    assert ["no accounts" in "".join(project.up(each, ()).notes) for each in specs] == [False, True, False]

@@ -13,7 +13,7 @@ from covey.model.objects import JobRun, NodeCondition, ScheduleState
 from covey.model.problem import ClusterProblem, ProblemKind
 from covey.model.specs import Schedule
 from covey.model.states import Availability, HealthState, NodeState, RunState, TaskState
-from tests.support.planners.data_cluster import DataCluster
+from tests.support.planners.data_cluster import DataCluster, mount
 from tests.support.planners.problems import problems_of, summary
 from tests.support.planners.scenario import FRESH, spec_with
 
@@ -47,6 +47,17 @@ def test_healthy_changes_are_never_a_problem() -> None:
         change()
         assert not problems_of(cluster)
         assert not any(moments(cluster, 10))
+
+
+def test_the_long_hint_for_the_data_on_a_node_is_given_once() -> None:
+    cluster = DataCluster()
+    for name in ("wiki", "db"):
+        cluster.deploy_on_c(name, "", mount(name))
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(30)
+    first, second = (each for each in problems_of(cluster) if each.kind == ProblemKind.SERVICE_AWAITS_DATA)
+    assert "covey service start --empty db" in first.text
+    assert second.text.endswith("wiki.1 waits for its data on node c; `covey service why wiki` explains it")
 
 
 def test_a_lost_node_is_one_problem_with_consequences() -> None:

@@ -192,6 +192,22 @@ async def test_the_digests_of_the_files_stay_until_the_next_deploy(manager: Mana
     assert not manager.web.known_warnings
 
 
+def test_a_mount_that_holds_no_data_needs_no_backup_or_standby() -> None:
+    keys = (
+        "volumes: [data:/data, /etc/localtime:/etc/localtime]",
+        "x-standby: 5s",
+        "x-backup: '@daily keep-last=1'",
+    )
+    specs_of(loaded := file_of(*keys))
+    assert not loaded.warnings
+
+
+async def test_that_a_database_is_stopped_first_is_said_once(manager: Manager) -> None:
+    keys = (DATA, "x-backup-database: redis", "deploy: {update_config: {order: start-first}}")
+    assert "using stop-first" in "".join(await manager.deploy(specs_of(file_of(*keys))))
+    assert await manager.deploy(specs_of(file_of(*keys, "user: nobody"))) == []
+
+
 def test_a_matter_is_the_same_in_another_folder_and_line() -> None:
     (here,), (there,) = file_of("links: [db]").warnings, file_of(DATA, "links: [db]", folder="/b").warnings
     assert (str(here) == str(there), here.matter == there.matter) == (False, True)
