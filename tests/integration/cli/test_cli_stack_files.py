@@ -5,7 +5,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
+from msgspec.structs import replace
 
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Cluster
 from tests.support.commands.cli_command import covey, listed
 from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.runs.leftovers import prefix
@@ -119,3 +122,24 @@ def test_config_names_what_a_deploy_refuses_and_keeps_its_warnings(tmp_path: Pat
 def test_config_names_relative_bind_mounts(tmp_path: Path) -> None:
     said = stack(None, tmp_path, "{a: {image: a, volumes: ['./conf:/conf', '/log:/log']}}", "config")
     assert f"relative bind mounts must exist on the nodes, as {tmp_path}/conf:" in said
+
+
+def test_a_harmless_warning_is_given_once_whoever_deploys(fake_cluster: FakeCluster, tmp_path: Path) -> None:
+    def warned(keys: str, *words: str, folder: Path = tmp_path) -> list[str]:
+        services = f"{{web: {{image: web, build: ., cap_add: [SYS_ADMIN], {keys}}}}}"
+        said = stack(fake_cluster, folder, services, *(words or ("deploy", "-d", "shop")))
+        return [key for key in ("web.build", "web.links", "web.expose", "web.cap_add") if key in said]
+
+    fake_cluster.change(
+        lambda draft: draft.put(replace(next(iter(draft.all(Cluster))), feature_level=FEATURE_LEVEL))
+    )
+    links, every = "links: [db]", ["web.build", "web.links", "web.cap_add"]
+    (elsewhere := tmp_path / "colleague").mkdir()
+    assert warned(links, "deploy", "--plan", "shop") == every
+    assert warned(links) == every
+    assert warned(f"user: nobody,\n {links}", folder=elsewhere) == ["web.cap_add"]
+    assert warned(links, "deploy", "--plan", "shop") == every
+    assert warned(links, "config") == ["web.links"]
+    assert warned(links, "deploy", "-d", "other") == every
+    assert warned("expose: [80]") == ["web.expose", "web.cap_add"]
+    assert warned(f"expose: [80], {links}") == ["web.links", "web.cap_add"]
