@@ -188,7 +188,8 @@ class _StackWriter:
             continues=self._stack.continues,
             now_ns=self._now_ns,
         )
-        return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)), release, tuple(notes), digests)
+        warnings = tuple(dict.fromkeys(self._warnings))
+        return Deployment(tuple(parts), warnings, release, tuple(notes), known_warnings=digests)
 
     def _warn_of_changes(self, before: dict[str, ServiceSpec]) -> list[str]:
         """Warn of what the written specs change, and return the notes. Only these have the names of all volumes."""

@@ -48,7 +48,7 @@ def test_a_renamed_volume_is_refused_until_the_risk_is_accepted(dev: DevCluster,
     assert (done.returncode, risk in done.stderr, REFUSAL in done.stderr) == (1, True, True)
     assert risk in warnings(dev, *rename, "--plan")
     assert len(dev.rows("service", "history", "notes")) == len(revisions)
-    assert risk in warnings(dev, *rename, "--accept-risk")
+    assert f"Note: accepted: {risk}" in warnings(dev, *rename, "--accept-risk")
     assert "earlier data" not in dev.covey("cluster", "status")
     dev.covey("cluster", "update", "--risky-changes", "warn")
     warnings(dev, "service", "update", "--mount-add", "source=third,target=/data", "notes")

@@ -112,6 +112,17 @@ def test_both_commands_have_the_same_stacks(dev: DevCluster, shop: StackFolder) 
     assert shop.stored() == by_covey
 
 
+def test_a_deploy_warns_of_what_is_news(shop: StackFolder) -> None:
+    cache = "cache: {{image: '{tools}', command: idle, links: [db], volumes: ['data:/data'], stop_grace_period: 1s"
+    shop.write(more=cache + ", x-standby: 5s}}")
+    assert "cache.links: this has no effect" in shop.run("deploy", "--detach")
+    assert "Warning" not in shop.run("deploy", "--detach")
+    assert "cache.links: this has no effect" in shop.run("deploy", "--plan")
+    shop.write(more=cache + "}}")
+    said = shop.run("deploy", "--detach")
+    assert ("shop_cache no longer asks for one" in said, said.count("Warning")) == (True, 1)
+
+
 @pytest.mark.campaign
 def test_updates_prunes_and_failures(dev: DevCluster, shop: StackFolder) -> None:
     shop.write(more=MORE)

@@ -144,7 +144,9 @@ def test_the_config_volume_of_mongodb_is_noted_once_unless_it_is_used(project: P
 
 
 def test_that_mariadb_saves_no_accounts_is_noted_when_it_begins(project: Project) -> None:
-    known = replace(SAVED, backup_database="mariadb")
+    known = with_mounts(
+        replace(SAVED, backup_database="mariadb"), replace(mount("files"), target="/var/lib/mysql")
+    )
     random = with_container(known, env=("MARIADB_RANDOM_ROOT_PASSWORD=yes",))
     specs = (known, random, with_container(random, image="mariadb:12"))
     assert ["no accounts" in "".join(project.up(each, ()).notes) for each in specs] == [False, True, False]

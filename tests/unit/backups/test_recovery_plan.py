@@ -212,6 +212,9 @@ def test_what_a_service_has_written_since_is_replaced_only_if_asked(cluster: Los
     cluster.write(lambda draft: check_change(draft, accepted=True, named=["files"]))
     assert [each.is_note for each in cluster.recovery().steps] == [True]
     assert "backup" not in cluster.problem("data-left:files")
+    if how == "removed":  # nothing is left to do
+        assert not cluster.problem("data-left:files")
+        assert not left_notes(cluster.tables, cluster.service(other), cluster.tasks(other))
     cluster.take(*cluster.recovery("files").steps)
     assert cluster.recovery().steps == ()
 
