@@ -23,7 +23,7 @@ from .standby_notes import standby_label_warnings, standby_warnings
 from .volume_notes import volume_warnings
 
 
-class ChangeKind(Enum):
+class SpecOrigin(Enum):
     """Where new specs come from."""
 
     UPDATE = auto()
@@ -47,13 +47,13 @@ class SpecChange(NamedTuple):
 
 
 def change_warnings(
-    view: View, kind: ChangeKind, changes: Sequence[SpecChange], removed: Sequence[ServiceSpec] = ()
+    view: View, origin: SpecOrigin, changes: Sequence[SpecChange], removed: Sequence[ServiceSpec] = ()
 ) -> list[str]:
     """Return the warnings for services that change, or are `removed`, together. `view` may be from either side."""
-    warnings = [text for each in changes for text in _of_service(view, kind, each)]
+    warnings = [text for each in changes for text in _of_service(view, origin, each)]
     before = [*(had for each in changes if (had := each.own_before)), *removed]
     after = [each.spec for each in changes]
-    warnings += route_warnings(view, before, after, is_rollback=kind is ChangeKind.ROLLBACK)
+    warnings += route_warnings(view, before, after, is_rollback=origin is SpecOrigin.ROLLBACK)
     return list(dict.fromkeys(warnings))
 
 
@@ -62,21 +62,21 @@ def rollback_warnings(
 ) -> list[str]:
     """Return the warnings for rolling back services together. Both lists have them in the same order."""
     changes = [SpecChange(spec, had) for spec, had in zip(restored, before, strict=True)]
-    return change_warnings(view, ChangeKind.ROLLBACK, changes)
+    return change_warnings(view, SpecOrigin.ROLLBACK, changes)
 
 
-def _of_service(view: View, kind: ChangeKind, change: SpecChange) -> Iterator[str]:
+def _of_service(view: View, origin: SpecOrigin, change: SpecChange) -> Iterator[str]:
     spec, before, own, is_rollback = (
         change.spec,
         change.before,
         change.own_before,
-        kind is ChangeKind.ROLLBACK,
+        origin is SpecOrigin.ROLLBACK,
     )
     if spec.depends_on != (() if before is None else before.depends_on):
         yield from dependency_warnings(view, spec)
     yield from variable_warnings(view, spec, before)
     yield from sidecar_warnings(view, spec, before)
-    if kind is not ChangeKind.DEPLOY:
+    if origin is not SpecOrigin.DEPLOY:
         yield from _of_spec_alone(change)
     yield from backup_warnings(view, spec, own, used_volumes(spec, change.image_volumes))
     yield from standby_warnings(view, spec, own)

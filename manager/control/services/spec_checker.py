@@ -27,7 +27,7 @@ from manager.store.store import Store
 
 from . import changes
 from .backup_notes import has_new_backups
-from .change_warnings import ChangeKind, SpecChange, change_warnings
+from .change_warnings import SpecChange, SpecOrigin, change_warnings
 from .last_image import last_image
 from .older_clients import with_unknown_fields
 
@@ -97,7 +97,7 @@ class SpecChecker:
         is_new = has_new_backups(spec, before if spec.one_off is None else None)
         declared = await self._declared_volumes(spec) if is_new else ()
         change = SpecChange(spec, before, declared, force)
-        return spec, warnings + change_warnings(self._store, ChangeKind.UPDATE, [change])
+        return spec, warnings + change_warnings(self._store, SpecOrigin.UPDATE, [change])
 
     async def image_problem(self, message: specs_pb2.ServiceSpec, service_id: str) -> str:
         """Say why the image of a spec cannot be had. Unlike `with_digest`, this also asks for one that is pinned."""

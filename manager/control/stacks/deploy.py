@@ -35,7 +35,7 @@ from manager.control.files.revoked_data import is_revoked, may_be_revoked
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
 from manager.control.services.access_notes import login_renewal_warnings
-from manager.control.services.change_warnings import ChangeKind, SpecChange, change_warnings
+from manager.control.services.change_warnings import SpecChange, SpecOrigin, change_warnings
 from manager.control.services.changes import (
     claim_endpoint,
     create_service,
@@ -200,7 +200,7 @@ class _StackWriter:
             for name in (each.name for each in self._stack.services)
         ]
         removed = [spec for name, spec in before.items() if name not in after]
-        self._warnings += change_warnings(self._draft, ChangeKind.DEPLOY, written, removed)
+        self._warnings += change_warnings(self._draft, SpecOrigin.DEPLOY, written, removed)
         self._warnings += clash_warnings(self._draft, self._stack.name, before.values(), after.values())
         for spec in self._stack.services:
             self._harmless += dependency_warnings(

@@ -14,7 +14,7 @@ from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
-from manager.control.services.change_warnings import ChangeKind, SpecChange, change_warnings
+from manager.control.services.change_warnings import SpecChange, SpecOrigin, change_warnings
 from manager.control.services.service_server import ServiceServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
@@ -116,7 +116,7 @@ async def test_an_update_names_the_volumes_of_the_image_and_a_rollback_the_end_o
 @pytest.mark.parametrize("label", ["covey.backup", "covey.backups", "covey.backup-database"])
 def test_a_label_on_containers_is_warned_of(project: Project, label: str) -> None:
     def warned(spec: ServiceSpec, before: ServiceSpec | None = None) -> str:
-        said = change_warnings(project.tables, ChangeKind.UPDATE, [SpecChange(spec, before)])
+        said = change_warnings(project.tables, SpecOrigin.UPDATE, [SpecChange(spec, before)])
         return "".join(each for each in said if label in each)
 
     spec = replace(
