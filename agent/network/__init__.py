@@ -64,7 +64,7 @@ How a task leaves
 First its table rows are draining: no rule on any node sends it new connections, and open ones go on, since conntrack
 remembers their backend. `close_ports` does the same for ports in host mode, which have no rows. `wait_drained` returns
 once nobody is connected. The FDB and neighbour entries stay until the row has left the table. From then on
-tasks reset their connections to its address.
+tasks reset their connections to its address. Those that are open are aborted, also once its row is abandoned.
 
 Rules inside: what is ours is recognised by its name (`names`), and nothing else is ever changed. All state follows from
 what managers say or lately said, and what the kernel holds: there is no file that could be out of date.

@@ -8,7 +8,11 @@ TCP is reset at once.
 A flow is stale if it was sent to one of our addresses, and no endpoint in the table has the address that should answer.
 This needs no record of who has left, and also finds what was sent to a virtual address before there was a rule for it.
 Endpoints that are only joining do not count: no flow was sent to them yet, but in a full subnet one may have the address
-of an endpoint that just left.
+of an endpoint that just left. Nor do *abandoned* ones: the row of a task on a node that is down stays until that node
+reports its end, although the task was replaced long ago.
+
+A TCP client that sends nothing would still wait, so its socket is aborted. That includes connections to a task's own
+address, whose entries translate nothing.
 """
 
 from collections.abc import Collection, Container, Sequence
@@ -31,6 +35,7 @@ class Flow:
     answered_by: str
     original: bytes = b""
     id: bytes = b""
+    is_tcp: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,13 +43,20 @@ class StaleFlowFilter:
     """Tells which flows of one namespace are stale.
 
     These are flows that were sent to `destinations`, or that the mesh sent into `subnets`, if none of `live_addresses`
-    answers.
+    answers. `dead_addresses` are those of endpoints that have left, or are abandoned.
     """
 
     netns: str
     destinations: Container[str]
     subnets: tuple[IPv4Network | IPv6Network, ...]
     live_addresses: Container[str]
+    dead_addresses: Container[str] = ()
+
+    def must_abort(self, flow: Flow) -> bool:
+        """Tell whether a task has opened this TCP connection, and its server is gone."""
+        if not flow.is_tcp or self.netns == NODE or flow.answered_by in self.live_addresses:
+            return False
+        return flow.destination in self.destinations or flow.answered_by in self.dead_addresses
 
     def is_stale(self, flow: Flow) -> bool:
         """Tell whether the flow's entry must be deleted."""
@@ -94,7 +106,10 @@ def stale_flow_filter(
     concerned = {each.network.id for each in overlay_attachments(sandbox)} & set(network_ids)
     virtual_ips = [found for each in concerned if (found := facts.own_table_index(each).virtual_ips)]
     live = [part for each in concerned for part in _live_addresses(facts, each)]
-    return StaleFlowFilter(netns, AnyOf(virtual_ips), (), AnyOf(live)) if virtual_ips else None
+    dead = [part for each in concerned for part in _dead_addresses(facts, each) if part]
+    if not (virtual_ips or dead):
+        return None
+    return StaleFlowFilter(netns, AnyOf(virtual_ips), (), AnyOf(live), AnyOf(dead))
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,3 +128,8 @@ def _live_addresses(facts: NetworkFacts, network_id: str) -> list[Container[str]
     here = (each.endpoint for _, each in facts.attachments(network_id))
     not_joining = (each for each in here if not is_joining(index.endpoints.get(each.id)))
     return [index.live_addresses, frozenset(ip for each in not_joining for ip in each.addresses)]
+
+
+def _dead_addresses(facts: NetworkFacts, network_id: str) -> list[Collection[str]]:
+    gone = facts.gone.get(network_id)
+    return [facts.own_table_index(network_id).abandoned_addresses, *(gone.elements.values() if gone else ())]

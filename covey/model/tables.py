@@ -39,6 +39,7 @@ class EndpointRow(Part, frozen=True):
     closed: bool = False
     node_down: bool = False
     keeps_connections: bool = False  # also if it goes back to JOINING, because it is unhealthy
+    abandoned: bool = False  # its node is down, and its task is to stop: connections to it are aborted
 
 
 class ServiceRow(Part, frozen=True):

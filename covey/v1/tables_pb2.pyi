@@ -10,7 +10,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class EndpointRow(_message.Message):
-    __slots__ = ("endpoint_id", "number", "addresses", "node_id", "vtep", "state", "task_id", "task_name", "hostname", "service_id", "keeps_client_address", "probed", "node_down", "closed", "keeps_connections")
+    __slots__ = ("endpoint_id", "number", "addresses", "node_id", "vtep", "state", "task_id", "task_name", "hostname", "service_id", "keeps_client_address", "probed", "node_down", "closed", "keeps_connections", "abandoned")
     ENDPOINT_ID_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     ADDRESSES_FIELD_NUMBER: _ClassVar[int]
@@ -26,6 +26,7 @@ class EndpointRow(_message.Message):
     NODE_DOWN_FIELD_NUMBER: _ClassVar[int]
     CLOSED_FIELD_NUMBER: _ClassVar[int]
     KEEPS_CONNECTIONS_FIELD_NUMBER: _ClassVar[int]
+    ABANDONED_FIELD_NUMBER: _ClassVar[int]
     endpoint_id: str
     number: int
     addresses: _containers.RepeatedScalarFieldContainer[str]
@@ -41,7 +42,8 @@ class EndpointRow(_message.Message):
     node_down: bool
     closed: bool
     keeps_connections: bool
-    def __init__(self, endpoint_id: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Iterable[str]] = ..., node_id: _Optional[str] = ..., vtep: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.EndpointState, str]] = ..., task_id: _Optional[str] = ..., task_name: _Optional[str] = ..., hostname: _Optional[str] = ..., service_id: _Optional[str] = ..., keeps_client_address: _Optional[bool] = ..., probed: _Optional[bool] = ..., node_down: _Optional[bool] = ..., closed: _Optional[bool] = ..., keeps_connections: _Optional[bool] = ...) -> None: ...
+    abandoned: bool
+    def __init__(self, endpoint_id: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Iterable[str]] = ..., node_id: _Optional[str] = ..., vtep: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.EndpointState, str]] = ..., task_id: _Optional[str] = ..., task_name: _Optional[str] = ..., hostname: _Optional[str] = ..., service_id: _Optional[str] = ..., keeps_client_address: _Optional[bool] = ..., probed: _Optional[bool] = ..., node_down: _Optional[bool] = ..., closed: _Optional[bool] = ..., keeps_connections: _Optional[bool] = ..., abandoned: _Optional[bool] = ...) -> None: ...
 
 class ServiceRow(_message.Message):
     __slots__ = ("service_id", "name", "aliases", "mode", "virtual_ips", "ports", "affinity", "routes", "route_settings", "allow_from", "route_login", "stack")

@@ -85,7 +85,8 @@ class DirtySet:
         before, after = change.before, change.after
         is_promoted = isinstance(before, Task) and isinstance(after, Task) and before.canary != after.canary
         is_namesake = awaits_health(before) != awaits_health(after) and _has_hostname(view, change)
-        if is_promoted or is_namesake or _begins_to_keep_connections(view, before, after):
+        is_abandoned = _is_told_to_stop_on_down_node(view, before, after)
+        if is_promoted or is_namesake or is_abandoned or _begins_to_keep_connections(view, before, after):
             self._add_rows(view.find(Endpoint, BY_TASK, change.id))
 
     def _add_endpoint(self, change: Change) -> None:
@@ -141,6 +142,14 @@ def _is_own_report(change: Change) -> bool:
     if before.status.state < TaskState.ASSIGNED or after.status.state is TaskState.ORPHANED:
         return False
     return replace(before, status=after.status, timeline=after.timeline, meta=after.meta) == after
+
+
+def _is_told_to_stop_on_down_node(view: View, before: object, after: object) -> bool:
+    if not (isinstance(before, Task) and isinstance(after, Task)):
+        return False
+    is_told = before.desired_state.wants_up and not after.desired_state.wants_up
+    node = view.get(Node, after.node_id) if is_told else None
+    return node is not None and is_down(node)
 
 
 def _begins_to_keep_connections(view: View, before: object, after: object) -> bool:

@@ -147,6 +147,7 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
     if node is None or not node.description.data_address:
         return None
     name = hostname = preview = ""
+    abandoned = False
     keeps_connections, keeps_client_address = False, node.description.networking.keeps_client_address
     if endpoint.task_id:
         task = view.get(Task, endpoint.task_id)
@@ -154,6 +155,7 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
         if task is None or revision is None:
             return None
         name = task_dns_name(revision.spec, task)
+        abandoned = is_down(node) and not task.desired_state.wants_up
         preview = preview_name(revision.spec, task)
         # Not by `kept_unhealthy`: after a recovery, the endpoint becomes active one commit later.
         keeps_connections = (
@@ -177,6 +179,7 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
         probed=is_probed(node),
         node_down=is_down(node),
         keeps_connections=keeps_connections,
+        abandoned=abandoned,
         closed=not endpoint.task_id and any(each.spec.closed_ingress for each in view.all(Cluster)),
     )
 

@@ -69,8 +69,9 @@ class TableIndex:
     backends: Mapping[Family, ServiceBackends] = field(
         default_factory=lambda: {each: ServiceBackends() for each in FAMILIES}
     )
-    # addresses that may have connections: not those of endpoints that are only joining
+    # addresses that may have connections: not those of endpoints that are only joining, or abandoned
     live_addresses: DeltaDict[str, str] = field(default_factory=DeltaDict[str, str])
+    abandoned_addresses: DeltaDict[str, str] = field(default_factory=DeltaDict[str, str])
     # the service behind each address of a task, in whatever state
     service_at: DeltaDict[str, str] = field(default_factory=DeltaDict[str, str])
     # what the next index is made from
@@ -126,6 +127,7 @@ def index_table(
             for family in FAMILIES
         },
         live_addresses=edits.live_addresses.applied_to(before.live_addresses),
+        abandoned_addresses=edits.abandoned_addresses.applied_to(before.abandoned_addresses),
         service_at=edits.service_at.applied_to(before.service_at),
         endpoints=endpoints,
         service_endpoints=service_endpoints,
@@ -169,6 +171,7 @@ class _EndpointEdits:
         self.vxlan_fdb = _Edit[tuple[str, str]]()
         self.neighbours = _Edit[tuple[str, str]]()
         self.live_addresses = _Edit[str]()
+        self.abandoned_addresses = _Edit[str]()
         self.node_macs = _Edit[str]()
         self.service_at = _Edit[str]()
         self.needs_snat = {family: _Edit[str]() for family in FAMILIES}
@@ -178,6 +181,7 @@ class _EndpointEdits:
             self.vxlan_fdb,
             self.neighbours,
             self.live_addresses,
+            self.abandoned_addresses,
             self.node_macs,
             self.service_at,
             *self.needs_snat.values(),
@@ -201,7 +205,11 @@ class _EndpointEdits:
             yield self.service_at, address, row.service_id
         if not is_joining(row):
             for address in row.addresses:
-                yield self.live_addresses, address, row.endpoint_id
+                yield (
+                    self.abandoned_addresses if row.abandoned else self.live_addresses,
+                    address,
+                    row.endpoint_id,
+                )
         addresses = _usable_addresses(row, self._host)
         if self._is_reachable_by_vxlan(row):
             own_mac = mac(row.number)

@@ -5,7 +5,8 @@
 - `apply_plan`: carries out a plan, with messages from `rtnetlink` and `nftables`.
 - `observe`: reads a whole node, with `dump` (rtnetlink) and `nftables/readback`. `audit` compares that with what should
   be.
-- `conntrack`, `conntrack_cleaner`: delete stale entries. `inbound_connections`: who is still connected to a task.
+- `conntrack`, `conntrack_cleaner`: delete stale entries. `abort_connections`: ends their sockets.
+- `inbound_connections`: who is still connected to a task.
 - `port_reservations`: reserves the host's ports that are forwarded to tasks.
 - `host_monitor`, `survey`, `neighbour_limits`: look for problems on the host. `nftables/host_chains` and
   `iptables_legacy` read its own firewalls. `underlay` finds packets spoilt by a network card, and paths with a small MTU.

@@ -30,7 +30,8 @@ _TUPLE_ORIGINAL, _TUPLE_REPLY = 1, 2
 _PROTOCOL_STATE, _ID = 4, 12
 _PROTOCOL_TCP, _TCP_STATE = 1, 1
 _TIME_WAIT, _CLOSE = 7, 8
-_TUPLE_IP = 1
+_TUPLE_IP, _TUPLE_PROTOCOL = 1, 2
+_SOURCE_PORT, _DESTINATION_PORT = 2, 3
 _STATUS, _STATUS_MASK = 3, 26
 _DESTINATION_NAT = (1 << 5).to_bytes(4, "big")
 _SOURCE: dict[int, int] = {socket.AF_INET: 1, socket.AF_INET6: 3}
@@ -58,7 +59,7 @@ def open_flows(listed: Iterable[bytes]) -> list[Flow]:
     found = []
     for body in listed:
         family, entry = body[0], attributes(body[len(_BODY) :])
-        if family not in _SOURCE or _tcp_state(entry) in (_TIME_WAIT, _CLOSE):
+        if family not in _SOURCE or (state := _tcp_state(entry)) in (_TIME_WAIT, _CLOSE):
             continue
         sent = attributes(attributes(entry[_TUPLE_ORIGINAL])[_TUPLE_IP])
         answer = attributes(attributes(entry[_TUPLE_REPLY])[_TUPLE_IP])
@@ -68,9 +69,18 @@ def open_flows(listed: Iterable[bytes]) -> list[Flow]:
                 socket.inet_ntop(family, answer[_SOURCE[family]]),
                 entry[_TUPLE_ORIGINAL],
                 entry.get(_ID, b""),
+                is_tcp=state is not None,
             )
         )
     return found
+
+
+@decoding()
+def original_ends(flow: Flow, family: int) -> tuple[bytes, bytes, bytes, bytes]:
+    """The source and destination ports of a TCP flow as its client sees them, and then the addresses."""
+    original = attributes(flow.original)
+    ports, sent = attributes(original[_TUPLE_PROTOCOL]), attributes(original[_TUPLE_IP])
+    return ports[_SOURCE_PORT], ports[_DESTINATION_PORT], sent[_SOURCE[family]], sent[_DESTINATION[family]]
 
 
 def _tcp_state(entry: dict[int, bytes]) -> int | None:

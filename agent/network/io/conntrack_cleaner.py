@@ -1,4 +1,4 @@
-"""Deletes stale conntrack entries in the background: a walk of the table takes too long to wait for."""
+"""Deletes stale conntrack entries and aborts their connections, in the background: a walk of the table is slow."""
 
 import asyncio
 import logging
@@ -14,6 +14,7 @@ from ..desired import NetworkFacts
 from ..stale_flows import Flow, StaleFlowFilter
 from ..state import NODE
 from . import conntrack
+from .abort_connections import abort
 from .netns_channels import NetnsChannels
 
 R = TypeVar("R")
@@ -86,8 +87,10 @@ class ConntrackCleaner:
     async def _clean_one(self, netns: str, network_ids: Collection[str]) -> None:
         where, gone = netns or "the node", 0
         try:
-            async for _, stale in self._walk(netns, network_ids):
-                if stale:
+            async for _, flow_filter, flows in self._walk(netns, network_ids):
+                if cut_off := list(filter(flow_filter.must_abort, flows)):
+                    await self._run(partial(self._abort, flow_filter, cut_off))
+                if stale := list(filter(flow_filter.is_stale, flows)):
                     await self._run(partial(self._forget, netns, stale))
                     gone += len(stale)
         except OSError as error:
@@ -98,23 +101,25 @@ class ConntrackCleaner:
     async def _audit_one(self, netns: str, network_ids: Collection[str]) -> AuditResult:
         where, compared, findings = netns or "the node", 0, list[Finding]()
         try:
-            async for count, stale in self._walk(netns, network_ids):
+            async for count, flow_filter, flows in self._walk(netns, network_ids):
                 compared += count
-                for flow in stale:
+                for flow in filter(flow_filter.is_stale, flows):
                     words = f"a connection to {flow.destination} leads to {flow.answered_by}, which is gone"
                     findings.append(Finding("conntrack", where, words))
         except OSError as error:
             return AuditResult(remarks=(f"cannot read the tracked connections of {where}: {error}",))
         return AuditResult(compared, tuple(findings))
 
-    async def _walk(self, netns: str, network_ids: Collection[str]) -> AsyncIterator[tuple[int, list[Flow]]]:
-        """For each turn: how many entries it has checked, and the stale ones."""
+    async def _walk(
+        self, netns: str, network_ids: Collection[str]
+    ) -> AsyncIterator[tuple[int, StaleFlowFilter, list[Flow]]]:
+        """For each turn: how many entries it has checked, by which filter, and those that are stale or to be aborted."""
         if (listed := await self._run(partial(self._list, netns, network_ids))) is None:
             return
         flow_filter, entries = listed
         for start in range(0, len(entries), ENTRIES_PER_TURN):
             some = entries[start : start + ENTRIES_PER_TURN]
-            yield len(some), await self._run(partial(_stale_among, some, flow_filter))
+            yield len(some), flow_filter, await self._run(partial(_stale_among, some, flow_filter))
 
     def _namespaces(self, network_ids: Collection[str]) -> list[str]:
         facts = self._facts()
@@ -133,10 +138,19 @@ class ConntrackCleaner:
             self._channels.forget(netns)  # a socket with an unfinished listing refuses the next one
             raise
 
+    def _abort(self, flow_filter: StaleFlowFilter, flows: list[Flow]) -> None:
+        try:
+            if self._exists(flow_filter.netns):
+                abort(self._channels.path(flow_filter.netns), flows, flow_filter.destinations)
+        except OSError as error:  # without their entries, they are at least reset when they next send
+            _log.warning(
+                "cannot abort the connections of %s to tasks that are gone: %s", flow_filter.netns, error
+            )
+
     def _forget(self, netns: str, flows: list[Flow]) -> None:
         if self._exists(netns):
             conntrack.forget(self._channels.netfilter(netns), flows)
 
 
 def _stale_among(entries: list[bytes], flow_filter: StaleFlowFilter) -> list[Flow]:
-    return [flow for flow in conntrack.open_flows(entries) if flow_filter.is_stale(flow)]
+    return [e for e in conntrack.open_flows(entries) if flow_filter.is_stale(e) or flow_filter.must_abort(e)]

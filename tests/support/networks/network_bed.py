@@ -148,6 +148,7 @@ class Bed:
         self.directory = directory
         self.net, self.ingress = (_network(each, ipv4=ipv4, ipv6=ipv6) for each in (NET, INGRESS))
         self.states: dict[str, EndpointState] = {}
+        self.abandoned = set[str]()
         self.version = 0
         self.ports: tuple[PortConfig, ...] = PORTS
         self.affinity = Affinity.NONE
@@ -284,6 +285,7 @@ class Bed:
             service_id="web" if state is not None else "",
             keeps_client_address=host.keeps,
             closed=self.closed and not endpoint.task_id,
+            abandoned=endpoint.task_id in self.abandoned,
         )
 
     def known_of(self, host: Host) -> dict[str, object]:
