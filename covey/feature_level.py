@@ -162,6 +162,7 @@ CHECKED_LOADS = Feature(7, "loads that wait for a first start, and check passwor
 NODE_RECOVERY = Feature(7, "covey node recover", instead="restore each service: covey backup restore SERVICE")
 STANDBYS = _feature(ServiceSpec, "standby_ns", "standby", FeatureScope.ALL_NODES)
 KNOWN_COPIES = Feature(KINDS_SINCE[SpareCopy], "the list of a volume's copies")
+REWINDS = _feature(Service, "rewind", "restarts of dependents")
 STORED_SWITCHES = Feature(KINDS_SINCE[SwitchRecord], "switches that the leader carries out")
 TRASH_PINS = Feature(KNOWN_COPIES.level, "pins in the trash", FeatureScope.NODE)
 STANDBY_MOVES = _feature(Standby, "leaves_at_ns", "moving standbys to other nodes")

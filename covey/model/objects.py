@@ -414,6 +414,8 @@ class UpdateStatus(Part, frozen=True):
     started_at_ns: int = 0
     completed_at_ns: int = 0
     message: str = ""
+    is_restart: Annotated[bool, Option(since=8)] = False
+    """It only restarts the tasks, after a `DataRewind`. If it fails, the revision is not to blame."""
 
 
 class ChangedDependency(Part, frozen=True):
@@ -569,6 +571,26 @@ class LostData(Part, frozen=True):
     is_accepted: bool = False
 
 
+class Dependent(Part, frozen=True):
+    """A service that depends on one whose data goes back in time. It is restarted, unless there is an `obstacle`."""
+
+    service: str = ""
+    service_id: str = ""
+    obstacle: str = ""
+
+
+class DataRewind(Part, frozen=True):
+    """The data of these `slots` has gone back in time. Once they serve, the dependents of their service are restarted.
+
+    That empties `slots`, raises `count`, and stores the `dependents`. With `spares_dependents`, they are only listed.
+    """
+
+    slots: tuple[int, ...] = ()
+    spares_dependents: bool = False
+    count: int = 0
+    dependents: tuple[Dependent, ...] = ()
+
+
 class Service(Part, frozen=True):
     """A service. What was last asked for is in its current revision; during a `trial`, the stable one serves.
 
@@ -623,6 +645,9 @@ class Service(Part, frozen=True):
     lost_data: Annotated[tuple[LostData, ...], Option(since=7)] = ()
     known_warnings: Annotated[tuple[str, ...], Option(since=8)] = ()
     """Digests of the harmless warnings of its stack's last deploy. One service of a stack has them."""
+    rewind: Annotated[DataRewind | None, Option(since=8)] = None
+    restart_round: Annotated[int, Option(since=8)] = 0
+    """Rises to replace all its tasks without a new revision."""
 
 
 class Scaling(Part, frozen=True):
@@ -808,6 +833,8 @@ class Task(Part, frozen=True):
     """Only in assignments: it is `unloaded`, and gets no health checks at all."""
     strict_confinement: Annotated[bool, Option(since=7)] = False
     """The cluster's setting when the task was created."""
+    restart_round: Annotated[int, Option(since=8, managers_only=True)] = 0
+    """That of its service when the task was created."""
 
 
 class Subnet(Part, frozen=True):

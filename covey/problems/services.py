@@ -222,7 +222,11 @@ class ServiceCheck:
         )
         if not self._service.hold and self._runs_once():  # a rollback would run an old migration again
             return replace(found, severity=ProblemSeverity.WARNING)
-        back = "" if status.state.rollback else f", `covey service rollback {name}` rolls it back"
+        back = (
+            ""
+            if status.state.rollback or status.is_restart
+            else f", `covey service rollback {name}` rolls it back"
+        )
         return replace(
             found, remedy=f"`covey service update {name}` continues it{back}", detail=status.message
         )

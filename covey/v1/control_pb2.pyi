@@ -634,6 +634,48 @@ class UseVolumeResponse(_message.Message):
     left: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeLocation]
     def __init__(self, service_ids: _Optional[_Iterable[str]] = ..., left: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ...) -> None: ...
 
+class ListRewindsRequest(_message.Message):
+    __slots__ = ("services", "volumes")
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    services: _containers.RepeatedScalarFieldContainer[str]
+    volumes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, services: _Optional[_Iterable[str]] = ..., volumes: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ListRewindsResponse(_message.Message):
+    __slots__ = ("rewinds",)
+    REWINDS_FIELD_NUMBER: _ClassVar[int]
+    rewinds: _containers.RepeatedCompositeFieldContainer[RewindStatus]
+    def __init__(self, rewinds: _Optional[_Iterable[_Union[RewindStatus, _Mapping]]] = ...) -> None: ...
+
+class RewindStatus(_message.Message):
+    __slots__ = ("service", "rewind", "planned", "neighbours", "is_starting", "serves")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    REWIND_FIELD_NUMBER: _ClassVar[int]
+    PLANNED_FIELD_NUMBER: _ClassVar[int]
+    NEIGHBOURS_FIELD_NUMBER: _ClassVar[int]
+    IS_STARTING_FIELD_NUMBER: _ClassVar[int]
+    SERVES_FIELD_NUMBER: _ClassVar[int]
+    service: str
+    rewind: _objects_pb2.DataRewind
+    planned: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Dependent]
+    neighbours: _containers.RepeatedScalarFieldContainer[str]
+    is_starting: bool
+    serves: bool
+    def __init__(self, service: _Optional[str] = ..., rewind: _Optional[_Union[_objects_pb2.DataRewind, _Mapping]] = ..., planned: _Optional[_Iterable[_Union[_objects_pb2.Dependent, _Mapping]]] = ..., neighbours: _Optional[_Iterable[str]] = ..., is_starting: _Optional[bool] = ..., serves: _Optional[bool] = ...) -> None: ...
+
+class SpareDependentsRequest(_message.Message):
+    __slots__ = ("names", "spares")
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    SPARES_FIELD_NUMBER: _ClassVar[int]
+    names: _containers.RepeatedScalarFieldContainer[str]
+    spares: bool
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., spares: _Optional[bool] = ...) -> None: ...
+
+class SpareDependentsResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class GetNodeRequest(_message.Message):
     __slots__ = ("node",)
     NODE_FIELD_NUMBER: _ClassVar[int]

@@ -48,6 +48,7 @@ _UNRECORDED = frozenset(
         RouteCertificatesService.get_acme,
         # Signs of life of a command that has its line.
         BackupsService.list_switches,
+        ControlService.list_rewinds,
         ControlService.renew_volume_move,
         ControlService.lease_one_off,
         # Between the processes of one node.

@@ -54,6 +54,8 @@ class ControlService:
     renew_volume_move = Unary(pb.RenewVolumeMoveRequest, pb.RenewVolumeMoveResponse, OPERATORS)
     end_volume_move = Unary(pb.EndVolumeMoveRequest, pb.EndVolumeMoveResponse, OPERATORS)
     use_volume = Unary(pb.UseVolumeRequest, pb.UseVolumeResponse, OPERATORS)
+    list_rewinds = ServerStream(pb.ListRewindsRequest, pb.ListRewindsResponse, OPERATORS)
+    spare_dependents = Unary(pb.SpareDependentsRequest, pb.SpareDependentsResponse, OPERATORS)
     get_node = Unary(pb.GetNodeRequest, pb.GetNodeResponse, READERS, ServedBy.UP_TO_DATE)
     update_node = Unary(pb.UpdateNodeRequest, pb.UpdateNodeResponse, OPERATORS)
     plan_node_update = Unary(pb.PlanNodeUpdateRequest, pb.PlanNodeUpdateResponse, OPERATORS)

@@ -47,6 +47,7 @@ from manager.volumes.claims import claim_before_start, claim_restored
 from manager.volumes.copies import confirmed, filled_from_backup, get_or_new, without_awaited_dump
 from manager.volumes.inventory import mounted_volumes
 from manager.volumes.lost_data import note_recovered
+from manager.volumes.rewinds import note_rewind
 from manager.volumes.spares import note_chosen_backups, note_replaced, note_restored_backup
 
 from .restore_target import RestoreTarget, choose_node, other_target, own_target, target_at
@@ -564,6 +565,7 @@ def note_loaded(draft: Draft, plan: RestorePlan) -> None:
     set_awaits_dump(draft, plan, False)
     for volume in plan.volumes:
         note_written(draft, plan, volume, is_whole=True)
+    note_rewind(draft, plan.service_id, slot_number(plan.place))
 
 
 def failed_loads(view: View, plan: RestorePlan) -> set[str]:

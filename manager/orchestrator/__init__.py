@@ -21,7 +21,7 @@ The words that its files use:
 | word | meaning | file |
 |---|---|---|
 | live | of a task: it runs, or is meant to | `slots` |
-| stale | of a task: it has another *restart generation* than the service, so a rollout replaces it | `service_context` |
+| stale | of a task: it has another *restart generation* or round, so a rollout replaces it | `service_context` |
 | current, stable revision | what was last asked for; how the service works | `covey.derived.stable_revision` |
 | trial | canaries of the current revision run beside the stable tasks, until a promotion or a rollback | `trials` |
 | abandoned revision | one that was replaced while it was held or failing; rollbacks skip it | `abandoned` |
@@ -68,6 +68,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 
 A rollout, step by step: a new task is made beside the old one in as many slots as the parallelism allows; the old one is
 stopped once the new one is ready; then the next slots follow. `rollout` has the details.
+| 10 | when its dependents are restarted, after its data has gone back in time | `dependents` |
 
 What they all share: `slots` (the tasks of a slot), `service_context` (one service during a pass), `plan_context` (the
 pass: draft, time, how much may still be written), `trackers` (timers and failures, which are not in the store).

@@ -23,7 +23,7 @@ def mark_abandoned(draft: Draft, service: Service, following: Revision, *, faile
 
     `failed` is for a failure that the service's status does not show yet. `trials` marks the candidates of a trial.
     """
-    if service.trial is not None:
+    if service.trial is not None or (service.update_status.is_restart and not failed):
         return
     history = {each.id: each for each in draft.find(Revision, BY_SERVICE, service.id)}
     current = history[service.revision_id]

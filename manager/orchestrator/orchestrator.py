@@ -40,6 +40,7 @@ from . import (
     canaries,
     data_wait,
     deletion,
+    dependents,
     drain,
     eviction,
     holds,
@@ -469,7 +470,8 @@ class Orchestrator:
         ctx.tracker.prune(lambda task_id: plan.draft.get(Task, task_id) is None, ctx.slots)
         (self._global.add if ctx.is_global else self._global.discard)(id)
         watched = (
-            draining
+            dependents.restart_dependents(ctx)
+            or draining
             or silent
             or ctx.awaits_placement
             or ctx.service.update_status.state.in_progress

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from covey.derived.slot_key import SlotKey
 from covey.ids import new_id
 from covey.model.missing_data import awaited_data
-from covey.model.objects import Meta, MissingData, Node, Revision, Task, TaskStatus
+from covey.model.objects import Meta, MissingData, Node, Revision, Service, Task, TaskStatus
 from covey.model.reasons import with_error
 from covey.model.states import Availability, NodeState, SilenceState, TaskState
 from covey.model.timeline import Stage
@@ -140,6 +140,7 @@ class PlanContext:
 
         `after_ns` is when the last task of its slot was created. Their order holds even if a leader's clock was ahead.
         """
+        service = self.draft.get(Service, revision.service_id)
         task = Task(
             id=new_id(self.rng),
             meta=Meta(created_at_ns=after_ns + 1) if after_ns > self.now_ns else _NEW,
@@ -155,6 +156,7 @@ class PlanContext:
             run=run,
             restarts=restarts,
             strict_confinement=confines_strictly(self.draft),
+            restart_round=service.restart_round if service else 0,
         )
         self.draft.put(task)
         self.objects_left -= _objects_of(revision)

@@ -82,6 +82,8 @@ def adopt(service: Service, current: Revision | None, revision: Revision) -> Ser
         service = replace(service, update_status=UpdateStatus())
     elif not service.hold:
         service = resume(service)
+    if service.update_status.is_restart and current is not None and other_tasks(current, revision):
+        service = replace(service, update_status=replace(service.update_status, is_restart=False))
     by_hand = current is not None and not revision.restores and only_runs_again(current.spec, revision.spec)
     return replace(
         service,

@@ -98,9 +98,9 @@ def note_replacement(ctx: ServiceContext, slot: Slot, last: Task, task: Task) ->
 
 def _all_current(ctx: ServiceContext) -> bool:
     """Tell whether every slot has one task, of the current generation. That is so most of the time, so it is quick."""
-    stale_revisions = ctx.stale_revisions
+    stale_revisions, restart_round = ctx.stale_revisions, ctx.service.restart_round
     for slot in ctx.slots.values():
-        if len(slot.live) != 1:
+        if len(slot.live) != 1 or slot.live[0].restart_round != restart_round:
             return False
         stale = stale_revisions.get(slot.live[0].revision_id)
         if stale is None:
@@ -115,7 +115,7 @@ def _sort_live_tasks(ctx: ServiceContext) -> dict[SlotKey, LiveTasks]:
     tasks, stale_revisions = dict[SlotKey, LiveTasks](), ctx.stale_revisions
     for key, slot in ctx.slots.items():
         live = slot.live
-        if len(live) == 1:
+        if len(live) == 1 and live[0].restart_round == ctx.service.restart_round:
             stale = stale_revisions.get(live[0].revision_id)
             if stale is None:
                 stale = ctx.is_stale(live[0])
@@ -162,9 +162,11 @@ def _tracker_of(
         rollout is not None
         and in_progress
         and (rollout.generation, rollout.rollback) == (generation, rollback)
+        and rollout.restart_round == ctx.service.restart_round
     ):
         return rollout
     rollout = ctx.tracker.rollout = RolloutTracker(generation, rollback, last_progress_ms=now_ms)
+    rollout.restart_round = ctx.service.restart_round
     begun_by_another_leader = in_progress and not ctx.tracker.seen_before
     for key, (new, old) in tasks.items():
         if begun_by_another_leader or (in_progress and not rollback):

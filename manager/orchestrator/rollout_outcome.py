@@ -65,7 +65,8 @@ def fail(ctx: ServiceContext, task_id: str, why: str) -> bool:
     if config.failure_action is FailureAction.CONTINUE:
         return False
     task = f"task {task_id}{_in_brackets(why)}"
-    may_roll_back = config.failure_action is FailureAction.ROLLBACK and not is_rollback(ctx)
+    is_update = not (is_rollback(ctx) or ctx.service.update_status.is_restart)
+    may_roll_back = config.failure_action is FailureAction.ROLLBACK and is_update
     try:
         rolls_back = may_roll_back and _roll_back(ctx, task)
     except (FailedPrecondition, AlreadyExists, ResourceExhausted) as error:
@@ -96,9 +97,9 @@ def _pause(ctx: ServiceContext, task: str, obstacle: str = "") -> None:
     )
     if obstacle:
         message += f"; no rollback: {obstacle}"
-    elif not rollback:
+    elif not (rollback or ctx.service.update_status.is_restart):
         message += f", `covey service rollback {name}` rolls it back"
-    _set_status(ctx, UpdateStatus(state, ctx.service.update_status.started_at_ns, 0, message))
+    _set_status(ctx, replace(ctx.service.update_status, state=state, completed_at_ns=0, message=message))
     ctx.plan.wake_at(ctx.plan.now_ms)  # the next pass leaves one task in each slot
 
 

@@ -96,12 +96,14 @@ class ServiceContext:
     def is_stale(self, task: Task) -> bool:
         """Tell whether a task must be replaced by one of the current revision.
 
-        It must if it belongs to another restart generation. Where the current revision has stricter placement rules,
-        it must also if its node does not satisfy the constraints, or has more tasks of the service than is allowed.
-        Of a scheduled job, the tasks of earlier runs are stale.
+        It must if it belongs to another restart generation or round. Where the current revision has stricter placement
+        rules, it must also if its node does not satisfy the constraints, or has more tasks of the service than is
+        allowed. Of a scheduled job, the tasks of earlier runs are stale.
         """
         if self.service.schedule is not None:
             return task.run != self.run
+        if task.restart_round != self.service.restart_round:
+            return True
         stale = self.stale_revisions.get(task.revision_id)
         if stale is not None:
             return stale

@@ -65,6 +65,7 @@ class RolloutTracker:
     rollback: bool
     last_progress_ms: int
     """When a slot was last finished. One monitor period later the rollout may be complete."""
+    restart_round: int = 0
     slots_total: int = 1
     """How many slots it updates: the denominator of the failure ratio."""
     updating: dict[SlotKey, SlotUpdate] = field(default_factory=dict[SlotKey, SlotUpdate])

@@ -57,6 +57,7 @@ BY_NODE = Index("node")  # "" finds the tasks that have no node yet
 BY_NETWORK = Index("network")
 BY_TASK = Index("task")
 BY_OWNER = Index("owner", folded=True)  # the name of the service whose sidecar a service is
+BY_DEPENDENCY = Index("dependency", folded=True)  # the names in `depends_on`
 BY_FILE = Index("file")
 BY_LOGIN = Index("login")  # the name of its secret, in lower case; True finds all revisions that have one
 BY_VOLUME = Index("volume")  # unlike other names, those of volumes differ by case
@@ -106,6 +107,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
             ((name := revision.spec.endpoint.route_login) and (True, name.casefold())) or ()
         ),
         BY_VOLUME: lambda revision: {mount.source for mount in revision.spec.task.container.mounts},
+        BY_DEPENDENCY: lambda revision: [each.service for each in revision.spec.depends_on],
         BY_IMAGE: lambda revision: cluster_image_of(revision.spec),
         BY_OWNER: lambda revision: (
             (name,) if (name := revision.spec.task.network_of) and not revision.spec.one_off else ()

@@ -29,6 +29,7 @@ from manager.store.view import BY_NAME, BY_NODE, BY_RESTORED, BY_SERVICE, BY_SLO
 from . import copies
 from .cluster_restore import note_heard, settle
 from .lost_data import note_loss
+from .rewinds import note_rewind, note_rewound_claims
 from .service_volumes import ServiceVolumes, SlotData
 from .spares import current_copies, forget_spares, keep_survivors
 from .standbys import drop_standbys_on
@@ -76,6 +77,8 @@ def assign(
         draft.touch(copies.with_restored_on(used, ""))
     if not volumes.borrows:
         missing = _end_doubts(draft, volumes, task, node, data) or missing
+    if missing is not None and not (missing.is_new_member or task.canary):
+        note_rewind(draft, volumes.service.id, task.slot)
     volumes.forget()
     return missing
 
@@ -271,6 +274,7 @@ def claim_restored(draft: Draft, awaited: AwaitedBackup, target: VolumeLocation)
     stay = [each for each in target.claims if (each.service, each.slot) not in slots]
     claims = (*stay, *(accepted_on(draft, each, node) for each in coming))
     draft.put(copies.claimed_after_wait(target, awaited.service, claims))
+    note_rewound_claims(draft, target, coming)
     for name, slot in sorted(slots):
         for service in draft.find(Service, BY_NAME, name):
             for task in draft.find(Task, BY_SERVICE, service.id):

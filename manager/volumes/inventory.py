@@ -36,6 +36,7 @@ from .awaited_backups import note_returned
 from .cluster_restore import compare_report, mark_gone, note_heard
 from .lost_data import note_chosen, note_node_returned
 from .rejoined_hosts import earlier_records, was_old_copy
+from .rewinds import note_rewound_copy
 from .standbys import has_standby
 
 
@@ -111,6 +112,8 @@ def _write_changes(
             continue  # the report may have left it out, and these marks must not be lost
         if is_gone(location) or ((location.used or location.unfinished_restore) and not location.reported):
             continue  # it stays until the doubt is settled, or the report may be older than the volume
+        if location.used and not (location.move or truncated):
+            note_rewound_copy(draft, location)
         if not truncated and _note_end(draft, location, trash):
             spares.note_gone_back(draft, copies.missed(location))
             yield 1
@@ -177,6 +180,8 @@ def _write_volume(
     ):
         location = copies.superseded(location)
     draft.put(location)
+    if ((is_replaced and known.used) or known.lost) and not (volume.lost or known.move):
+        note_rewound_copy(draft, location)
     if copies.was_restored(known, volume) and not location.unfinished_restore:
         note_chosen(draft, location)
     if not location.claims and all(

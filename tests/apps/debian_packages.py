@@ -60,6 +60,11 @@ def layer(packages: str, script: str = "", without_dependencies: str = "") -> tu
                     f"cannot unpack {packages}; if one is not found, run apt-get update\n{done.stdout}{done.stderr}"
                 )
                 Path(work, "layer.tar").rename(kept)
+    return entries_of(kept)
+
+
+def entries_of(kept: Path) -> tuple[LayerEntry, ...]:
+    """The files of a tar archive, as a layer."""
     with tarfile.open(kept) as archive:
         return tuple(_entry(archive, each) for each in archive if each.name != ".")
 

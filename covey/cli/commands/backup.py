@@ -10,6 +10,7 @@ from click import echo
 
 from covey.backups.io.catalog import Catalog
 from covey.cli.app import print_error, print_notes, print_warnings, run
+from covey.cli.dependent_restarts import DependentRestarts, no_restart_option
 from covey.cli.destination_file import DESTINATION_FILE, DestinationFile
 from covey.cli.docker_compat import DockerCompatGroup
 from covey.cli.options import example
@@ -267,26 +268,39 @@ def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
 @click.option(
     "--no-keep", is_flag=True, help="Delete the replaced files instead of moving them to the trash."
 )
+@no_restart_option
 @click.pass_obj
 def restore(
-    host: Host, names: tuple[str, ...], node: str, command: str, into: str | None, force: bool, no_keep: bool
+    host: Host,
+    names: tuple[str, ...],
+    node: str,
+    command: str,
+    into: str | None,
+    force: bool,
+    no_keep: bool,
+    no_restart: bool,
 ) -> None:
     """Restore the volumes of one task, and load its dump. Without :BACKUP, the newest backup is taken.
 
     A task that waits for its node goes to the restored volumes. A database server accepts no connections until
     all of its dump is loaded. If a name matches several series, they are listed, and nothing is done.
-    Files that are replaced are set aside: `covey volume revert` brings them back.
+    Files that are replaced are set aside: `covey volume revert` brings them back. Once the service serves, those that
+    depend on it are restarted.
 
     cluster.images brings back the images of the cluster that no node holds any more.
     """
     if into is not None and not into.strip():  # as from a variable that is not set
         raise click.UsageError("--into is empty; name a service, or leave it out to restore the original")
-    _follow(
-        host,
-        lambda client: client.restore(
-            names, node=node, force=force, command=command.strip(), into=into or "", keep=not no_keep
-        ),
-    )
+    restarts = DependentRestarts(host, spared=no_restart)
+    # The name of a series begins with that of its service.
+    restarts.begin_now([each.partition(":")[0].partition(".")[0] for each in ([into] if into else names)])
+    with restarts.reporting():
+        _follow(
+            host,
+            lambda client: client.restore(
+                names, node=node, force=force, command=command.strip(), into=into or "", keep=not no_keep
+            ),
+        )
 
 
 @backup.command("rm", epilog=example("covey backup rm shop_files.1.shop_uploads.3fa81c09d2:5e0c77ab"))

@@ -8,6 +8,7 @@ from click import echo
 
 from covey.cli.app import SomeFailedError, print_error, print_warnings, run
 from covey.cli.chosen_nodes import connect_for_nodes
+from covey.cli.dependent_restarts import DependentRestarts, no_restart_option
 from covey.cli.nodes import of_nodes
 from covey.cli.options import Filters, example, filters, matches_filters, no_trunc, output_format
 from covey.cli.show.jsonable import json_array
@@ -93,8 +94,11 @@ def ls(
     help="Restore into this volume. Required for anonymous volumes and containers.",
 )
 @of_nodes
+@no_restart_option
 @click.pass_obj
-def restore(host: Host, entries: Sequence[str], into: str | None, nodes: Sequence[str]) -> None:
+def restore(
+    host: Host, entries: Sequence[str], into: str | None, nodes: Sequence[str], no_restart: bool
+) -> None:
     """Restore entries, by id or name, into volumes on their nodes.
 
     A named volume returns with its labels. If the volume exists, its current files go to the trash. A volume in use is
@@ -104,6 +108,7 @@ def restore(host: Host, entries: Sequence[str], into: str | None, nodes: Sequenc
         raise click.UsageError(
             f"--into {into!r} is not a valid volume name; use letters, digits, '_', '.' and '-'"
         )
+    restarts = DependentRestarts(host, spared=no_restart)
 
     async def work() -> None:
         failed = False
@@ -111,7 +116,9 @@ def restore(host: Host, entries: Sequence[str], into: str | None, nodes: Sequenc
             listing = await list_trash(cluster, chosen)
             print_warnings(listing.warnings)
             items = [find_to_restore(listing.items, each, listing.silent) for each in entries]
-            for item in plan_restores(items, into):
+            volumes = plan_restores(items, into)
+            await restarts.begin(cluster, volumes=list(volumes.values()))
+            for item in volumes:
                 try:
                     print_restore(await restore_trash(cluster, item, into, warn=print_warnings))
                 except Interrupted as error:
@@ -123,7 +130,8 @@ def restore(host: Host, entries: Sequence[str], into: str | None, nodes: Sequenc
         if failed:
             raise SomeFailedError
 
-    run(work)
+    with restarts.reporting():
+        run(work)
 
 
 @trash.command(epilog=example("covey trash rm 3f9a1c0e77b2", "covey trash rm --all --node w1"))

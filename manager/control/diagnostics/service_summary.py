@@ -85,6 +85,8 @@ def advice(service: Service, spec: ServiceSpec, tasks: Sequence[Task], feasibili
         )
     if service.hold:
         found += _hold_advice(service)
+    elif service.update_status.state.paused and service.update_status.is_restart:
+        found.append(f"`covey service update {name}` continues the restart")
     elif service.update_status.state.paused:
         found.append(
             f"`covey service update {name}` continues the rollout, `covey service rollback {name}` rolls it back, "

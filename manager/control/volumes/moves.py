@@ -28,6 +28,7 @@ from manager.store.view import BY_VOLUME, View
 from manager.volumes import copies
 from manager.volumes.claims import accepted_on, of_present_services
 from manager.volumes.moves import call_off
+from manager.volumes.rewinds import note_rewound_claims
 from manager.volumes.spares import pin_survivors
 from manager.volumes.standbys import follow_move, needs_check
 
@@ -117,6 +118,7 @@ def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation, now_ns: int
     assert source is not None, "it is marked"
     assert node is not None, "it is ready"
     if move.equal_at_ns:
+        note_rewound_claims(draft, source, source.claims)
         pin_survivors(draft, source, is_final=True)
     former = of_present_services(draft, source.former_claims)
     draft.put(copies.moved_from(source, former, down_at_ns(draft.get(Node, source.node_id)) or now_ns))

@@ -34,6 +34,7 @@ from manager.volumes.cluster_restore import settle
 from manager.volumes.copies import chosen, superseded, with_restored_on
 from manager.volumes.lost_data import note_chosen
 from manager.volumes.rejoined_hosts import earlier_records
+from manager.volumes.rewinds import note_rewound_claims
 from manager.volumes.spares import keep_survivors
 
 from .move_plan import check_not_moving, check_stoppable, no_such_volume
@@ -212,9 +213,11 @@ def _move_claims(
         draft.put(with_restored_on(left, ""))
     if target.gone_back and not target.superseded:  # the user goes on with the older files
         keep_survivors(draft, target)
+        note_rewound_claims(draft, target, target.claims)
     for claim in target.claims:
         coming.pop(_slot_name(claim), None)
     draft.put(chosen(target, [accepted_on(draft, claim, node) for claim in coming.values()]))
+    note_rewound_claims(draft, target, coming.values())
     return set(coming), sources
 
 

@@ -8,7 +8,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.feature_level import VOLUME_LOCATIONS, VOLUME_MOVES
+from covey.feature_level import REWINDS, VOLUME_LOCATIONS, VOLUME_MOVES
 from covey.ids import new_id
 from covey.model.objects import VolumeLocation
 from covey.model.volume_moves import PlannedMove
@@ -28,6 +28,7 @@ from manager.store.view import BY_NODE, BY_VOLUME
 from .move_plan import plan_drain, plan_moves, plan_standby_moves
 from .moves import begin_move, end_move, renew_move
 from .other_copy import use_volume
+from .rewinds import list_rewinds, spare_dependents
 
 
 class VolumeServer:
@@ -46,6 +47,8 @@ class VolumeServer:
             bind(ControlService.renew_volume_move, self._renew_move),
             bind(ControlService.end_volume_move, self._end_move),
             bind(ControlService.use_volume, self._use),
+            bind(ControlService.list_rewinds, self._list_rewinds),
+            bind(ControlService.spare_dependents, self._spare_dependents),
         ]
 
     def _find(self, request: pb.ListVolumeLocationsRequest) -> Iterable[VolumeLocation]:
@@ -112,3 +115,17 @@ class VolumeServer:
         )
         left = [to_message(each, objects_pb2.VolumeLocation) for each in done.left]
         return pb.UseVolumeResponse(service_ids=done.service_ids, left=left)
+
+    async def _list_rewinds(
+        self, request: pb.ListRewindsRequest, caller: Caller
+    ) -> AsyncIterator[pb.ListRewindsResponse]:
+        found = await self._store.read(lambda: list_rewinds(self._store, request.services, request.volumes))
+        for page in split_pages(found):
+            yield pb.ListRewindsResponse(rewinds=[to_message(each, pb.RewindStatus) for each in page])
+
+    async def _spare_dependents(
+        self, request: pb.SpareDependentsRequest, caller: Caller
+    ) -> pb.SpareDependentsResponse:
+        require(self._store, REWINDS)
+        await self._store.update(lambda draft: spare_dependents(draft, request.names, spares=request.spares))
+        return pb.SpareDependentsResponse()

@@ -11,6 +11,7 @@ import click
 from click import echo
 
 from covey.cli.app import SomeFailedError, print_error, print_notes, print_warnings, run
+from covey.cli.dependent_restarts import DependentRestarts, no_restart_option
 from covey.cli.options import example
 from covey.cli.plan_option import plan_option
 from covey.cli.risk_option import accept_risk_option
@@ -36,6 +37,7 @@ from .switches import (
     cancel_switches,
     say_how_to_cancel,
     say_switching,
+    services_of,
     watch_earlier,
 )
 
@@ -61,8 +63,11 @@ STOP_WAIT_S = 60.0  # for the leader to tell the tasks; the restore waits until 
 @cancel_option
 @accept_risk_option
 @plan_option
+@no_restart_option
 @click.pass_obj
-def recover(host: Host, name: str, replaced: tuple[str, ...], yes: bool, cancel: bool, planned: bool) -> None:
+def recover(
+    host: Host, name: str, replaced: tuple[str, ...], yes: bool, cancel: bool, planned: bool, no_restart: bool
+) -> None:
     """Bring back the data of a node that is down, or was removed: from standbys, or else from the newest backups.
 
     If you can start the node again, do that instead. A recovery loses what was written after the standby's last
@@ -70,7 +75,8 @@ def recover(host: Host, name: str, replaced: tuple[str, ...], yes: bool, cancel:
 
     The plan is shown first, and on a terminal you confirm it. Services are restored in the order of their
     dependencies, also after one has failed. For each that is skipped, the next step is printed. The exit code is 1
-    while a service still lacks its data; you can run the command again.
+    while a service still lacks its data; you can run the command again. Once a recovered service serves, those that
+    depend on it are restarted; the exit code is also 1 if one of them does not come up.
 
     The managers carry out the switches to standbys, also after Ctrl-C. Run the command again to watch them.
     """
@@ -82,16 +88,18 @@ def recover(host: Host, name: str, replaced: tuple[str, ...], yes: bool, cancel:
         async with connect(host) as cluster:
             return await BackupClient(cluster.channel).plan_recovery(name, replaced)
 
-    earlier = [] if planned else run(lambda: watch_earlier(host, node=name))
+    restarts = DependentRestarts(host, spared=no_restart)
+    earlier = [] if planned else run(lambda: watch_earlier(host, restarts, node=name))
     plan = run(ask)
-    if not confirm_plan(plan, yes=yes, planned=planned):
+    if not confirm_plan(plan, restarts, yes=yes, planned=planned):
         return
     failed = run(lambda: carry_out(host, plan))
     left = run(ask) if _has_work(plan) else plan
     is_done = not (failed or left.switches) and all(each.is_note for each in left.steps)
     try:
-        if is_done:
-            wait_for_switched(host, plan, earlier)
+        with restarts.reporting():
+            if is_done:
+                wait_for_switched(host, plan, earlier)
     finally:
         echo(to_do_text(left, failed))
     if not is_done:
@@ -105,15 +113,18 @@ def cancel_recovery(host: Host, planned: bool, node: str = "", service: str = ""
     run(lambda: cancel_switches(host, node, service))
 
 
-def confirm_plan(plan: RecoveryPlan, *, yes: bool, planned: bool) -> bool:
+def confirm_plan(plan: RecoveryPlan, restarts: DependentRestarts, *, yes: bool, planned: bool) -> bool:
     """Show a plan, and ask on a terminal. Returns whether it is to be carried out."""
-    echo(plan_text(plan, time.time_ns()))
+    slots = [slot for each in plan.switches if not each.skipped for slot in each.slots]
+    services = services_of([*slots, *(each.slot for each in plan.steps if not each.skipped)])
+    echo("\n".join([plan_text(plan, time.time_ns()), *run(lambda: restarts.plan(services))]))
     print_warnings([*switch_warnings(plan), *(text for each in plan.steps for text in each.warnings)])
     if planned:
         echo("This is only a plan; nothing was changed.")
         return False
     if _has_work(plan) and not yes and is_terminal(0) and not click.confirm(question_text(plan), err=True):
         raise click.ClickException("nothing was restored")
+    restarts.begin_now(services)
     return True
 
 

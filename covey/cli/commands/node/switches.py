@@ -7,6 +7,7 @@ import click
 from click import echo
 
 from covey.cli.app import SomeFailedError, print_error, print_notes, print_warnings
+from covey.cli.dependent_restarts import DependentRestarts
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.switches import SwitchClient
@@ -115,7 +116,14 @@ def say_how_to_cancel(node: str, service: str) -> None:
     print_notes([f"Ctrl-C only ends this command, and the switches go on; to cancel them: covey {command}"])
 
 
-async def watch_earlier(host: Host, node: str = "", service: str = "") -> list[SwitchRecord]:
+def services_of(slots: Sequence[str]) -> list[str]:
+    """Name the services of these slots."""
+    return list(dict.fromkeys(each.rpartition(".")[0] for each in slots))
+
+
+async def watch_earlier(
+    host: Host, restarts: DependentRestarts, node: str = "", service: str = ""
+) -> list[SwitchRecord]:
     """Watch the switches that an earlier command has asked for to their end.
 
     Raises if one has failed: it may have been cancelled, so the command must not ask for it again.
@@ -123,6 +131,9 @@ async def watch_earlier(host: Host, node: str = "", service: str = "") -> list[S
     records = await _under_way(host, node, service)
     watch = SwitchWatch(host, [each.id for each in records])
     if records:
+        slots = [slot for each in records for slot in (*each.slots, *(e.slot for e in each.restores))]
+        async with connect(host) as cluster:
+            await restarts.begin(cluster, services_of(slots), rewinds=False)
         say_how_to_cancel(node, service)
         for each in (e for e in records if not e.is_resumed):
             say_switching(each.slots, each.to_node_name)

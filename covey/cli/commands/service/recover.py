@@ -3,6 +3,7 @@
 import click
 
 from covey.cli.app import SomeFailedError, run
+from covey.cli.dependent_restarts import DependentRestarts, no_restart_option
 from covey.cli.options import example
 from covey.cli.plan_option import plan_option
 from covey.cli.risk_option import accept_risk_option
@@ -21,22 +22,26 @@ from ..node.switches import cancel_option, watch_earlier
 @cancel_option
 @accept_risk_option
 @plan_option
+@no_restart_option
 @click.pass_obj
-def recover(host: Host, name: str, yes: bool, cancel: bool, planned: bool) -> None:
+def recover(host: Host, name: str, yes: bool, cancel: bool, planned: bool, no_restart: bool) -> None:
     """Bring back the data of a service from its standby, or from its backup if that is newer.
 
     Its node must be down or removed, or must have lost the volume. If you can start that node again, do that instead: a
     recovery loses what was written after the snapshot or the backup. Services that share its volumes come along.
 
     The plan is shown first, and on a terminal you confirm it. The exit code is 1 if the service still lacks its data.
+    Once it serves, the services that depend on it are restarted; the exit code is also 1 if one does not come up.
 
     The managers carry out a switch to a standby, also after Ctrl-C. Run the command again to watch it.
     """
     if cancel:
         cancel_recovery(host, planned, service=name)
         return
-    if not planned and (earlier := run(lambda: watch_earlier(host, service=name))):
-        wait_for_switched(host, RecoveryPlan(), earlier)
+    restarts = DependentRestarts(host, spared=no_restart)
+    if not planned and (earlier := run(lambda: watch_earlier(host, restarts, service=name))):
+        with restarts.reporting():
+            wait_for_switched(host, RecoveryPlan(), earlier)
         return
 
     async def ask() -> RecoveryPlan:
@@ -44,9 +49,10 @@ def recover(host: Host, name: str, yes: bool, cancel: bool, planned: bool) -> No
             return await BackupClient(cluster.channel).plan_recovery("", service=name)
 
     plan = run(ask)
-    if not confirm_plan(plan, yes=yes, planned=planned):
+    if not confirm_plan(plan, restarts, yes=yes, planned=planned):
         return
     skipped = any(e.skipped for e in plan.switches) or any(e.skipped and not e.is_note for e in plan.steps)
-    if run(lambda: carry_out(host, plan, name)) or skipped:
-        raise SomeFailedError
-    wait_for_switched(host, plan, ())
+    with restarts.reporting():
+        if run(lambda: carry_out(host, plan, name)) or skipped:
+            raise SomeFailedError
+        wait_for_switched(host, plan, ())

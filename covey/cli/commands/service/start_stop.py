@@ -7,6 +7,7 @@ import click
 from click import echo
 
 from covey.cli.app import as_usage_error, for_each, print_notes, print_warnings
+from covey.cli.dependent_restarts import DependentRestarts, no_restart_option
 from covey.cli.options import detach, example
 from covey.cli.plan_option import plan_option, print_plan
 from covey.cli.risk_option import accept_risk_option
@@ -59,26 +60,37 @@ def stop(host: Host, services: tuple[str, ...], quiet: bool, detach: bool) -> No
 @_quiet
 @detach
 @accept_risk_option
+@no_restart_option
 @click.pass_obj
-def start(host: Host, services: tuple[str, ...], empty: bool, quiet: bool, detach: bool) -> None:
-    """Start one or more stopped services."""
+def start(
+    host: Host, services: tuple[str, ...], empty: bool, quiet: bool, detach: bool, no_restart: bool
+) -> None:
+    """Start one or more stopped services.
+
+    If one starts empty or with restored data, the running services that depend on it are restarted once it serves.
+    """
+    restarts = DependentRestarts(host, spared=no_restart, waits=not detach)
 
     async def act(cluster: ClusterClient, name: str) -> WaitTarget:
         service = (await cluster.get_service(name)).service
+        await restarts.begin(cluster, [service.name], rewinds=False)
         await cluster.start_service(service.id, warn=print_warnings)
         return WaitTarget(service.id, service.name)
 
-    _act_on(
-        host, services, partial(_start_empty, detach=detach) if empty else act, quiet=quiet, detach=detach
-    )
+    action = partial(_start_empty, restarts=restarts, detach=detach) if empty else act
+    with restarts.reporting():
+        _act_on(host, services, action, quiet=quiet, detach=detach)
 
 
-async def _start_empty(cluster: ClusterClient, target: str, *, detach: bool) -> WaitTarget | None:
+async def _start_empty(
+    cluster: ClusterClient, target: str, *, restarts: DependentRestarts, detach: bool
+) -> WaitTarget | None:
     name, dot, slot = target.partition(".")
     if dot and not (slot.isascii() and slot.isdecimal() and len(slot) < 19):
         raise InvalidArgument(f"{target!r} is neither a service nor SERVICE.SLOT, such as db or db.2")
     detail = await cluster.get_service(name)
     service, is_one_off = detail.service, detail.revision.spec.one_off is not None
+    await restarts.begin(cluster, [service.name])
     released = await cluster.start_service_empty(service.id, int(slot) if dot else None)
     if detach or is_one_off:  # else the wait says so, once the tasks have their nodes
         print_notes(

@@ -13,6 +13,7 @@ from click import echo
 from covey import limits
 from covey.cli.app import print_notes, print_warnings, run
 from covey.cli.chosen_nodes import choose_nodes, connect_for_nodes
+from covey.cli.dependent_restarts import DependentRestarts, no_restart_option
 from covey.cli.options import example
 from covey.cli.output_file import output_file
 from covey.client.host import Host
@@ -90,8 +91,11 @@ def backup(host: Host, name: str, output: Path | None, node: str) -> None:
 @despite_tasks
 @without_keeping
 @on_node
+@no_restart_option
 @click.pass_obj
-def restore(host: Host, name: str, file: Path | None, force: bool, no_keep: bool, node: str) -> None:
+def restore(
+    host: Host, name: str, file: Path | None, force: bool, no_keep: bool, node: str, no_restart: bool
+) -> None:
     """Replace all files of a volume by those of a tar archive: FILE, or standard input.
 
     The volume is created if it does not exist. Its files are replaced only after the whole archive is received. A
@@ -101,10 +105,12 @@ def restore(host: Host, name: str, file: Path | None, force: bool, no_keep: bool
     """
     if file is None and sys.stdin.isatty():
         raise click.UsageError("standard input is a terminal; name a file, or use a pipe")
+    restarts = DependentRestarts(host, spared=no_restart)
 
     async def work() -> None:
         with _read(file) as fd:
             async with connect_for_nodes(host, [node] if node else []) as (cluster, nodes):
+                await restarts.begin(cluster, volumes=[name])
                 archive, size = read_pieces(fd, limits.node_call_data_bytes), os.fstat(fd).st_size
                 done = await restore_volume(
                     cluster,
@@ -118,7 +124,8 @@ def restore(host: Host, name: str, file: Path | None, force: bool, no_keep: bool
                 )
         print_restore(done)
 
-    run(work)
+    with restarts.reporting():
+        run(work)
 
 
 @click.command(epilog=example("covey volume revert data", "covey volume revert --node w1 --oldest data"))
@@ -132,17 +139,22 @@ def restore(host: Host, name: str, file: Path | None, force: bool, no_keep: bool
 @despite_tasks
 @without_keeping
 @on_node
+@no_restart_option
 @click.pass_obj
-def revert(host: Host, name: str, oldest: bool, newest: bool, force: bool, no_keep: bool, node: str) -> None:
+def revert(
+    host: Host, name: str, oldest: bool, newest: bool, force: bool, no_keep: bool, node: str, no_restart: bool
+) -> None:
     """Undo a restore: bring back the files that it has set aside.
 
     The files that the volume has now are set aside in turn. Nothing is copied. `covey volume ls` shows what is set aside.
     """
     if oldest and newest:
         raise click.UsageError("--oldest and --newest cannot be combined; choose one")
+    restarts = DependentRestarts(host, spared=no_restart)
 
     async def work() -> None:
         async with connect_for_nodes(host, [node] if node else []) as (cluster, nodes):
+            await restarts.begin(cluster, volumes=[name])
             done = await revert_volume(
                 cluster,
                 name,
@@ -155,7 +167,8 @@ def revert(host: Host, name: str, oldest: bool, newest: bool, force: bool, no_ke
             )
         print_restore(done)
 
-    run(work)
+    with restarts.reporting():
+        run(work)
 
 
 @contextmanager

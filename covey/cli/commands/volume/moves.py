@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.cli.app import INTERRUPTED, SomeFailedError, print_error, print_notes, print_warnings, run
 from covey.cli.chosen_nodes import choose_nodes
+from covey.cli.dependent_restarts import DependentRestarts, no_restart_option
 from covey.cli.nodes import find_node
 from covey.cli.options import example
 from covey.cli.risk_option import accept_risk_option
@@ -357,8 +358,9 @@ async def _accept_files(host: Host, name: str, node: Node) -> NodeVolume | None:
 )
 @_quiet
 @_detach
+@no_restart_option
 @click.pass_obj
-def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool) -> None:
+def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool, no_restart: bool) -> None:
     """Switch tasks to the copy of their volume on another node. Nothing is copied.
 
     Use this to recover after a task started without its data. What it has written since stays in the copy that it
@@ -367,12 +369,14 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
     If the volume had vanished from the node, this accepts the files that you have copied back. Its waiting tasks then
     start in the background.
     """
+    restarts = DependentRestarts(host, spared=no_restart, waits=not detach)
 
     async def work() -> list[WaitTarget]:
         async with connect(host) as cluster:
             found = await find_node(cluster, host, node)
             from_id = source and (await find_node(cluster, host, source)).id
             nodes = await cluster.nodes()
+            await restarts.begin(cluster, volumes=[name])
             if (copy := await _accept_files(host, name, found)) and not (
                 source or copy.superseded or copy.unconfirmed
             ):
@@ -387,6 +391,7 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
                     echo(_old_copy_text(each.name, NodeNames(nodes).typed(each.node_id)))
             return (await moved_services(cluster, service_ids))[0]
 
-    waited = run(work)
-    if not detach:
-        wait_for(host, waited, quiet)
+    with restarts.reporting():
+        waited = run(work)
+        if not detach:
+            wait_for(host, waited, quiet)

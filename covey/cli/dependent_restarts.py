@@ -1,0 +1,164 @@
+"""`--no-restart`, and the end of each command by which data goes back in time. The leader restarts; this reports it."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+import click
+
+from covey import limits
+from covey.client.cluster import ClusterClient, connect
+from covey.client.host import Host
+from covey.client.rewinds import RewindClient
+from covey.errors import CoveyError
+from covey.io.waiting import Poll
+from covey.model.names import listed
+from covey.model.objects import Dependent
+from covey.model.rewinds import RewindStatus
+from covey.wording.rewinds import due_text, left_alone_text, plan_lines, to_restart
+
+from .app import SomeFailedError, print_error, print_notes, print_warnings, run
+
+REWIND_POLL_S = 0.25
+
+no_restart_option = click.option(
+    "--no-restart",
+    is_flag=True,
+    help="Do not restart the services that depend on a service whose data goes back in time.",
+)
+
+
+class DependentRestarts:
+    """Follows the services whose data a command may rewind."""
+
+    def __init__(self, host: Host, *, spared: bool, waits: bool = True) -> None:
+        self._host, self._spared, self._waits = host, spared, waits
+        self._counts = dict[str, int]()  # by service: its rewinds that had ended before the command
+        self._is_unknown = False  # the managers are too old to restart the dependents that there are
+
+    async def plan(self, services: Sequence[str]) -> list[str]:
+        """Return the lines for the plan of a recovery of these services."""
+        async with connect(self._host) as cluster:
+            client = RewindClient(cluster.channel)
+            found = await client.listed(services) if services and await client.is_offered() else []
+        return plan_lines(found, spared=self._spared)
+
+    async def begin(
+        self,
+        cluster: ClusterClient,
+        services: Sequence[str] = (),
+        volumes: Sequence[str] = (),
+        *,
+        rewinds: bool = True,
+    ) -> None:
+        """Call this before any data is changed. If the command `rewinds` nothing itself, an earlier choice stays."""
+        client = RewindClient(cluster.channel)
+        if not await client.is_offered():
+            if rewinds and not self._spared:
+                self._is_unknown |= await _has_dependents(cluster, services, volumes)
+            return
+        found = await client.listed(services, volumes)
+        self._counts = {each.service: each.rewind.count for each in found} | self._counts
+        if rewinds or self._spared:
+            other = [each.service for each in found if each.rewind.spares_dependents != self._spared]
+            await client.spare(other, spares=self._spared)
+
+    def begin_now(self, services: Sequence[str], *, rewinds: bool = True) -> None:
+        """Call `begin` on a connection of its own."""
+
+        async def work() -> None:
+            async with connect(self._host) as cluster:
+                await self.begin(cluster, services, rewinds=rewinds)
+
+        if services:
+            run(work)
+
+    @contextmanager
+    def reporting(self) -> Iterator[None]:
+        """Report after the block, also if part of its work has failed. Raises if a restarted service does not come up."""
+        try:
+            yield
+        except CoveyError:
+            self._waits = False
+            self._report()
+            raise
+        if self._is_unknown:
+            print_warnings(
+                [
+                    "the managers run an earlier release, which restarts no services when the data that they depend on "
+                    "goes back in time; once that data is served, run `covey service restart` for them"
+                ]
+            )
+        if not self._report():
+            raise SomeFailedError
+
+    def _report(self) -> bool:
+        try:
+            return not self._counts or run(self._follow)
+        except CoveyError as error:
+            print_error(
+                f"cannot tell whether the dependents of {listed(list(self._counts))} are restarted: {error}"
+            )
+            return False
+
+    async def _follow(self) -> bool:
+        async with connect(self._host) as cluster:
+            client = RewindClient(cluster.channel)
+            found = await self._until_served(client)
+            unused = [e for e in found if e.rewind.spares_dependents and e.serves and not e.rewind.slots]
+            await client.spare([each.service for each in unused], spares=False)
+            due = [each for each in found if each.rewind.slots]
+            late = [each for each in due if self._is_awaited(each)]
+            print_notes(filter(None, (due_text(each) for each in due if each not in late)))
+            for each in late:
+                print_error(
+                    f"{each.service} does not serve after {limits.converge_timeout_s:g} s; see `covey service why "
+                    f"{each.service}`. {due_text(each)}"
+                )
+            ended = [e for e in found if not e.rewind.slots and e.rewind.count > self._counts[e.service]]
+            outcomes = {each.service: each.rewind.dependents for each in ended}
+            restarted = {e: None for some in outcomes.values() for e in some if not e.obstacle}
+            if restarted:
+                print_notes(
+                    [
+                        f"restarting {', '.join(to_restart(restarted))}, for the older data of {listed(list(outcomes))}"
+                    ]
+                )
+            are_up = [await _comes_up(cluster, each) for each in restarted if self._waits]
+            neighbours = {name for each in ended for name in each.neighbours}
+            print_notes(filter(None, [left_alone_text(outcomes, neighbours)]))
+            return all(are_up) and not late
+
+    async def _until_served(self, client: RewindClient) -> list[RewindStatus]:
+        poll = Poll(REWIND_POLL_S, limits.converge_timeout_s)
+        while True:
+            found = [each for each in await client.listed(list(self._counts)) if each.service in self._counts]
+            if not (any(map(self._is_awaited, found)) and await poll.again()):
+                return found
+
+    def _is_awaited(self, status: RewindStatus) -> bool:
+        return self._waits and status.is_starting and bool(status.planned or status.neighbours)
+
+
+async def _comes_up(cluster: ClusterClient, dependent: Dependent) -> bool:
+    from .converge import converge
+    from .show.progress_display import ProgressDisplay
+    from .show.service_convergence import ConvergeGoal
+
+    try:
+        number = (await cluster.get_service(dependent.service_id)).revision.number
+        quiet = ProgressDisplay(True)  # standard output has the command's own result
+        await converge(
+            cluster, dependent.service_id, ConvergeGoal.TASKS, quiet, limits.converge_timeout_s, number
+        )
+    except CoveyError as error:
+        print_error(f"{dependent.service} has not come up after its restart: {error}")
+        return False
+    print_notes([f"{dependent.service} is restarted"])
+    return True
+
+
+async def _has_dependents(cluster: ClusterClient, services: Sequence[str], volumes: Sequence[str]) -> bool:
+    copies = [each for name in volumes for each in await cluster.list_volume_locations(name)]
+    names = {*services, *(claim.service for each in copies for claim in each.claims)}
+    running = (each for each in await cluster.services() if not each.service.stopped) if names else ()
+    return any(one.service in names for each in running for one in each.stable.spec.depends_on)
