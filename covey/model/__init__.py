@@ -27,7 +27,7 @@ Begin with the first row. The other modules are pure functions and small types t
 | images | `reference`, `registries`, `platforms`, `cluster_images`, `image_copies` |
 | volumes and backups | `volumes`, `missing_data`, `volume_moves`, `volume_doubts`, `standbys`, `backups` |
 | volumes of several tasks | `volume_sharing`, `database_files` |
-| where files are kept, and what a change does to them | `storage`, `risks` |
+| where files are kept, and what a change does to them | `storage`, `risks`, `rewinds` |
 | networks | `addressing`, `network_options`, `predefined`, `fixed_addresses`, `tunnels`, `changes` |
 | routes | `routes`, `route_certificates`, `route_logins`, `route_faults`, `access` |
 | nodes | `node_config`, `conditions`, `address_conditions`, `node_troubles`, `refused_nodes` |

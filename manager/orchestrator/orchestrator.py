@@ -577,14 +577,7 @@ def _reconcile_node(ctx: ServiceContext, node_id: str) -> bool:
 
 def _is_steady(ctx: ServiceContext) -> bool:
     """Tell whether the slots of a service are independent of each other, and of anything but their nodes."""
-    service = ctx.service
-    waits = (
-        service.stopped
-        or service.awaited
-        or service.hold
-        or service.trial
-        or service.update_status.state.unfinished
-    )
+    waits = ctx.service.stopped or task_moves.is_changing(ctx.service)
     return not (waits or ctx.is_job or ctx.volumes or ctx.removing or ctx.tracker.was_stopped)
 
 
