@@ -432,16 +432,40 @@ class VirtualIp(_message.Message):
     def __init__(self, network_id: _Optional[str] = ..., address: _Optional[str] = ...) -> None: ...
 
 class UpdateStatus(_message.Message):
-    __slots__ = ("state", "started_at_ns", "completed_at_ns", "message")
+    __slots__ = ("state", "started_at_ns", "completed_at_ns", "message", "is_restart")
     STATE_FIELD_NUMBER: _ClassVar[int]
     STARTED_AT_NS_FIELD_NUMBER: _ClassVar[int]
     COMPLETED_AT_NS_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    IS_RESTART_FIELD_NUMBER: _ClassVar[int]
     state: _types_pb2.UpdateState
     started_at_ns: int
     completed_at_ns: int
     message: str
-    def __init__(self, state: _Optional[_Union[_types_pb2.UpdateState, str]] = ..., started_at_ns: _Optional[int] = ..., completed_at_ns: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...
+    is_restart: bool
+    def __init__(self, state: _Optional[_Union[_types_pb2.UpdateState, str]] = ..., started_at_ns: _Optional[int] = ..., completed_at_ns: _Optional[int] = ..., message: _Optional[str] = ..., is_restart: _Optional[bool] = ...) -> None: ...
+
+class Dependent(_message.Message):
+    __slots__ = ("service", "service_id", "obstacle")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    OBSTACLE_FIELD_NUMBER: _ClassVar[int]
+    service: str
+    service_id: str
+    obstacle: str
+    def __init__(self, service: _Optional[str] = ..., service_id: _Optional[str] = ..., obstacle: _Optional[str] = ...) -> None: ...
+
+class DataRewind(_message.Message):
+    __slots__ = ("slots", "spares_dependents", "count", "dependents")
+    SLOTS_FIELD_NUMBER: _ClassVar[int]
+    SPARES_DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
+    slots: _containers.RepeatedScalarFieldContainer[int]
+    spares_dependents: bool
+    count: int
+    dependents: _containers.RepeatedCompositeFieldContainer[Dependent]
+    def __init__(self, slots: _Optional[_Iterable[int]] = ..., spares_dependents: _Optional[bool] = ..., count: _Optional[int] = ..., dependents: _Optional[_Iterable[_Union[Dependent, _Mapping]]] = ...) -> None: ...
 
 class ChangedDependency(_message.Message):
     __slots__ = ("dependency", "restart_generation")
@@ -462,7 +486,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -494,6 +518,8 @@ class Service(_message.Message):
     ERROR_WATCH_FIELD_NUMBER: _ClassVar[int]
     LOST_DATA_FIELD_NUMBER: _ClassVar[int]
     KNOWN_WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    REWIND_FIELD_NUMBER: _ClassVar[int]
+    RESTART_ROUND_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -525,7 +551,9 @@ class Service(_message.Message):
     error_watch: ErrorWatch
     lost_data: _containers.RepeatedCompositeFieldContainer[LostData]
     known_warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    rewind: DataRewind
+    restart_round: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ...) -> None: ...
 
 class AnswerCounts(_message.Message):
     __slots__ = ("requests", "errors")
@@ -841,7 +869,7 @@ class MissingData(_message.Message):
     def __init__(self, volume: _Optional[str] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.DataState, str]] = ..., is_restored: _Optional[bool] = ..., is_lost: _Optional[bool] = ..., is_new_member: _Optional[bool] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary", "move", "awaited_move", "restarts", "files_left_on", "owner_id", "unloaded", "unchecked", "strict_confinement")
+    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary", "move", "awaited_move", "restarts", "files_left_on", "owner_id", "unloaded", "unchecked", "strict_confinement", "restart_round")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -866,6 +894,7 @@ class Task(_message.Message):
     UNLOADED_FIELD_NUMBER: _ClassVar[int]
     UNCHECKED_FIELD_NUMBER: _ClassVar[int]
     STRICT_CONFINEMENT_FIELD_NUMBER: _ClassVar[int]
+    RESTART_ROUND_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -890,7 +919,8 @@ class Task(_message.Message):
     unloaded: bool
     unchecked: bool
     strict_confinement: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ..., lingers: _Optional[bool] = ..., run: _Optional[int] = ..., canary: _Optional[bool] = ..., move: _Optional[_Union[TaskMove, _Mapping]] = ..., awaited_move: _Optional[bool] = ..., restarts: _Optional[int] = ..., files_left_on: _Optional[str] = ..., owner_id: _Optional[str] = ..., unloaded: _Optional[bool] = ..., unchecked: _Optional[bool] = ..., strict_confinement: _Optional[bool] = ...) -> None: ...
+    restart_round: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ..., lingers: _Optional[bool] = ..., run: _Optional[int] = ..., canary: _Optional[bool] = ..., move: _Optional[_Union[TaskMove, _Mapping]] = ..., awaited_move: _Optional[bool] = ..., restarts: _Optional[int] = ..., files_left_on: _Optional[str] = ..., owner_id: _Optional[str] = ..., unloaded: _Optional[bool] = ..., unchecked: _Optional[bool] = ..., strict_confinement: _Optional[bool] = ..., restart_round: _Optional[int] = ...) -> None: ...
 
 class TaskMove(_message.Message):
     __slots__ = ("task_id", "from_node", "to_node", "ended", "error")
