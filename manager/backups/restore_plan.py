@@ -427,10 +427,7 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
 
 
 def _warnings(plan: RestorePlan, spec: ServiceSpec, absent: Sequence[str]) -> list[str]:
-    """Return warnings about the slot's volumes whose files do not come back, or do not match the dump.
-
-    `absent` names the volumes that get no backup, and have no data on the node.
-    """
+    """Warn of volumes that do not come back, or do not match the dump. The `absent` have no backup and no data there."""
     if plan.dump is None:
         return [
             f"{plan.service} also has volume {name}, which is not restored, and has no data on that node; "
@@ -477,8 +474,7 @@ def _emptied_warnings(plan: RestorePlan, spec: ServiceSpec) -> list[str]:
 def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_whole: bool) -> None:
     """Note that a restore has replaced the data of a volume, and end a restored cluster's wait for that volume.
 
-    `is_whole` says that the volume has all its data now. Only then does its copy get the lineage, so that the series
-    goes on.
+    `is_whole` says that the volume has all its data now. Only then does its copy get the lineage of the series.
     """
     if draft.get(Node, plan.node.id) is not None:
         before = get_or_new(draft, plan.node.id, volume.name)
