@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.feature_level import TRASH_PINS
-from covey.model.backups import best_backup_ns, is_replaced, series_with
+from covey.model.chosen_backups import best_backup_ns, is_replaced, series_with
 from covey.model.node_troubles import DOWN
 from covey.model.objects import BackupSeries, Cluster, Node, Service, SpareCopy, VolumeLocation, location_id
 from covey.model.standbys import is_complete
@@ -123,7 +123,7 @@ def has_replaced_files(view: StoredObjects, row: VolumeLocation, equal_at_ns: in
     if row.standby is None or (equal_at_ns or row.standby.equal_at_ns) >= row.standby.replaced_ns:
         return False
     source = view.get(VolumeLocation, location_id(row.standby.source_node_id, row.name))
-    return any(e.restored_id for e in series_with(view.all(BackupSeries), source.lineage if source else ""))
+    return any(e.chosen_id for e in series_with(view.all(BackupSeries), source.lineage if source else ""))
 
 
 class KnownCopies:
@@ -294,9 +294,7 @@ class KnownCopies:
             e for e in owners or current[:1] if e.claims and not (e.lost or self._node_obstacle(e.node_id))
         ]
         addresses = ("", *(each.backups.address for each in self.view.all(Cluster)))
-        meant = (
-            f"{series.id}:{series.restored_id}" if is_replaced(series) and series.restored_id else series.id
-        )
+        meant = f"{series.id}:{series.chosen_id}" if is_replaced(series) and series.chosen_id else series.id
         return KnownCopy(
             series.id,
             name,

@@ -4,7 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from covey.feature_level import NODE_RECOVERY, cluster_level
-from covey.model.backups import best_backup_ns, moment_text
+from covey.model.backups import moment_text
+from covey.model.chosen_backups import best_backup_ns
 from covey.model.names import node_name
 from covey.model.objects import BackupSeries, Cluster, LostData, Node, Service, VolumeLocation, location_id
 from covey.model.specs import ServiceSpec

@@ -212,23 +212,6 @@ def unloaded_text(service: str) -> str:
     )
 
 
-def series_with(all_series: Iterable[BackupSeries], lineage: str) -> list[BackupSeries]:
-    """Select the series that save the data of a lineage."""
-    return [each for each in all_series if lineage and lineage in each.source.lineage.split("+")]
-
-
-def is_replaced(series: BackupSeries) -> bool:
-    """Tell whether the last good backup of a series has data that a restore of an earlier one has replaced."""
-    return 0 < series.restored_to_ns < series.good_at_ns
-
-
-def best_backup_ns(series: BackupSeries) -> int:
-    """Return the moment of the backup that a recovery takes from a series; 0 if the store knows of none."""
-    if not is_replaced(series):
-        return series.good_at_ns
-    return series.restored_to_ns if series.restored_id else 0
-
-
 def awaits_whole_backup(series: BackupSeries) -> bool:
     """Tell whether damage was found, and no backup has been made since."""
     return series.damage is not None and series.damage.backup_id == series.good_id

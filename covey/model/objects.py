@@ -1390,9 +1390,9 @@ class BackupSeries(Part, frozen=True):
     """Its last good backup lacks the files that a dump stands for."""
     is_doubtful: Annotated[bool, Option(since=8)] = False
     """Its last good backup has the files of a database that was running, or of a copy that had gone back in time."""
-    restored_to_ns: Annotated[int, Option(since=8)] = 0
+    chosen_at_ns: Annotated[int, Option(since=8)] = 0
     """Until its next good backup: the moment to which a restore has taken its data back. Later ones are replaced."""
-    restored_id: Annotated[str, Option(since=8)] = ""
+    chosen_id: Annotated[str, Option(since=8)] = ""
     """The backup of that restore, if it is of this series."""
 
 

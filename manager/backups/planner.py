@@ -291,7 +291,7 @@ def _update_series(
 def _without_backups(series: BackupSeries) -> BackupSeries:
     """Forget all that is known of a series' repository."""
     unchecked = replace(series, checked_ns=0, read_ns=0, check_error="", restore_error="")
-    unchecked = replace(unchecked, restored_to_ns=0, restored_id="")
+    unchecked = replace(unchecked, chosen_at_ns=0, chosen_id="")
     return replace(unchecked, address="", good_id="", good_at_ns=0, damage=None, shrinking=None)
 
 
@@ -399,7 +399,7 @@ def record_success(
     """Record a whole backup. Due times that have passed during the attempt are skipped, as those of jobs are."""
     if (series := _current_series(draft, attempt)) is not None:
         good = replace(series, address=address, good_id=made.id, good_at_ns=made.at_ns)
-        good = replace(good, restored_to_ns=0, restored_id="")
+        good = replace(good, chosen_at_ns=0, chosen_id="")
         good = replace(good, is_partial=made.partial, is_doubtful=is_doubtful(draft, attempt.item))
         if (text := "\n".join(made.warnings)) != (series.warnings or BackupFinding()).text:
             good = replace(good, warnings=BackupFinding(made.at_ns, text) if text else None)
@@ -451,8 +451,8 @@ def record_removal(draft: Draft, name: str, left: Sequence[Backup]) -> None:
         newest = left[-1] if left else Backup()
         if series.damage is not None and series.damage.backup_id == series.good_id:
             series = replace(series, damage=replace(series.damage, backup_id=newest.id) if left else None)
-        if series.restored_id and all(each.id != series.restored_id for each in left):
-            series = replace(series, restored_to_ns=0, restored_id="")
+        if series.chosen_id and all(each.id != series.chosen_id for each in left):
+            series = replace(series, chosen_at_ns=0, chosen_id="")
         address = series.address if left else ""
         draft.put(replace(series, address=address, good_id=newest.id, good_at_ns=newest.at_ns))
 

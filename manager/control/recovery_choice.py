@@ -26,12 +26,10 @@ class PlannedRestore(NamedTuple):
 def without_replaced(view: View, all_series: Iterable[SeriesEntry]) -> list[SeriesEntry]:
     """Leave out the backups whose data a user has replaced by an earlier one, unless that is no longer listed."""
     listed = [(each, view.get(BackupSeries, each.name) or BackupSeries()) for each in all_series]
-    present = {
-        known.restored_to_ns for e, known in listed if any(b.id == known.restored_id for b in e.backups)
-    }
+    present = {known.chosen_at_ns for e, known in listed if any(b.id == known.chosen_id for b in e.backups)}
     return [
-        replace(each, backups=tuple(e for e in each.backups if e.at_ns <= known.restored_to_ns))
-        if known.restored_to_ns in present
+        replace(each, backups=tuple(e for e in each.backups if e.at_ns <= known.chosen_at_ns))
+        if known.chosen_at_ns in present
         else each
         for each, known in listed
     ]

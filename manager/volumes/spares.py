@@ -21,7 +21,8 @@ from covey.derived.known_copies import (
 )
 from covey.feature_level import KNOWN_COPIES, cluster_level
 from covey.model.assignments import ReportedTrash, TrashReport
-from covey.model.backups import Backup, series_with
+from covey.model.backups import Backup
+from covey.model.chosen_backups import series_with
 from covey.model.objects import BackupSeries, Cluster, Retirement, SpareCopy, VolumeLocation, location_id
 from covey.model.standbys import is_complete
 from covey.model.volume_doubts import copies_to_follow
@@ -266,7 +267,7 @@ def note_new_files(draft: Draft, copy: VolumeLocation, now_ns: int) -> None:
     """Record that a user has replaced the files that slots use. If that is by a backup, `note_chosen_backups` follows."""
     if copy.claims and can_store(draft):
         for series in series_with(draft.all(BackupSeries), copy.lineage or copy.former_lineage):
-            draft.put(replace(series, restored_to_ns=0, restored_id=""))
+            draft.put(replace(series, chosen_at_ns=0, chosen_id=""))
         if (row := standby_of(draft, copy)) is not None and row.standby:
             draft.put(copies.with_standby(row, replace(row.standby, replaced_ns=now_ns)))
 
@@ -278,7 +279,7 @@ def note_chosen_backups(draft: Draft, copy: VolumeLocation, chosen: Mapping[str,
         series_with(draft.all(BackupSeries), copy.lineage) if copy.claims and can_store(draft) else ()
     ):
         backup = chosen.get(each.id, Backup(at_ns=last_ns))
-        draft.put(replace(each, restored_to_ns=backup.at_ns, restored_id=backup.id))
+        draft.put(replace(each, chosen_at_ns=backup.at_ns, chosen_id=backup.id))
 
 
 def note_gone_back(draft: Draft, copy: VolumeLocation, *, was_checked: bool = False) -> None:

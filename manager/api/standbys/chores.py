@@ -52,6 +52,7 @@ from .passes import (
 PULL_RETRY_MS_MAX = 3_600_000  # registries limit the number of pulls
 EARLY_MS = 500  # the loop wakes once a second, so a pass may begin so much before its time
 
+_CONNECT_NS = 30 * 10**9
 log = logging.getLogger(__name__)
 
 
@@ -203,17 +204,24 @@ class Chores:
         view = self._leader.view
         if (node := view.get(Node, job.source_node_id)) is None:
             return
+        unread: CoveyError | None = None
         if job.node_id and not node_fault(view, job.node_id):
             try:
                 await read_standbys(self._nodes, job)
-            except CoveyError as error:  # the stored stamps have to do
-                log.warning("cannot read the standby of %s: %s", ", ".join(each.names), error)
+            except CoveyError as error:
+                unread = error
         try:
             await take_snapshot(self._nodes, job, TakeSnapshot(only_check=True))
         except GoneBack as error:
             await self._leader.update(partial(_note_gone_back, each, error.names))
-        else:
-            await self._leader.update(partial(_note_checked, job, node))
+            return
+        if unread is not None:
+            # A new leader has only the stored stamps, which may be old. Its nodes get some time to connect.
+            since_ns = (e.watched_since_ns for e in job.progress.values() if e.equal_at_ns is None)
+            if self._leader.now_ns() < max(since_ns, default=0) + _CONNECT_NS:
+                raise unread
+            log.warning("cannot read the standby of %s: %s", ", ".join(each.names), unread)
+        await self._leader.update(partial(_note_checked, job, node))
 
     # --- all else ---
 

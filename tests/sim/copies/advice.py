@@ -151,6 +151,12 @@ class _Recovery:
         world, name = self._world, way.volume
         world.trace(f"$ {way.hint.command}")
         self._tried[way.hint] += 1
+        is_entry = " trash restore " in way.hint.command  # it may name the entries of several volumes
+        names = [
+            each
+            for each in self._troubled
+            if each == name or (is_entry and self._concerns(way.hint.command, each))
+        ]
         try:
             if way.plan:
                 await commands.carry_out(world, way.plan)
@@ -161,7 +167,9 @@ class _Recovery:
             world.print(str(error))
         else:
             if not way.hint.command.startswith(MOVE):
-                self._taken_ns |= self._moments(way.plan) if way.plan else {name: way.hint.at_ns}
+                self._taken_ns |= (
+                    self._moments(way.plan) if way.plan else dict.fromkeys(names, way.hint.at_ns)
+                )
             self.taken_along |= {way.hint.also_takes} - {""}
 
     async def _run(self, name: str, command: str) -> None:

@@ -101,6 +101,9 @@ async def put_back_old_disk(world: "CopiesWorld") -> bool:
     (agent := world.agent(node)).power_off()
     ids = {each.id for each in disk.trash}
     world.rows.returned_pins |= {each.id for each in image.trash if each.is_pinned} - ids
+    for entry in (each for each in disk.trash if each.is_pinned):  # it is gone, and so is its pin
+        elsewhere = (each.rows for each in world.rows.copies(entry.name) if each.node != node)
+        world.rows.released |= entry.rows.difference(*elsewhere) - world.rows.expected[entry.name]
     disk.put_back(world.images.pop(node))
     world.rows.old_disk_ms |= dict.fromkeys(names, world.clock.now_ms)
     world.rows.on_old_disks |= {(node, name) for name in (*names, *disk.volumes)}
