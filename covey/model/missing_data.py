@@ -182,13 +182,18 @@ def left_text(missing: MissingData, *, node_exists: bool = True, verb: str = "st
     if not node_exists:
         return f"{verb} with {has} {volume}: its data was on node {node}, which was removed"
     if missing.is_restored:
-        return (
-            f"{verb} with restored files in volume {volume}: later changes are only in the old "
-            f"copy on node {node}"
-        )
+        return f"{verb} with restored files in volume {volume}: {later_changes_text(volume, node)}"
     if missing.is_new_member:
         return f"{verb} with {has} {volume}, as a new member: its old copy stays on node {node}"
     return f"{verb} with {has} {volume}: {earlier_data_text(volume, node)}"
+
+
+def later_changes_text(volume: str, node: str) -> str:
+    """Say what the old copy of a restored volume has, and how to be rid of it."""
+    return (
+        f"later changes are only in the old copy on node {node}; once you do not need them, remove that copy "
+        f"(covey volume rm --force --node {node} {volume}), or the node if it is lost"
+    )
 
 
 def earlier_data_text(volume: str, node: str) -> str:

@@ -6,7 +6,7 @@ from covey.derived.copy_advice import better_left, left_backup_text
 from covey.derived.known_copies import KnownCopies
 from covey.derived.lost_data import is_given_up, open_losses
 from covey.model.backups import unloaded_text
-from covey.model.missing_data import awaited_data, earlier_data_text, left_data, left_text
+from covey.model.missing_data import awaited_data, earlier_data_text, later_changes_text, left_data, left_text
 from covey.model.names import listed
 from covey.model.objects import Cluster, Node, Service, Task, VolumeLocation, location_id
 from covey.model.volume_doubts import choice_text, copies_in_doubt
@@ -67,10 +67,7 @@ def _left_copy_text(view: View, known: KnownCopies, service: Service, copy: Volu
     node = name_of_node(view, copy.node_id)
     restored = view.get(VolumeLocation, location_id(copy.restored_on, copy.name))
     if restored is not None and any(each.service == service.name for each in restored.claims):
-        return (
-            f"service {service.name} uses restored files in volume {copy.name}; later changes are "
-            f"only in the old copy on node {node}"
-        )
+        return f"service {service.name} uses restored files in volume {copy.name}; {later_changes_text(copy.name, node)}"
     return (
         f"service {service.name} started without the data of volume {copy.name}: {earlier_data_text(copy.name, node)}"
         f"{better_left(known, copy.name, copy.node_id)}"
