@@ -33,6 +33,7 @@ class StandbyProgress:
     error_since_ms: int = 0
     lacks_snapshot: bool = False  # the source has not made the last one that it was asked for
     needs_restart: bool = False
+    source_has_standby: bool = False  # the source's own node holds a standby of this name
     image_error: str = ""
     no_other_node: str = ""
     lack_of_room: str | None = None  # until this leader has checked

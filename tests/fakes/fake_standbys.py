@@ -224,12 +224,13 @@ class FakeStandbys:
             self.standbys[name] = Committed(id, equal_at_ns, request.source_node_id, is_promoted)
             self._keep_only(name)
 
-    def _release_snapshots(self, request: pb.ReleaseSnapshots) -> None:
+    def _release_snapshots(self, request: pb.ReleaseSnapshots) -> NodeCallResponse:
         for name in request.names:
             is_used = name in self.volumes and not self.volumes[name].is_promoted
             if is_used and name in self.standbys and self.standbys[name].is_promoted:
                 del self.standbys[name]
             self._keep_only(name, request.keep_id)
+        return self._read_standbys(pb.ReadStandbys(names=request.names))
 
     def _promote_standbys(self, request: pb.PromoteStandbys) -> NodeCallResponse:
         if not set(request.names) <= self.standbys.keys():

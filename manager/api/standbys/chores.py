@@ -127,6 +127,9 @@ class Chores:
                 if min(progress.due_ms for progress in job.progress.values()) <= now_ms + EARLY_MS:
                     yield Chore(each.names, partial(self._pass_or_note, each, job), job)
                 yield from self._pulls(each, job)
+                for name in (n for n in job.rows if _has_stray_standby(view, job, n)):
+                    remove = partial(self._remove_from_source, job, name)
+                    yield from self._retried(job.source_node_id, [name], "remove", remove)
             elif any(is_complete(job.rows[n]) and e.equal_at_ns is None for n, e in job.progress.items()):
                 yield from self._retried(
                     job.node_id, each.names, "read", partial(read_standbys, self._nodes, job)
@@ -368,6 +371,12 @@ class Chores:
             await remove_standbys(self._nodes, node_id, [name])
             self._strays.get(node_id, set()).discard(name)
 
+    async def _remove_from_source(self, job: Pass, name: str) -> None:
+        await self._leader.barrier()
+        if _has_stray_standby(self._leader.view, job, name):
+            await remove_standbys(self._nodes, job.source_node_id, [name])
+            job.progress[name].source_has_standby = False
+
     async def _demote_unused(self, node_id: str, name: str) -> None:
         """Remove what a cancelled switch has made from a standby, while its node can still tell."""
         copy = copies.get_or_new(self._leader.view, node_id, name)
@@ -377,6 +386,14 @@ class Chores:
 
 def _is_down(view: View, node_id: str) -> bool:
     return not is_ready(view, node_id)
+
+
+def _has_stray_standby(view: View, job: Pass, name: str) -> bool:
+    """Tell whether a source holds a standby that no record accounts for, as when a volume was copied to that node."""
+    if not job.progress[name].source_has_standby or get_cluster(view).unheard_nodes:
+        return False
+    known: list[VolumeLocation | SpareCopy] = [*all_standbys(view), *spares.former_standbys(view)]
+    return all((each.node_id, each.name) != (job.source_node_id, name) for each in known)
 
 
 def _may_go_to_trash(view: View, former: SpareCopy) -> bool:

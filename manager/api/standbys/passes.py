@@ -149,7 +149,12 @@ async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Seq
         progress.note_held(taken.id, equal_at_ns)
     if not taken.unchanged:
         release = pb.ReleaseSnapshots(names=job.rows, keep_id=taken.id)
-        await nodes.call(NodeCallRequest(node_id=job.source_node_id, release_snapshots=release))
+        left = await nodes.call(NodeCallRequest(node_id=job.source_node_id, release_snapshots=release))
+        for name, progress in job.progress.items():
+            progress.source_has_standby = any(
+                each.name == name and each.snapshot_id and not each.promoted
+                for each in left.standbys.standbys
+            )
     return [each for each in job.images if each in held.missing_images]
 
 

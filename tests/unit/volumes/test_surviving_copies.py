@@ -165,6 +165,16 @@ def test_what_a_cancelled_switch_has_made_from_a_former_standby_is_removed(clust
     assert (cluster.status().node_id, node.standby_rows("data")) == (cluster.keeper, {"first"})
 
 
+def test_a_standby_that_is_left_on_the_source_goes_to_the_trash(cluster: TrashCluster) -> None:
+    """The leader had not heard that it was complete when the volume was copied to its node."""
+    source, keeper = cluster.nodes["c"], cluster.nodes[cluster.keeper]
+    source.standbys["data"] = keeper.standbys["data"]._replace(source_node_id=cluster.third)
+    cluster.add_row("new")
+    cluster.keep(30)
+    assert (source.standbys, [each.rows for each in source.trash]) == ({}, [{"first"}])
+    assert keeper.standby_rows("data") == source.volumes["data"].rows == {"first", "new"}
+
+
 def test_the_time_of_a_standby_is_stored_once_when_its_source_fails(cluster: TrashCluster) -> None:
     cluster.keep(30)
     exact = cluster.status().equal_at_ns
