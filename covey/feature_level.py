@@ -36,6 +36,7 @@ from covey.model.objects import (
     Cluster,
     ClusterImage,
     Endpoint,
+    ErrorWatch,
     FileContent,
     Node,
     NotificationReceiver,
@@ -107,6 +108,8 @@ FILES = Feature(KINDS_SINCE[StoredFile], "secrets and configs")
 STACKS = Feature(2, "covey stack")
 STACK_ROLLBACKS = _feature(Service, "last_deploy", "covey stack rollback (unlike `covey service rollback`)")
 RELEASES = Feature(KINDS_SINCE[Release], "the releases of stacks")
+FOLLOW_UPS = _feature(Release, "follow_up", "rollbacks on failure that the leader carries out")
+JUDGED_IMAGES = _feature(ErrorWatch, "other_revision_ids", "watches of the images of other services")
 CLIENT_CERTIFICATES = _feature(Cluster, "client_certificates", "client certificates")
 VIEWERS = _feature(ClientCertificate, "role", "client certificates with the role viewer")
 PIPELINES = _feature(ClientCertificate, "stack", "--deploys")

@@ -244,6 +244,7 @@ error_period_ms = 5_000  # a watch judges answers in periods of at least this le
 error_period_requests_min = 10  # and with at least so many requests
 error_periods_min = 4  # so many in a row must have too many errors
 error_count_min = 10  # and so many errors together
+error_crashes_min = 2  # after so many outages by crashes, all errors of a watch count together at once
 error_recovery_ms = 15_000  # errors do not count for so long after a dependency was down
 error_baseline_ms = 60_000  # the time before an update, with which its errors are compared
 error_baseline_ms_max = 300_000  # the same, if there were few requests
@@ -275,6 +276,9 @@ failed_canary_kept_ms = 600_000  # with its log, after a rollback; the next upda
 task_history_max = 1_000  # the largest value that can be set; -1 keeps all tasks, as in Swarm
 job_history_slots_max = 1_000  # a larger job keeps one completed task per slot
 revisions_kept_per_service = 10
+release_rollback_delay_ms = (
+    2_000  # before --rollback-on-failure acts, so that the failed tasks' output is read
+)
 releases_kept_per_stack = 20  # and as many changes of images
 update_monitor_margin_ms = 1_000  # a monitor period is longer than the delay between two slots by this much
 orphan_after_ms = 24 * 3_600 * 1_000

@@ -60,6 +60,7 @@ from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
 from manager.control.one_offs.one_off_server import OneOffServer
 from manager.control.services.spec_checker import SpecChecker
+from manager.control.stacks.follow_ups import FollowUps
 from manager.dispatcher.dispatcher import Dispatcher
 from manager.dispatcher.dispatcher_server import DispatcherServer
 from manager.group.bootstrap.archive_state import archive_state
@@ -326,6 +327,7 @@ class _Manager:
                     self._planning,
                     dispatcher.core.samples,
                     dispatcher.core.route_counts,
+                    FollowUps(self._rng),
                 )
                 parts.create_task(planning, name="planners")
                 parts.create_task(run_roles(self._store, self._backend.group), name="roles")

@@ -8,10 +8,11 @@ from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.views import Progress, ServiceDetail
 from covey.errors import CoveyError, FailedPrecondition
-from covey.model.error_limits import WatchOutcome, open_watch, watch_text
+from covey.model.error_limits import WatchOutcome, judged_revisions, open_watch, watch_text
 from covey.model.history import AUTOMATIC
 from covey.model.objects import ErrorWatch
 from covey.model.quantity import duration_text
+from covey.model.stacks import stack_of
 
 from .app import print_notes
 from .converge import converge, until_service
@@ -52,16 +53,28 @@ async def judge_release(
 
 
 async def judge_update(cluster: ClusterClient, detail: ServiceDetail, *, waits: bool, quiet: bool) -> None:
-    """Report the watch of the update that a service has just had, if any. Raises `FailedPrecondition` if it fails."""
-    service, watch = detail.service, detail.service.error_watch
-    if watch is None:
-        return
-    is_undone = detail.revision.author == AUTOMATIC and service.id in watch.rolled_back
-    if not is_undone and service.revision_id not in watch.revision_ids:
-        return
-    waits = waits and service.trial is None and not watch.release  # a release may wait for other canaries
-    if failure := await _judge(cluster, detail, watch, [detail], waits=waits, quiet=quiet):
-        raise FailedPrecondition(failure)
+    """Report the watches of the update that a service has just had. Raises `FailedPrecondition` if one fails.
+
+    A new image is also watched by the other services of its stack that have a limit.
+    """
+    service, stack = detail.service, stack_of(detail.revision.spec.labels)
+    others = await cluster.services() if stack else []
+    for routed in (detail, *(each for each in others if each.service.id != service.id)):
+        if (watch := routed.service.error_watch) is None:
+            continue
+        is_undone = detail.revision.author == AUTOMATIC and service.id in watch.rolled_back
+        if routed is detail:
+            is_judged = is_undone or service.revision_id in judged_revisions(watch)
+        else:
+            updates = watch.other_revision_ids if watch.release else judged_revisions(watch)
+            is_judged = (service.previous_revision_id if is_undone else service.revision_id) in updates
+        if not is_judged:
+            continue
+        waits_now = (
+            waits and service.trial is None and not watch.release
+        )  # a release may wait for other canaries
+        if failure := await _judge(cluster, routed, watch, [detail], waits=waits_now, quiet=quiet):
+            raise FailedPrecondition(failure)
 
 
 async def _judge(
@@ -82,7 +95,9 @@ async def _judge(
     text = watch_text(name, watch)
     if watch.outcome == WatchOutcome.FAILED:
         lines = await _last_lines(cluster, services, watch)
-        return "\n".join([_sentence(text), *lines, *await _rollbacks(cluster, watch), *watch.notes])
+        return "\n".join(
+            [_sentence(text), *lines, *await wait_for_rollbacks(cluster, watch.rolled_back), *watch.notes]
+        )
     if waits and watch.outcome != WatchOutcome.PASSED:
         print_notes([text])
     elif not quiet and watch.outcome in ("", WatchOutcome.PASSED):
@@ -109,7 +124,7 @@ async def _ended(
 def _state_of(opened: ErrorWatch, detail: ServiceDetail) -> ErrorWatch:
     """Return a watch as its service has it now."""
     watch = detail.service.error_watch
-    if watch is not None and watch.revision_ids == opened.revision_ids:
+    if watch is not None and set(opened.revision_ids) <= set(judged_revisions(watch)):
         return watch
     return ErrorWatch(opened.release, outcome=WatchOutcome.CANCELLED, reason="another change has replaced it")
 
@@ -123,19 +138,19 @@ async def _last_lines(
         if detail.revision.spec.mode.kind.job or len(found) == _SHOWN_SERVICES_MAX:
             continue
         tasks = await cluster.tasks(service_id=detail.service.id)
-        if new := [task for task in tasks if task.revision_id in watch.revision_ids and task.node_id]:
+        if new := [task for task in tasks if task.revision_id in judged_revisions(watch) and task.node_id]:
             output = LastOutput(cluster, max(new, key=lambda task: task.meta.created_at_ns))
             await output.read(detail.revision.spec)
             found += filter(None, [output.text])
     return found
 
 
-async def _rollbacks(cluster: ClusterClient, watch: ErrorWatch) -> list[str]:
+async def wait_for_rollbacks(cluster: ClusterClient, ids: Container[str]) -> list[str]:
     """Wait for the services that the leader rolls back, and say how that has ended."""
     found = list[str]()
     for detail in await cluster.services():
         name = detail.service.name
-        if detail.service.id not in watch.rolled_back:
+        if detail.service.id not in ids:
             continue
         try:
             display = ProgressDisplay(quiet=True)

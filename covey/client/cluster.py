@@ -531,6 +531,8 @@ class ClusterClient:
         prune: bool = False,
         plan: bool = False,
         continues: bool = False,
+        _rolls_back: bool = False,
+        _prunes_later: Sequence[str] = (),
     ) -> StackDeployment:
         """Create and update all that belongs to a stack. `prune` removes its other services; `plan` changes nothing.
 
@@ -549,6 +551,8 @@ class ClusterClient:
             take_over=specs.takes_over,
             continues=continues,
             known_warnings=specs.known_warnings,
+            rolls_back=_rolls_back,
+            prunes_later=_prunes_later,
             plan=plan,
         )
         answer = await self._change(ControlService.deploy_stack, request)

@@ -140,13 +140,15 @@ class StackRollback(Part, frozen=True):
     """What rolling back a stack did, or would do. A step with the action KEEP was rolled back before.
 
     `notes` say which services are skipped, and what happens to secrets, configs and access limits. `target` is the
-    number of the release to which it returns; 0 if there is none.
+    number of the release to which it returns; 0 if there is none. If that was named, `skipped` has the names of the
+    services that still differ from it.
     """
 
     steps: tuple[StackStep, ...] = ()
     warnings: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     target: int = 0
+    skipped: tuple[str, ...] = ()
 
 
 class StackDeployment(Part, frozen=True):

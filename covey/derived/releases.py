@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 
 from covey.errors import NotFound
-from covey.model.history import based_on
+from covey.model.history import AUTOMATIC, based_on
 from covey.model.objects import Release, ReleasedService, Revision
 from covey.model.states import ReleaseKind, ReleaseOutcome
 
@@ -31,9 +31,15 @@ def is_unfit(release: Release) -> bool:
 
 
 def undone_by_default(releases: Sequence[Release]) -> list[Release]:
-    """Return the last release and the failed deploys directly before it, oldest first; nothing after a rollback."""
+    """Return the last release and the failed deploys directly before it, oldest first; nothing after a rollback.
+
+    An automatic rollback that has only returned to another failed deploy does not count.
+    """
     undone = list[Release]()
+    unfit = {each.number for each in releases if is_unfit(each) and each.kind is ReleaseKind.DEPLOY}
     for each in reversed(releases):
+        if each.kind is ReleaseKind.ROLLBACK and each.author == AUTOMATIC and each.restores in unfit:
+            continue
         if each.kind is not ReleaseKind.DEPLOY or (undone and not is_unfit(each)):
             break
         undone.insert(0, each)

@@ -37,6 +37,11 @@ def open_watch(service: Service) -> ErrorWatch | None:
     return watch if watch is not None and not watch.outcome else None
 
 
+def judged_revisions(watch: ErrorWatch) -> tuple[str, ...]:
+    """Return the ids of all revisions that a watch judges, apart from those of earlier releases."""
+    return (*watch.other_revision_ids, *watch.revision_ids)
+
+
 def watch_after(service: Service, current: Revision | None, revision: Revision) -> ErrorWatch | None:
     """Return the watch of a service once `revision` follows `current`.
 

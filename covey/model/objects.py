@@ -540,7 +540,8 @@ class ErrorWatch(Part, frozen=True):
     `revision_ids` are the revisions that this change has made. The leader stores the answers from `before` it, and at the
     end the `outcome` (`covey.model.error_limits`), its `reason` and what was `counted`. After a failure, `rolled_back`
     has the ids of services, and `notes` say which were skipped. `earlier_releases` were followed by this one before
-    they had shown that they work, so they are judged with it.
+    they had shown that they work, so they are judged with it. So are the updates that made `other_revision_ids`.
+    If the update is a new image of another service of the stack, `revision_before` is 0.
     """
 
     release: int = 0
@@ -553,6 +554,15 @@ class ErrorWatch(Part, frozen=True):
     rolled_back: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     earlier_releases: tuple[int, ...] = ()
+    other_revision_ids: Annotated[tuple[str, ...], Option(since=8)] = ()
+
+
+class SkippedRollback(Part, frozen=True):
+    """An automatic rollback has left a service at a revision, because it would have taken data away."""
+
+    revision_id: str = ""
+    at_ns: int = 0
+    reason: str = ""
 
 
 class LostData(Part, frozen=True):
@@ -648,6 +658,7 @@ class Service(Part, frozen=True):
     rewind: Annotated[DataRewind | None, Option(since=8)] = None
     restart_round: Annotated[int, Option(since=8)] = 0
     """Rises to replace all its tasks without a new revision."""
+    skipped_rollback: Annotated[SkippedRollback | None, Option(since=8)] = None
 
 
 class Scaling(Part, frozen=True):
@@ -1442,6 +1453,18 @@ class ReleasedService(Part, frozen=True):
     outcome: ReleaseOutcome = ReleaseOutcome.IN_PROGRESS
 
 
+class FollowUp(Part, frozen=True):
+    """What the leader has yet to do for a release with `--rollback-on-failure`. A later release cancels it.
+
+    After a success it removes the services that are named in `prunes`. After a failure the release `is_rolled_back`, and
+    then the networks, secrets and configs with the ids `created` are removed.
+    """
+
+    created: tuple[str, ...] = ()
+    prunes: tuple[str, ...] = ()
+    is_rolled_back: bool = False
+
+
 class Release(Part, frozen=True):
     """An entry of a stack's history. Deploys and rollbacks are numbered, and list all `services` of the stack.
 
@@ -1471,6 +1494,11 @@ class Release(Part, frozen=True):
     restores: int = 0
     notes: tuple[str, ...] = ()
     failed_before: int = 0
+    not_judged: Annotated[str, Option(since=8)] = ""
+    """Why its errors could not be judged, although its stack has a limit on them."""
+    follow_up: Annotated[FollowUp | None, Option(since=8)] = None
+    unrestorable: Annotated[bool, Option(since=8)] = False
+    """Only in lists: a revision that a return to it needs is no longer kept."""
 
 
 Object = (

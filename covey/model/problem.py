@@ -51,6 +51,7 @@ class ProblemKind(StrEnum):
     SERVICE_RESTARTING = "service-restarting"
     OUT_OF_MEMORY = "out-of-memory"
     ROLLED_BACK = "rolled-back"
+    ROLLBACK_SKIPPED = "rollback-skipped"
     RUN_FAILED = "run-failed"
     NOTIFICATIONS_FAILING = "notifications-failing"
     APPRISE_MISSING = "apprise-missing"

@@ -56,9 +56,8 @@ def of_services(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         if found := check.shared_files():
             yield found
         if check.is_wanted and check.stable.spec.one_off is None:
-            yield from filter(
-                None, (check.of_tasks(), check.rolled_back(), check.left_data(), check.out_of_memory())
-            )
+            rollbacks = check.rolled_back(), check.skipped_rollback()
+            yield from filter(None, (check.of_tasks(), *rollbacks, check.left_data(), check.out_of_memory()))
 
 
 class ServiceCheck:
@@ -114,6 +113,24 @@ class ServiceCheck:
             f"`covey service history {self._name}` shows what the update changed",
             began_at_ns=status.started_at_ns,
             service=self._name,
+        )
+
+    def skipped_rollback(self) -> ClusterProblem | None:
+        """Say for a while that an automatic rollback has left the service as it is, to keep its data."""
+        skipped, name = self._service.skipped_rollback, self._name
+        if not (
+            skipped and skipped.revision_id == self._service.revision_id and self._is_recent(skipped.at_ns)
+        ):
+            return None
+        return ClusterProblem(
+            f"rollback-skipped:{name}",
+            ProblemKind.ROLLBACK_SKIPPED,
+            ProblemSeverity.WARNING,
+            f"{name}: not rolled back",
+            f"a change failed, but {name} was not rolled back: {skipped.reason}",
+            f"deploy a fix that keeps these files; `covey service rollback --plan {name}` shows what a rollback does",
+            began_at_ns=skipped.at_ns,
+            service=name,
         )
 
     def left_data(self) -> ClusterProblem | None:

@@ -1242,7 +1242,7 @@ class WatchServiceResponse(_message.Message):
     def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., down_nodes: _Optional[_Mapping[str, str]] = ..., unplanned: _Optional[bool] = ...) -> None: ...
 
 class DeployStackRequest(_message.Message):
-    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over", "continues", "known_warnings", "feature_level")
+    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over", "continues", "known_warnings", "rolls_back", "prunes_later", "feature_level")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
@@ -1254,6 +1254,8 @@ class DeployStackRequest(_message.Message):
     TAKE_OVER_FIELD_NUMBER: _ClassVar[int]
     CONTINUES_FIELD_NUMBER: _ClassVar[int]
     KNOWN_WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    ROLLS_BACK_FIELD_NUMBER: _ClassVar[int]
+    PRUNES_LATER_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     name: str
     networks: _containers.RepeatedCompositeFieldContainer[_specs_pb2.NetworkSpec]
@@ -1266,8 +1268,10 @@ class DeployStackRequest(_message.Message):
     take_over: bool
     continues: bool
     known_warnings: _containers.RepeatedScalarFieldContainer[str]
+    rolls_back: bool
+    prunes_later: _containers.RepeatedScalarFieldContainer[str]
     feature_level: int
-    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ..., by_compose: _Optional[bool] = ..., take_over: _Optional[bool] = ..., continues: _Optional[bool] = ..., known_warnings: _Optional[_Iterable[str]] = ..., feature_level: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ..., by_compose: _Optional[bool] = ..., take_over: _Optional[bool] = ..., continues: _Optional[bool] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rolls_back: _Optional[bool] = ..., prunes_later: _Optional[_Iterable[str]] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class NewFile(_message.Message):
     __slots__ = ("spec", "data")
@@ -1338,18 +1342,20 @@ class RollBackStackRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ..., plan: _Optional[bool] = ..., to: _Optional[int] = ..., last_release: _Optional[int] = ...) -> None: ...
 
 class RollBackStackResponse(_message.Message):
-    __slots__ = ("steps", "warnings", "notes", "target", "risks")
+    __slots__ = ("steps", "warnings", "notes", "target", "risks", "skipped")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     TARGET_FIELD_NUMBER: _ClassVar[int]
     RISKS_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[StackStep]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     notes: _containers.RepeatedScalarFieldContainer[str]
     target: int
     risks: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., target: _Optional[int] = ..., risks: _Optional[_Iterable[str]] = ...) -> None: ...
+    skipped: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., target: _Optional[int] = ..., risks: _Optional[_Iterable[str]] = ..., skipped: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListTasksRequest(_message.Message):
     __slots__ = ("service_id", "node_id")

@@ -486,7 +486,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round", "skipped_rollback")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -520,6 +520,7 @@ class Service(_message.Message):
     KNOWN_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     REWIND_FIELD_NUMBER: _ClassVar[int]
     RESTART_ROUND_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_ROLLBACK_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -553,7 +554,18 @@ class Service(_message.Message):
     known_warnings: _containers.RepeatedScalarFieldContainer[str]
     rewind: DataRewind
     restart_round: int
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ...) -> None: ...
+    skipped_rollback: SkippedRollback
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ..., skipped_rollback: _Optional[_Union[SkippedRollback, _Mapping]] = ...) -> None: ...
+
+class SkippedRollback(_message.Message):
+    __slots__ = ("revision_id", "at_ns", "reason")
+    REVISION_ID_FIELD_NUMBER: _ClassVar[int]
+    AT_NS_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    revision_id: str
+    at_ns: int
+    reason: str
+    def __init__(self, revision_id: _Optional[str] = ..., at_ns: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class AnswerCounts(_message.Message):
     __slots__ = ("requests", "errors")
@@ -564,7 +576,7 @@ class AnswerCounts(_message.Message):
     def __init__(self, requests: _Optional[int] = ..., errors: _Optional[int] = ...) -> None: ...
 
 class ErrorWatch(_message.Message):
-    __slots__ = ("release", "revision_ids", "revision_before", "before", "outcome", "reason", "counted", "rolled_back", "notes", "earlier_releases")
+    __slots__ = ("release", "revision_ids", "revision_before", "before", "outcome", "reason", "counted", "rolled_back", "notes", "earlier_releases", "other_revision_ids")
     RELEASE_FIELD_NUMBER: _ClassVar[int]
     REVISION_IDS_FIELD_NUMBER: _ClassVar[int]
     REVISION_BEFORE_FIELD_NUMBER: _ClassVar[int]
@@ -575,6 +587,7 @@ class ErrorWatch(_message.Message):
     ROLLED_BACK_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     EARLIER_RELEASES_FIELD_NUMBER: _ClassVar[int]
+    OTHER_REVISION_IDS_FIELD_NUMBER: _ClassVar[int]
     release: int
     revision_ids: _containers.RepeatedScalarFieldContainer[str]
     revision_before: int
@@ -585,7 +598,8 @@ class ErrorWatch(_message.Message):
     rolled_back: _containers.RepeatedScalarFieldContainer[str]
     notes: _containers.RepeatedScalarFieldContainer[str]
     earlier_releases: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, release: _Optional[int] = ..., revision_ids: _Optional[_Iterable[str]] = ..., revision_before: _Optional[int] = ..., before: _Optional[_Union[AnswerCounts, _Mapping]] = ..., outcome: _Optional[str] = ..., reason: _Optional[str] = ..., counted: _Optional[_Union[AnswerCounts, _Mapping]] = ..., rolled_back: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., earlier_releases: _Optional[_Iterable[int]] = ...) -> None: ...
+    other_revision_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, release: _Optional[int] = ..., revision_ids: _Optional[_Iterable[str]] = ..., revision_before: _Optional[int] = ..., before: _Optional[_Union[AnswerCounts, _Mapping]] = ..., outcome: _Optional[str] = ..., reason: _Optional[str] = ..., counted: _Optional[_Union[AnswerCounts, _Mapping]] = ..., rolled_back: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., earlier_releases: _Optional[_Iterable[int]] = ..., other_revision_ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LastDeploy(_message.Message):
     __slots__ = ("number", "changed", "revision_before", "rolled_back", "pruned", "failed_before")
@@ -624,7 +638,7 @@ class ReleasedService(_message.Message):
     def __init__(self, name: _Optional[str] = ..., service_id: _Optional[str] = ..., revision: _Optional[int] = ..., image: _Optional[str] = ..., image_digest: _Optional[str] = ..., changed: _Optional[bool] = ..., revision_before: _Optional[int] = ..., outcome: _Optional[_Union[_types_pb2.ReleaseOutcome, str]] = ...) -> None: ...
 
 class Release(_message.Message):
-    __slots__ = ("id", "meta", "stack", "number", "kind", "author", "started_at_ns", "ended_at_ns", "services", "outcome", "reason", "is_watched", "recovered", "pruned", "restores", "notes", "failed_before")
+    __slots__ = ("id", "meta", "stack", "number", "kind", "author", "started_at_ns", "ended_at_ns", "services", "outcome", "reason", "is_watched", "recovered", "pruned", "restores", "notes", "failed_before", "not_judged", "follow_up", "unrestorable")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
@@ -642,6 +656,9 @@ class Release(_message.Message):
     RESTORES_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     FAILED_BEFORE_FIELD_NUMBER: _ClassVar[int]
+    NOT_JUDGED_FIELD_NUMBER: _ClassVar[int]
+    FOLLOW_UP_FIELD_NUMBER: _ClassVar[int]
+    UNRESTORABLE_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     stack: str
@@ -659,7 +676,20 @@ class Release(_message.Message):
     restores: int
     notes: _containers.RepeatedScalarFieldContainer[str]
     failed_before: int
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., kind: _Optional[_Union[_types_pb2.ReleaseKind, str]] = ..., author: _Optional[str] = ..., started_at_ns: _Optional[int] = ..., ended_at_ns: _Optional[int] = ..., services: _Optional[_Iterable[_Union[ReleasedService, _Mapping]]] = ..., outcome: _Optional[_Union[_types_pb2.ReleaseOutcome, str]] = ..., reason: _Optional[str] = ..., is_watched: _Optional[bool] = ..., recovered: _Optional[bool] = ..., pruned: _Optional[_Iterable[str]] = ..., restores: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., failed_before: _Optional[int] = ...) -> None: ...
+    not_judged: str
+    follow_up: FollowUp
+    unrestorable: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., kind: _Optional[_Union[_types_pb2.ReleaseKind, str]] = ..., author: _Optional[str] = ..., started_at_ns: _Optional[int] = ..., ended_at_ns: _Optional[int] = ..., services: _Optional[_Iterable[_Union[ReleasedService, _Mapping]]] = ..., outcome: _Optional[_Union[_types_pb2.ReleaseOutcome, str]] = ..., reason: _Optional[str] = ..., is_watched: _Optional[bool] = ..., recovered: _Optional[bool] = ..., pruned: _Optional[_Iterable[str]] = ..., restores: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., failed_before: _Optional[int] = ..., not_judged: _Optional[str] = ..., follow_up: _Optional[_Union[FollowUp, _Mapping]] = ..., unrestorable: _Optional[bool] = ...) -> None: ...
+
+class FollowUp(_message.Message):
+    __slots__ = ("created", "prunes", "is_rolled_back")
+    CREATED_FIELD_NUMBER: _ClassVar[int]
+    PRUNES_FIELD_NUMBER: _ClassVar[int]
+    IS_ROLLED_BACK_FIELD_NUMBER: _ClassVar[int]
+    created: _containers.RepeatedScalarFieldContainer[str]
+    prunes: _containers.RepeatedScalarFieldContainer[str]
+    is_rolled_back: bool
+    def __init__(self, created: _Optional[_Iterable[str]] = ..., prunes: _Optional[_Iterable[str]] = ..., is_rolled_back: _Optional[bool] = ...) -> None: ...
 
 class JobTimer(_message.Message):
     __slots__ = ("revision_id", "started_at_ns", "expired")

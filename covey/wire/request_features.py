@@ -10,6 +10,7 @@ from covey.feature_level import (
     CREATED_STOPPED,
     DNS_CHALLENGES,
     FILES,
+    FOLLOW_UPS,
     KNOWN_COPIES,
     NODE_RECOVERY,
     PIPELINES,
@@ -83,6 +84,8 @@ def _features_in(message: Message) -> Iterator[Feature]:
         yield REBOOTS
     if isinstance(message, pb.RollBackStackRequest) and (message.to or message.last_release):
         yield RELEASES
+    if isinstance(message, pb.DeployStackRequest) and message.rolls_back:
+        yield FOLLOW_UPS
     if isinstance(message, backups_pb2.RestoreBackupsRequest) and message.into:
         yield RESTORE_INTO
     if isinstance(message, route_certificates_pb2.EnableAcmeRequest) and message.dns_secret:

@@ -1,6 +1,7 @@
 """Formats the history of a stack, and names the target of its rollback. Pure."""
 
 from collections.abc import Iterator, Sequence
+from textwrap import wrap
 
 from covey.derived.releases import changed_services, find_release, undone_by_default
 from covey.model.objects import Release, ReleasedService
@@ -9,11 +10,19 @@ from covey.model.states import ReleaseKind, ReleaseOutcome
 from .text import ago, date, enum_text, short, table
 
 _HEADERS = ("RELEASE", "WHEN", "WHO", "OUTCOME", "WHAT")
+_WIDTH, _WHO_WIDTH = 120, 28
 
 
 def outcome_text(release: Release) -> str:
     """Say how a release has ended."""
-    return enum_text(release.outcome).replace("-", " ") + (", recovered" if release.recovered else "")
+    marks = ("recovered" if release.recovered else "", "not judged" if release.not_judged else "")
+    return ", ".join(filter(None, (enum_text(release.outcome).replace("-", " "), *marks)))
+
+
+def without_advice(text: str) -> str:
+    """Return a reason or note on one line, without the clauses that name a command: they are soon out of date."""
+    first, *rest = " ".join(text.split()).split("; ")
+    return "; ".join([first, *(each for each in rest if "`covey " not in each)])
 
 
 def image_text(service: ReleasedService) -> str:
@@ -39,8 +48,12 @@ def remarks(release: Release) -> Iterator[str]:
     elif not shown_services(release):
         yield "changed no service"
     if release.reason:
-        yield " ".join(release.reason.split())
-    yield from release.notes
+        yield without_advice(release.reason)
+    if release.not_judged:
+        yield f"errors not judged: {release.not_judged}"
+    yield from map(without_advice, release.notes)
+    if release.unrestorable:
+        yield "can no longer be restored"
 
 
 def number_text(release: Release) -> str:
@@ -50,13 +63,26 @@ def number_text(release: Release) -> str:
 
 def history_table(history: Sequence[Release], now_ns: int) -> str:
     """Format a history as a table, newest first. An entry has a line for each service that it has changed."""
+    heads = [
+        (number_text(each), ago(each.started_at_ns, now_ns) or "unknown", _who(each), outcome_text(each))
+        for each in reversed(history)
+    ]
+    room = _WIDTH - table(_HEADERS, [(*head, "") for head in heads]).index(_HEADERS[-1])
     rows = list[tuple[str, ...]]()
-    for each in reversed(history):
-        first, *more = [*(f"{one.name} {image_text(one)}" for one in shown_services(each)), *remarks(each)]
-        when = ago(each.started_at_ns, now_ns) or "unknown"
-        rows.append((number_text(each), when, each.author or "unknown", outcome_text(each), first))
-        rows += [("", "", "", "", line) for line in more]
+    for head, each in zip(heads, reversed(history), strict=True):
+        texts = [*(f"{one.name} {image_text(one)}" for one in shown_services(each)), *remarks(each)]
+        first, *more = (
+            line
+            for text in texts
+            for line in wrap(text, room, subsequent_indent="  ", break_on_hyphens=False)
+        )
+        rows += [(*head, first), *(("", "", "", "", line) for line in more)]
     return table(_HEADERS, rows)
+
+
+def _who(release: Release) -> str:
+    author = release.author or "unknown"
+    return author if len(author) <= _WHO_WIDTH else f"{author[: _WHO_WIDTH - 1]}…"
 
 
 def history_json(history: Sequence[Release]) -> list[dict[str, object]]:
@@ -71,6 +97,8 @@ def history_json(history: Sequence[Release]) -> list[dict[str, object]]:
             "outcome": enum_text(each.outcome),
             "reason": each.reason,
             "recovered": each.recovered,
+            "not_judged": each.not_judged,
+            "restorable": each.kind is not ReleaseKind.IMAGE_CHANGE and not each.unrestorable,
             "restores": each.restores,
             "pruned": list(each.pruned),
             "notes": list(each.notes),

@@ -1,9 +1,10 @@
 """The leader as a state machine: commits go in, transactions come out, one at a time."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from random import Random
+from typing import Protocol
 
 from covey import errors
 from covey.model.objects import KINDS, Endpoint, Object, Service, Task
@@ -57,6 +58,18 @@ class CommitPlan:
     transaction: Transaction
 
 
+class Planner(Protocol):
+    """A planner of a higher layer. It plans before the orchestrator, once `wake_at_ms` has come."""
+
+    wake_at_ms: int | None
+
+    def observe(self, changes: Iterable[Change]) -> None:
+        """Take note of what was committed."""
+
+    def plan(self, draft: Draft, now_ms: int, now_ns: int) -> None:
+        """Write what is due."""
+
+
 class Leader:
     """Has the planners plan, and keeps one transaction in flight.
 
@@ -68,7 +81,7 @@ class Leader:
 
     `boot_id_of` says which nodes have registered with this leader (see `manager.orchestrator.outage`). Without
     `samples`, as in a dry run, nothing is autoscaled; without `rebalances`, no task is moved to a better node;
-    without `route_counts`, no errors are judged.
+    without `route_counts`, no errors are judged; without `follow_ups`, nothing follows the outcome of a release.
     """
 
     def __init__(
@@ -82,6 +95,7 @@ class Leader:
         samples: Samples | None = None,
         *,
         route_counts: RouteCounts | None = None,
+        follow_ups: Planner | None = None,
         rebalances: bool = True,
     ) -> None:
         self._view = view
@@ -91,6 +105,7 @@ class Leader:
         self._orchestrator = Orchestrator(view, rng, boot_id_of)
         self._outcomes = OutcomeRecorder(rng)
         self._errors = ErrorWatcher(route_counts, rng)
+        self._follow_ups = follow_ups
         self._allocator = Allocator(rng)
         self.autoscaler = Autoscaler(view, samples)
         self._rebalancer = Rebalancer(self._scheduler, rng, enabled=rebalances)
@@ -159,6 +174,8 @@ class Leader:
         self._rebalancer.observe(changes)
         self.autoscaler.observe(changes)
         self._errors.observe(changes)
+        if self._follow_ups is not None:
+            self._follow_ups.observe(changes)
         self._orchestrator.observe(changes)
         self._outcomes.observe(changes)
         self._allocator.observe(changes)
@@ -179,6 +196,7 @@ class Leader:
         timers = (
             self.autoscaler.wake_at_ms,
             self._errors.wake_at_ms,
+            self._follow_ups.wake_at_ms if self._follow_ups else None,
             self._orchestrator.wake_at_ms,
             self._outcomes.wake_at_ms,
             self._scheduler.wake_at_ms,
@@ -201,6 +219,8 @@ class Leader:
         self._rebalancer.plan(draft, self._now_ms, self._clock_ns())
         self.autoscaler.plan(draft, self._now_ms, self._clock_ns())
         self._errors.plan(draft, self._now_ms, self._clock_ns())
+        if self._follow_ups is not None:
+            self._follow_ups.plan(draft, self._now_ms, self._clock_ns())
         self._orchestrator.plan(draft, self._now_ms, self._clock_ns(), self._objects_max)
         self._outcomes.plan(draft, self._now_ms, self._clock_ns())
 

@@ -19,7 +19,7 @@ from manager.store.store import Store, Watch
 from manager.store.watch_queue import Lagged
 
 from .decisions import describe_decisions
-from .leader import Changed, CommitPlan, Leader, PlanCommitted, PlanRefused
+from .leader import Changed, CommitPlan, Leader, PlanCommitted, Planner, PlanRefused
 from .planning_stats import PlanningStats
 
 PLANNER_QUICK_MS = 2  # a planner that takes longer lets other work run before the next
@@ -36,6 +36,7 @@ async def lead(
     stats: PlanningStats | None = None,
     samples: Samples | None = None,
     route_counts: RouteCounts | None = None,
+    follow_ups: Planner | None = None,
 ) -> None:
     """Plan until cancelled, or until the store is closed. If the store failed, its error is raised."""
     stats = stats or PlanningStats()
@@ -51,6 +52,7 @@ async def lead(
                 boot_id_of=boot_id_of,
                 samples=samples,
                 route_counts=route_counts,
+                follow_ups=follow_ups,
             )
             _index, objects = store.objects()  # no await since the watch began, so there is no gap
             begun_s = time.monotonic()

@@ -15,6 +15,7 @@ from manager.store.view import BY_SERVICE
 
 from . import revisions
 from .automatic_rollback import restore
+from .rollback_data import data_obstacle
 from .service_context import ServiceContext
 from .trackers import RolloutTracker
 
@@ -117,6 +118,8 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
         raise FailedPrecondition(
             "these are the stable tasks of a canary update, replaced because of a revocation or a restart"
         )
+    if why := data_obstacle(plan.draft, ctx.service, target, plan.rng):
+        raise FailedPrecondition(why)
     message = f"rolling back update due to failure or early termination of {task}"
     ctx.service = restore(
         plan.draft, ctx.service, target, plan.rng, plan.now_ns, message, failed=ctx.revision

@@ -11,12 +11,13 @@ stored").
 * `recorder`: the planner that stores outcomes, and deletes the history of a removed stack.
 * `rollback_plan`: which services a rollback restores, and which it skips.
 * `automatic_rollback`: lets a planner fail a release, and roll it back.
-* `error_watches`: opens the watches of `--update-max-errors` for a release. `error_watcher`: the planner that ends them,
-  by `error_judge`, from the answers in `route_counts`.
+* `error_watches`: opens the watches of `--update-max-errors` for a release or a new image. `error_watcher`: the planner
+  that ends them, by `error_judge`, from the answers in `route_counts` and the excuses in `outages`.
 
 What always holds:
 
 * A release fails only for a service that it has changed.
 * An outcome is stored once. Only a further part of the same deploy reopens a release.
+* No automatic rollback takes a service from files on which it has served.
 * Timers are not stored. A new leader restarts them.
 """

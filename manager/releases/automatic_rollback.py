@@ -1,4 +1,4 @@
-"""Lets a planner fail a release, and roll back that release alone, or one update by the same rules."""
+"""Lets a planner fail a release, and roll back that release alone, or updates by the same rules."""
 
 from collections.abc import Sequence
 from random import Random
@@ -8,20 +8,24 @@ from msgspec.structs import replace
 from covey.derived.releases import numbered
 from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, Refused
+from covey.model.error_limits import judged_revisions
 from covey.model.history import AUTOMATIC
-from covey.model.objects import ErrorWatch, Release, Revision, Service
+from covey.model.objects import ErrorWatch, Release, Revision, Service, SkippedRollback
+from covey.model.stacks import stack_of
 from covey.model.states import ReleaseKind, ReleaseOutcome
+from covey.wording.releases import without_advice
 from manager.allocator.address_claims import claim_addresses
 from manager.allocator.ports import claimed_ports, services_naming
 from manager.allocator.routes import claim_routes
 from manager.orchestrator import trials
 from manager.orchestrator.automatic_rollback import restore
 from manager.orchestrator.revision_files import require_used
+from manager.orchestrator.rollback_data import data_obstacle
 from manager.store.draft import Draft
 
 from .last_deploy import released
 from .records import record_image_changes, record_rollback
-from .rollback_plan import ServiceRollback, plan_undo
+from .rollback_plan import RollbackPlan, plan_undo
 from .stacks import services_of, stored_history
 
 
@@ -31,27 +35,21 @@ def roll_back_release(
     """Store that a release has failed, and roll it back as `covey stack rollback` would. Returns it as it is stored.
 
     Its `notes` say what was skipped. If one service cannot be rolled back, or there is a later release, none is.
-    The `earlier` releases, which directly precede it and were judged with it, are undone too.
+    The `earlier` releases, which directly precede it and were judged with it, are undone too. One with a follow-up is
+    undone wholly: see `plan_undo`.
     """
-    release = replace(
-        release, outcome=ReleaseOutcome.FAILED, reason=reason, ended_at_ns=now_ns, is_watched=False
-    )
-    draft.put(release)
-    releases = numbered(stored_history(draft, release.stack))
-    undone = [*earlier, release]
-    plan = plan_undo(draft, services_of(draft, release.stack), undone)
+    follow_up = release.follow_up and replace(release.follow_up, is_rolled_back=True)
+    draft.put(release := replace(_failed(release, reason, now_ns), follow_up=follow_up))
+    releases, undone = numbered(stored_history(draft, release.stack)), [*earlier, release]
+    plan = plan_undo(draft, services_of(draft, release.stack), undone, wholly=follow_up is not None)
     plan.notes += (
         f"This also undoes release {each.number}, whose errors had not been judged yet" for each in earlier
     )
-    message = f"rolling back release {release.number}: {reason}"
-    try:
-        if release.kind is not ReleaseKind.DEPLOY or release.id != releases[-1].id:
-            raise FailedPrecondition("it is not the last deploy of its stack")
-        _restore_all(Draft(draft), plan.services, rng, now_ns, message)  # a refusal must leave nothing
-    except Refused as error:
-        draft.put(release := replace(release, notes=(f"Nothing was rolled back: {error}",)))
-        return release
-    _restore_all(draft, plan.services, rng, now_ns, message)
+    if release.kind is not ReleaseKind.DEPLOY or release.id != releases[-1].id:
+        plan = RollbackPlan(notes=["Nothing was rolled back: it is not the last deploy of its stack"])
+    plan = _carry_out(
+        draft, plan, rng, now_ns, f"rolling back release {release.number}: {without_advice(reason)}"
+    )
     draft.put(release := replace(release, notes=tuple(plan.notes)))
     if plan.services:
         record_rollback(
@@ -69,24 +67,58 @@ def roll_back_release(
 def roll_back_update(
     draft: Draft, service: Service, watch: ErrorWatch, rng: Random, now_ns: int
 ) -> tuple[str, ...]:
-    """Roll back the update that a watch has failed, like a release of that service alone. Returns what was skipped."""
-    updated = draft.get(Revision, watch.revision_ids[0]) or current_revision(draft, service)
-    entry = replace(released(updated), changed=True, revision_before=watch.revision_before)
-    plan = plan_undo(draft, {service.name: service}, [Release(services=(entry,))])
-    message = f"rolling back update: {watch.reason}"
-    try:
-        _restore_all(Draft(draft), plan.services, rng, now_ns, message)  # a refusal must leave nothing
-    except Refused as error:
-        return (f"Nothing was rolled back: {error}",)
-    _restore_all(draft, plan.services, rng, now_ns, message)
-    record_image_changes(draft, now_ns)
+    """Roll back the updates outside deploys that a watch has failed, like one release. Returns what was skipped."""
+    ids = watch.other_revision_ids if watch.release else judged_revisions(watch)
+    images = list(filter(None, (draft.get(Release, id) for id in ids)))
+    before = {each.services[0].service_id: each.services[0].revision_before for each in reversed(images)}
+    before |= {service.id: watch.revision_before} if watch.revision_before else {}
+    updated = {each.service_id: each for each in filter(None, (draft.get(Revision, id) for id in ids))}
+    if not watch.release and watch.revision_before:
+        updated.setdefault(service.id, current_revision(draft, service))
+    entries = tuple(
+        replace(released(each), changed=True, revision_before=before[id])
+        for id, each in updated.items()
+        if id in before
+    )
+    stack = stack_of(current_revision(draft, service).spec.labels)
+    services = services_of(draft, stack) if stack else {service.name: service}
+    plan = plan_undo(draft, services, [Release(services=entries)])
+    plan = _carry_out(draft, plan, rng, now_ns, f"rolling back update: {watch.reason}")
+    for each in (each for each in images if each.outcome is ReleaseOutcome.IN_PROGRESS):
+        draft.put(replace(_failed(each, watch.reason, now_ns), notes=tuple(plan.notes)))
+    record_image_changes(draft, now_ns, only={each.service.id for each in plan.services})
     return tuple(plan.notes)
 
 
-def _restore_all(
-    draft: Draft, wanted: Sequence[ServiceRollback], rng: Random, now_ns: int, message: str
-) -> None:
-    together = {each.service.name for each in wanted}
+def _failed(release: Release, reason: str, now_ns: int) -> Release:
+    ended_at_ns = release.ended_at_ns or now_ns
+    return replace(
+        release, outcome=ReleaseOutcome.FAILED, reason=reason, ended_at_ns=ended_at_ns, is_watched=False
+    )
+
+
+def _carry_out(draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, message: str) -> RollbackPlan:
+    """Write a plan, without the services that it would take data from. Returns what was done."""
+    done = RollbackPlan(removed=plan.removed, notes=list(plan.notes))
+    for each in plan.services:
+        if why := data_obstacle(draft, each.service, each.target, rng, with_replicas=each.with_replicas):
+            skipped = SkippedRollback(each.service.revision_id, now_ns, why)
+            draft.put(replace(each.service, skipped_rollback=skipped))
+            done.notes.append(f"Skipped {each.service.name}: {why}")
+        else:
+            done.services.append(each)
+    try:
+        _write(Draft(draft), done, rng, now_ns, message)  # a refusal must leave nothing
+    except Refused as error:
+        return RollbackPlan(notes=[f"Nothing was rolled back: {error}"])
+    _write(draft, done, rng, now_ns, message)
+    return done
+
+
+def _write(draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, message: str) -> None:
+    for service in plan.removed:  # first, as they may have the ports of others
+        draft.put(replace(service, pending_delete=True))
+    wanted, together = plan.services, {each.service.name for each in plan.services}
     services = [
         restore(
             draft,

@@ -1,7 +1,8 @@
 """Decides from the answers of a service's routes whether an update has failed.
 
 Answers are taken in *periods*, each long enough in time and in requests. The update has failed once several periods in a
-row have too many errors. So a burst does not count, however large it is.
+row have too many errors. So a burst does not count, however large it is. Crashes of what the update has changed are no
+bursts: after one, the errors of the whole watch count together.
 """
 
 from math import sqrt
@@ -47,8 +48,10 @@ class ErrorJudge:
         """Tell whether the last two periods were within the limit. The first may have late counts of the old tasks."""
         return self._good_periods >= 2
 
-    def step(self, limit: ErrorLimit, total: AnswerCounts, down: str, now_ms: int) -> WatchOutcome | None:
-        """Take the next reading, and the name of a dependency that is `down`. Returns the outcome once it is known."""
+    def step(
+        self, limit: ErrorLimit, total: AnswerCounts, down: str, now_ms: int, crashes: int = 0
+    ) -> WatchOutcome | None:
+        """Take the next reading, and what `Outages` has found. Returns the outcome once it is known."""
         answers, elapsed_ms = since(self._total, total), now_ms - self._last_ms
         self._total, self._last_ms = total, now_ms
         if down:
@@ -62,7 +65,7 @@ class ErrorJudge:
             self._watched_ms += elapsed_ms
             self.counted, self._period = added(self.counted, answers), added(self._period, answers)
             self._end_period(limit, now_ms)
-        return self._outcome(limit, now_ms)
+        return self._outcome(limit, now_ms, crashes)
 
     def _end_period(self, limit: ErrorLimit, now_ms: int) -> None:
         period = self._period
@@ -78,13 +81,24 @@ class ErrorJudge:
             self._good_periods += 1
             self._streak, self._streak_periods = _NONE, 0
 
-    def _outcome(self, limit: ErrorLimit, now_ms: int) -> WatchOutcome | None:
+    def _outcome(self, limit: ErrorLimit, now_ms: int, crashes: int) -> WatchOutcome | None:
         if self._streak_periods >= limits.error_periods_min and self._streak.errors >= limits.error_count_min:
             return WatchOutcome.FAILED
         watch_ms = limit.watch_ns // 1_000_000
         is_whole = self._watched_ms >= watch_ms
+        if crashes and self._fails_by_crashes(limit, crashes, is_whole=is_whole):
+            return WatchOutcome.FAILED
         is_overdue = now_ms - self._begun_ms >= watch_ms + limits.error_watch_extension_ms_max
         if not is_overdue and (not is_whole or self._streak_periods):
             return None
         is_clear = is_whole and not self._streak_periods and self.counted.requests >= REQUESTS_MIN
         return WatchOutcome.PASSED if is_clear else WatchOutcome.NOT_JUDGED
+
+    def _fails_by_crashes(self, limit: ErrorLimit, crashes: int, *, is_whole: bool) -> bool:
+        """With too few requests, repeated crashes decide alone, unless there were errors before."""
+        requests, errors = self.counted.requests, self.counted.errors
+        is_repeated = crashes >= limits.error_crashes_min
+        if requests < REQUESTS_MIN:
+            return is_whole and is_repeated and not self._before.errors
+        is_over = errors >= limits.error_count_min and errors > allowed_errors(limit, self._before, requests)
+        return is_over and (is_whole or is_repeated)

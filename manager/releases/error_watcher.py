@@ -11,8 +11,9 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.releases import is_rolled_out
 from covey.derived.stable_revision import current_revision
-from covey.model.error_limits import WatchOutcome, counts_text, open_watch
+from covey.model.error_limits import WatchOutcome, counts_text, judged_revisions, open_watch
 from covey.model.objects import AnswerCounts, ErrorWatch, Release, Service
+from covey.model.quantity import counted
 from covey.model.specs import ErrorLimit
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseOutcome
@@ -22,8 +23,9 @@ from manager.store.view import View
 
 from .automatic_rollback import roll_back_release, roll_back_update
 from .error_judge import REQUESTS_MIN, ErrorJudge
-from .error_watches import changed_by, find_down, has_only_new_tasks, releases_of, taking_over
+from .error_watches import changed_by, has_only_new_tasks, is_in_force, is_undecided, releases_of, taking_over
 from .last_deploy import release_id
+from .outages import Outages
 from .route_counts import RouteCounts
 from .stacks import services_of
 
@@ -36,7 +38,7 @@ class ErrorWatcher:
     def __init__(self, counts: RouteCounts | None, rng: Random) -> None:
         self._is_active, self._counts, self._rng = counts is not None, counts or RouteCounts(), rng
         self._services, self._releases = set[str](), set[str]()  # ids of those that are watched
-        self._judges = dict[str, tuple[ErrorWatch, ErrorJudge]]()
+        self._judges = dict[str, tuple[ErrorWatch, ErrorJudge, Outages]]()
         self._unproven = dict[str, ErrorWatch]()  # open watches whose change has yet to look good
         self._due_ms = 0
 
@@ -47,8 +49,10 @@ class ErrorWatcher:
                 self._counts.track(change.after.name)
             elif isinstance(change.before, Service):
                 self._counts.forget(change.before.name)
-            if isinstance(change.after, Service) and open_watch(change.after):
+            if isinstance(change.after, Service) and (watch := open_watch(change.after)):
                 self._services.add(change.id)
+                if watch.before is None:  # at once, or the next change could replace it unseen
+                    self._due_ms = 0
             elif isinstance(change.after, Release) and change.after.is_watched:
                 self._releases.add(change.id)
             elif change.kind is Service:
@@ -72,7 +76,7 @@ class ErrorWatcher:
             if (service := draft.get(Service, id)) is not None and (watch := open_watch(service)):
                 self._look(draft, service, watch, now_ms, now_ns)
         services = filter(None, (draft.get(Service, id) for id in self._services))
-        awaited = {_release_id(draft, each, watch) for each in services if (watch := open_watch(each))}
+        awaited = {id for each in services if open_watch(each) for id in _judged_entries(draft, each)}
         for id in sorted(self._releases - awaited):
             if (release := draft.get(Release, id)) is not None and release.is_watched:
                 draft.put(_without_watch(draft, release, now_ns))
@@ -80,7 +84,12 @@ class ErrorWatcher:
     def _look(self, draft: Draft, service: Service, watch: ErrorWatch, now_ms: int, now_ns: int) -> None:
         limit = current_revision(draft, service).spec.error_limit
         release = draft.get(Release, _release_id(draft, service, watch))
-        if limit is None or (watch.release and not _is_undecided(draft, release)):
+        is_of_other_service = not (watch.release or watch.revision_before)
+        if (
+            limit is None
+            or (watch.release and not is_undecided(draft, release))
+            or (is_of_other_service and not any(is_in_force(draft, id) for id in judged_revisions(watch)))
+        ):
             why = "it has failed or was replaced before the watch ended"
             draft.put(
                 replace(service, error_watch=replace(watch, outcome=WatchOutcome.CANCELLED, reason=why))
@@ -94,17 +103,25 @@ class ErrorWatcher:
             draft.put(replace(service, error_watch=watch))
             return
         self._unproven[service.id] = watch
-        total, (judged, judge) = self._counts.total(service.name), self._judges.get(service.id, (None, None))
-        if judge is None or judged != watch:
-            if all(has_only_new_tasks(draft, each) for each in changed_by(draft, service, watch)):
-                self._judges[service.id] = watch, ErrorJudge(watch.before, total, now_ms)
+        total, known = self._counts.total(service.name), self._judges.get(service.id)
+        if known is None or known[0] != watch:
+            changed = changed_by(draft, service, watch)
+            if all(has_only_new_tasks(draft, each) for each in changed):
+                judge = ErrorJudge(watch.before, total, now_ms)
+                self._judges[service.id] = watch, judge, Outages(changed, now_ms)
             return
-        outcome = judge.step(limit, total, find_down(draft, [service]), now_ms)
+        _, judge, outages = known
+        excuse = outages.find_excuse(draft, service, now_ms)
+        if outages.awaits_first_start:  # that uses up none of the watch's time
+            self._judges[service.id] = watch, (judge := ErrorJudge(watch.before, total, now_ms)), outages
+        outcome = judge.step(limit, total, excuse, now_ms, outages.crashes)
         if judge.looks_good:
             del self._unproven[service.id]
         if outcome is None:
             return
         reason = _reason(service.name, limit, outcome, judge, watch.before)
+        if outcome is WatchOutcome.FAILED and outages.crashes:
+            reason = f"{outages.crashed} went down {counted(outages.crashes, 'time')}; {reason}"
         watch = replace(watch, outcome=outcome, reason=reason, counted=judge.counted)
         draft.put(service := replace(service, error_watch=watch))
         if outcome is WatchOutcome.FAILED:
@@ -115,11 +132,11 @@ class ErrorWatcher:
         self, draft: Draft, service: Service, watch: ErrorWatch, release: Release | None, now_ns: int
     ) -> None:
         before = {each.id: each.revision_id for each in changed_by(draft, service, watch)}
+        notes: tuple[str, ...] = ()
         if release is not None:
             earlier = releases_of(draft, service, watch.earlier_releases)
-            notes = roll_back_release(draft, release, watch.reason, self._rng, now_ns, earlier).notes
-        else:
-            notes = roll_back_update(draft, service, watch, self._rng, now_ns)
+            notes += roll_back_release(draft, release, watch.reason, self._rng, now_ns, earlier).notes
+        notes += roll_back_update(draft, service, watch, self._rng, now_ns)
         rolled_back = tuple(
             each.id for each in changed_by(draft, service, watch) if each.revision_id != before[each.id]
         )
@@ -129,20 +146,27 @@ class ErrorWatcher:
 
 def _without_watch(view: View, release: Release, now_ns: int) -> Release:
     """Return a release for which no watch is open any more. If none came to an end, it must not count as a success."""
-    ended = (WatchOutcome.PASSED, WatchOutcome.NOT_JUDGED)
-    watches = filter(None, (each.error_watch for each in services_of(view, release.stack).values()))
-    if any(each.release == release.number and each.outcome in ended for each in watches):
-        return replace(release, is_watched=False)
+    own = (
+        each
+        for each in services_of(view, release.stack).values()
+        if release.id in _judged_entries(view, each)
+    )
+    watches = [each.error_watch for each in own if each.error_watch]
+    unjudged = [each.reason for each in watches if each.outcome == WatchOutcome.NOT_JUDGED]
+    if unjudged or any(each.outcome == WatchOutcome.PASSED for each in watches):
+        return replace(release, is_watched=False, not_judged=next(iter(unjudged), ""))
     if not is_rolled_out(release):
         return release  # its rollout may still fail
     return replace(release, is_watched=False, outcome=ReleaseOutcome.REPLACED, ended_at_ns=now_ns)
 
 
-def _is_undecided(view: View, release: Release | None) -> bool:
-    """Tell whether a release has no outcome yet, and no deploy or rollback has followed it."""
-    if release is None or release.outcome is not ReleaseOutcome.IN_PROGRESS:
-        return False
-    return view.get(Release, release_id(release.stack, release.number + 1)) is None
+def _judged_entries(view: View, service: Service) -> list[str]:
+    """Return the ids of the history's entries that a watch decides. A change of an image has that of its revision."""
+    watch = service.error_watch or ErrorWatch()
+    return [
+        _release_id(view, service, watch),
+        *(id for id in judged_revisions(watch) if is_in_force(view, id)),
+    ]
 
 
 def _release_id(view: View, service: Service, watch: ErrorWatch) -> str:
@@ -156,6 +180,7 @@ def _reason(
     answered = f"the routes of {name} answered {counts_text(judge.counted)} with a server error"
     if outcome is not WatchOutcome.NOT_JUDGED:
         return f"{answered} (limit: {limit.percent:g}%; before: {counts_text(before)})"
-    why = f"{judge.down} was down" if judge.down else "there were too few requests"
-    needed = f" (it takes {REQUESTS_MIN})" if judge.counted.requests < REQUESTS_MIN and not judge.down else ""
-    return f"{why}{needed}; {answered}"
+    why = f"{judge.down} was down" if judge.down else f"there were too few requests (it takes {REQUESTS_MIN})"
+    if not judge.down and judge.counted.requests >= REQUESTS_MIN:
+        why = "errors had just begun when the time was up"
+    return f"{why}; {answered}" if judge.counted.requests else why

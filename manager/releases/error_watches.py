@@ -1,16 +1,17 @@
-"""Opens the watches of errors for a release, and finds what decides whether a watch may count."""
+"""Opens the watches of errors for a release or a new image, and finds what decides whether a watch may count."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 from msgspec.structs import replace
 
 from covey.derived.releases import UNSUCCESSFUL, changed_services
-from covey.derived.serving import serves
 from covey.derived.stable_revision import current_revision
-from covey.model.objects import ErrorWatch, Release, Revision, Service, Task
+from covey.feature_level import JUDGED_IMAGES, cluster_level
+from covey.model.error_limits import judged_revisions
+from covey.model.history import same_settings
+from covey.model.objects import Cluster, ErrorWatch, Release, Revision, Service, Task
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseOutcome
-from manager.orchestrator.dependency_graph import find_named
 from manager.orchestrator.slots import is_live
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
@@ -36,6 +37,36 @@ def watch_release(draft: Draft, id: str) -> None:
             draft.put(replace(release, is_watched=True))
 
 
+def watch_image(draft: Draft, stack: str, revision: Revision) -> bool:
+    """Open a watch on each service with a limit in the stack of one that has got a new image. Tells whether there is one.
+
+    That service itself has got its watch with the revision.
+    """
+    if revision.restores or cluster_level(draft.all(Cluster)) < JUDGED_IMAGES.level:
+        return False
+    services = services_of(draft, stack).values()
+    limited = [each for each in services if current_revision(draft, each).spec.error_limit is not None]
+    for service in (each for each in limited if each.id != revision.service_id):
+        draft.put(replace(service, error_watch=ErrorWatch(revision_ids=(revision.id,))))
+    return bool(limited)
+
+
+def is_undecided(view: View, release: Release | None) -> bool:
+    """Tell whether a release has no outcome yet, and no deploy or rollback has followed it."""
+    if release is None or release.outcome is not ReleaseOutcome.IN_PROGRESS:
+        return False
+    return view.get(Release, release_id(release.stack, release.number + 1)) is None
+
+
+def is_in_force(view: View, revision_id: str) -> bool:
+    """Tell whether a service still rolls out or runs the settings of a revision."""
+    revision = view.get(Revision, revision_id)
+    service = None if revision is None else view.get(Service, revision.service_id)
+    if revision is None or service is None or service.pending_delete or service.update_status.state.paused:
+        return False
+    return same_settings(revision.spec, current_revision(view, service).spec)
+
+
 def releases_of(view: View, service: Service, numbers: Iterable[int]) -> list[Release]:
     """Return the releases with these numbers that the stack of a service still has."""
     stack = stack_of(current_revision(view, service).spec.labels)
@@ -50,8 +81,8 @@ def taking_over(view: View, service: Service, watch: ErrorWatch, earlier: ErrorW
     if any(each.outcome in UNSUCCESSFUL for each in releases_of(view, service, [earlier.release])):
         return watch
     watch = replace(watch, before=earlier.before)
-    if not (watch.release or earlier.release):
-        return replace(watch, revision_before=earlier.revision_before)
+    if not watch.release:
+        return _with_update(view, service, watch, earlier)
     if watch.release == earlier.release:  # another part of the same deploy
         return replace(watch, earlier_releases=earlier.earlier_releases)
     if earlier.release and watch.release == earlier.release + 1:
@@ -59,9 +90,29 @@ def taking_over(view: View, service: Service, watch: ErrorWatch, earlier: ErrorW
     return watch
 
 
+def _with_update(view: View, service: Service, watch: ErrorWatch, earlier: ErrorWatch) -> ErrorWatch:
+    """An update joins the watch of other updates. A new image also joins that of a release of other services."""
+    updated = {each.id for each in changed_by(view, service, watch)}
+    if not earlier.release:
+        own = (each for id in judged_revisions(earlier) if (each := view.get(Revision, id)))
+        others = (each.id for each in own if each.service_id in updated or is_in_force(view, each.id))
+        return replace(
+            watch,
+            revision_before=earlier.revision_before or watch.revision_before,
+            other_revision_ids=tuple(id for id in others if id not in watch.revision_ids),
+        )
+    release = next(iter(releases_of(view, service, [earlier.release])), None)
+    released = changed_by(view, service, replace(earlier, other_revision_ids=()))
+    is_image = view.get(Release, watch.revision_ids[0]) is not None
+    if is_image and is_undecided(view, release) and updated.isdisjoint(each.id for each in released):
+        joined = dict.fromkeys((*earlier.other_revision_ids, *watch.revision_ids))
+        return replace(earlier, other_revision_ids=tuple(joined))
+    return watch
+
+
 def changed_by(view: View, service: Service, watch: ErrorWatch) -> list[Service]:
     """List the services whose change the watch of a service judges."""
-    ids = [each.service_id for id in watch.revision_ids if (each := view.get(Revision, id))]
+    ids = [each.service_id for id in judged_revisions(watch) if (each := view.get(Revision, id))]
     for release in releases_of(view, service, watch.earlier_releases):
         ids += (each.service_id for each in changed_services(release))
     return list(filter(None, (view.get(Service, id) for id in dict.fromkeys(ids))))
@@ -77,23 +128,3 @@ def has_only_new_tasks(view: View, service: Service) -> bool:
     return not any(
         task.revision_id in old and is_live(task) for task in view.find(Task, BY_SERVICE, service.id)
     )
-
-
-def find_down(view: View, services: Iterable[Service]) -> str:
-    """Name one of these services, or of all that they depend on, of which no task serves; empty if there is none."""
-    for service in _with_dependencies(view, services):
-        tasks = view.find(Task, BY_SERVICE, service.id)
-        if not current_revision(view, service).spec.mode.kind.job and not any(serves(view, t) for t in tasks):
-            return service.name
-    return ""
-
-
-def _with_dependencies(view: View, services: Iterable[Service]) -> Iterator[Service]:
-    queue = list(services)
-    seen = {each.id for each in queue}
-    for service in queue:
-        yield service
-        for dependency in current_revision(view, service).spec.depends_on:
-            if (found := find_named(view, dependency.service)) is not None and found.id not in seen:
-                seen.add(found.id)
-                queue.append(found)

@@ -2,7 +2,7 @@
 
 | the service | its outcome |
 |---|---|
-| its update is paused, also for a dependency, or was rolled back automatically | failed |
+| its update is paused, also for a dependency, or was rolled back by its failure action | failed |
 | a job: a task has failed for good; any other: more slots than its failure ratio allows | failed |
 | outside a rolling update, its tasks do not all run within the start deadline | failed |
 | a job has completed; any other: its update is complete, and its tasks run | succeeded |
@@ -68,7 +68,7 @@ def with_outcomes(plan: PlanContext, release: Release, timer_of: TimerOf) -> Rel
     """Return a release with the outcomes that are known by now."""
 
     def judge(entry: ReleasedService) -> ServiceOutcome:
-        if (verdict := _judge_replaced(plan.draft, entry)) is not None:
+        if (verdict := _judge_replaced(plan.draft, release, entry)) is not None:
             return verdict
         service = plan.draft.get(Service, entry.service_id)
         assert service is not None, "a removed service counts as replaced"
@@ -79,7 +79,9 @@ def with_outcomes(plan: PlanContext, release: Release, timer_of: TimerOf) -> Rel
 
 def with_replaced_services(view: View, release: Release, now_ns: int) -> Release:
     """Return a release with the outcomes of the services that were changed again, or removed."""
-    return _with_verdicts(view, release, lambda entry: _judge_replaced(view, entry) or _IN_PROGRESS, now_ns)
+    return _with_verdicts(
+        view, release, lambda entry: _judge_replaced(view, release, entry) or _IN_PROGRESS, now_ns
+    )
 
 
 def concluded(release: Release, now_ns: int) -> Release:
@@ -144,7 +146,7 @@ def _served_number(view: View, entry: ReleasedService) -> int:
     return min((each.number for each in alike if not is_skipped(each)), default=own.number)
 
 
-def _judge_replaced(view: View, entry: ReleasedService) -> ServiceOutcome | None:
+def _judge_replaced(view: View, release: Release, entry: ReleasedService) -> ServiceOutcome | None:
     """Judge a service that no longer rolls out what a release has asked for; None if it still does."""
     service, revision = (
         view.get(Service, entry.service_id),
@@ -155,7 +157,8 @@ def _judge_replaced(view: View, entry: ReleasedService) -> ServiceOutcome | None
     current = current_revision(view, service)
     if not (service.pending_delete or other_tasks(revision, current)):
         return None
-    if current.author == AUTOMATIC and current.restores:
+    is_for_another = release.follow_up is not None and release.follow_up.is_rolled_back
+    if current.author == AUTOMATIC and current.restores and not is_for_another:
         return ServiceOutcome(ReleaseOutcome.FAILED, service.update_status.message or "it was rolled back")
     slots = _Slots(view, revision)
     if slots.are_too_many(failing := [tasks for tasks in slots.not_running if _has_failure(tasks)]):

@@ -9,7 +9,7 @@ from covey.derived.releases import UNSUCCESSFUL, changed_services, is_unfit, num
 from covey.derived.stable_revision import current_revision
 from covey.feature_level import RELEASES, STACK_ROLLBACKS, cluster_level
 from covey.model.dependencies import held_for
-from covey.model.history import deployed_revision, other_tasks, same_image, same_settings
+from covey.model.history import AUTOMATIC, deployed_revision, other_tasks, same_image, same_settings
 from covey.model.objects import Cluster, Release, ReleasedService, Service
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseKind, ReleaseOutcome
@@ -17,7 +17,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import history_of
 from manager.store.view import View
 
-from .error_watches import watch_release
+from .error_watches import watch_image, watch_release
 from .last_deploy import release_id, released, write_summary
 from .outcomes import concluded, with_replaced_services
 from .stacks import services_of, stack_history, stored_history
@@ -91,23 +91,29 @@ def record_rollback(
     stack = releases[-1].stack
     after = services_of(draft, stack)
     entries = {each.id: _changed(draft, each, after[each.name]) for each in before}
-    for service in (after[each.name] for each in before):
-        if service.last_deploy is not None:
-            draft.put(replace(service, last_deploy=replace(service.last_deploy, rolled_back=True)))
     release = replace(
         _next_release(stack, releases, ReleaseKind.ROLLBACK, author, now_ns),
         services=_all_services(draft, after, entries),
         restores=restores,
         notes=tuple(notes),
     )
-    _store(draft, releases, release, now_ns)
+    if undone_by_default(_store(draft, releases, release, now_ns)):
+        return  # earlier failed deploys are still to be undone
+    for service in (after[each.name] for each in before):
+        if service.last_deploy is not None:
+            draft.put(replace(service, last_deploy=replace(service.last_deploy, rolled_back=True)))
 
 
-def record_image_changes(draft: Draft, now_ns: int) -> None:
-    """Store which images of stacks' services a draft changes. It has an update or a rollback of single services."""
+def record_image_changes(draft: Draft, now_ns: int, only: Set[str] | None = None) -> None:
+    """Store which images of stacks' services a draft changes, by updates or rollbacks of single services.
+
+    If it has other changes too, `only` has the ids of those services.
+    """
     for change in draft.changes() if stores_releases(draft) else ():
         before, after = change.before, change.after
-        if not (isinstance(before, Service) and isinstance(after, Service)):
+        if not (
+            isinstance(before, Service) and isinstance(after, Service) and (only is None or after.id in only)
+        ):
             continue
         old, new = current_revision(draft, before), current_revision(draft, after)
         if not (stack := stack_of(new.spec.labels)) or same_image(old.spec, new.spec):
@@ -121,6 +127,7 @@ def record_image_changes(draft: Draft, now_ns: int) -> None:
             author=new.author,
             started_at_ns=now_ns,
             services=(_changed(draft, before, after),),
+            is_watched=watch_image(draft, stack, new),
         )
         _store(draft, releases, entry, now_ns)
 
@@ -145,6 +152,8 @@ def _store(draft: Draft, earlier: Sequence[Release], new: Release, now_ns: int) 
     """Store a new entry, and the outcomes of the `earlier` releases that it replaces. Returns all of these."""
     if not stores_releases(draft):
         return [*earlier, new]
+    if new.kind is not ReleaseKind.IMAGE_CHANGE and new.author != AUTOMATIC:
+        earlier = [_without_follow_up(each, new) for each in earlier]
     releases = [*(with_replaced_services(draft, each, now_ns) for each in earlier), concluded(new, now_ns)]
     for each in releases:
         draft.put(each)
@@ -154,6 +163,13 @@ def _store(draft: Draft, earlier: Sequence[Release], new: Release, now_ns: int) 
         for each in alike[: -limits.releases_kept_per_stack]:
             draft.delete(Release, each.id)
     return releases[-limits.releases_kept_per_stack :]
+
+
+def _without_follow_up(release: Release, later: Release) -> Release:
+    if release.follow_up is None:
+        return release
+    note = f"Release {later.number} has cancelled what was left of --rollback-on-failure and --prune"
+    return replace(release, follow_up=None, notes=(*release.notes, note))
 
 
 def _has_changed(view: View, before: Service | None, after: Service) -> bool:

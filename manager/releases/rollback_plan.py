@@ -2,8 +2,10 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from covey.derived.database_servers import database_server
 from covey.derived.releases import revision_before
@@ -13,6 +15,7 @@ from covey.model.dependencies import run_once
 from covey.model.history import based_on, last_served, same_image, same_settings
 from covey.model.objects import Release, ReleasedService, Revision, Service, Task
 from covey.model.specs import ServiceSpec, files_of
+from covey.model.stacks import IMAGE_LABEL
 from covey.model.states import ReleaseKind, RestartCondition, TaskState
 from manager.orchestrator.revision_files import with_versions
 from manager.store.lookup import history_of
@@ -37,21 +40,34 @@ class ServiceRollback(Struct, frozen=True):
 class RollbackPlan:
     """What a rollback does. `notes` say which services it skips.
 
-    `other_images` has the current revisions of the services whose image was changed after the last release.
+    `other_images` has the current revisions of the services whose image was changed after the last release, and stays;
+    `later_images` has those whose image goes back all the same. `skipped` names the services that stay different.
     """
 
     services: list[ServiceRollback] = field(default_factory=list[ServiceRollback])
     already_back: list[Service] = field(default_factory=list[Service])
     notes: list[str] = field(default_factory=list[str])
     other_images: list[Revision] = field(default_factory=list[Revision])
+    later_images: list[Revision] = field(default_factory=list[Revision])
+    removed: list[Service] = field(default_factory=list[Service])
+    skipped: list[str] = field(default_factory=list[str])
 
 
-def plan_undo(view: View, services: Mapping[str, Service], undone: Sequence[Release]) -> RollbackPlan:
-    """Plan to give each service that these consecutive releases have changed what last served before them."""
+def plan_undo(
+    view: View, services: Mapping[str, Service], undone: Sequence[Release], *, wholly: bool = False
+) -> RollbackPlan:
+    """Plan to give each service that these consecutive releases have changed what last served before them.
+
+    If the last one is undone `wholly`, its jobs and databases go back too, and the services that it created are removed.
+    """
     plan = RollbackPlan()
     for member in _members(view, services, undone):
-        if (number := revision_before(undone, member.history)) is not None:
-            member.add_rollback(plan, number, floor=number)
+        number = revision_before(undone, member.history)
+        is_whole = wholly and member.entry.changed and member.entry in undone[-1].services
+        if is_whole and not member.entry.revision_before:
+            member.add_removal(plan)
+        elif number is not None:
+            member.add_rollback(plan, number, is_whole=is_whole)
         member.add_other_image(plan, floor=number or 0)
     if pruned := dict.fromkeys(name for each in undone for name in each.pruned if name not in services):
         plan.notes.append(
@@ -63,22 +79,37 @@ def plan_undo(view: View, services: Mapping[str, Service], undone: Sequence[Rele
 def plan_return(
     view: View, services: Mapping[str, Service], releases: Sequence[Release], target: Release
 ) -> RollbackPlan:
-    """Plan to give each service its revision of `target`. Raises `FailedPrecondition` if one is no longer kept."""
+    """Plan to give each service its revision of `target`, also if its image was changed after the last release.
+
+    Raises `FailedPrecondition` if a revision is no longer kept.
+    """
     plan, wanted = RollbackPlan(), {each.service_id: each for each in target.services}
     for member in _members(view, services, releases):
-        entry, service = wanted.pop(member.service.id, ReleasedService()), member.service
-        if entry.revision != member.entry.revision:
-            if entry.revision and entry.revision not in member.history and not member.is_job:
-                raise FailedPrecondition(
-                    f"release {target.number} cannot be restored, because revision {entry.revision} of "
-                    f"{service.name} is no longer kept; choose a later release, or deploy its files again"
-                )
-            member.add_rollback(plan, entry.revision, floor=0, is_named=entry.changed)
-        member.add_other_image(plan, floor=0)
-    if wanted:
-        names = ", ".join(each.name for each in wanted.values())
-        plan.notes.append(f"Skipped {names}: removed since; to undo that, deploy the earlier files")
+        entry = wanted.pop(member.service.id, ReleasedService())
+        if member.lacks(entry):
+            raise FailedPrecondition(
+                f"release {target.number} cannot be restored, because revision {entry.revision} of "
+                f"{entry.name} is no longer kept; choose a later release, or deploy its files again"
+            )
+        member.add_return(plan, entry)
+    if names := [each.name for each in wanted.values()]:
+        plan.notes.append(
+            f"Skipped {', '.join(names)}: removed since; to undo that, deploy the earlier files"
+        )
+        plan.skipped += names
     return plan
+
+
+def find_unrestorable(view: View, services: Mapping[str, Service], releases: Sequence[Release]) -> set[str]:
+    """Return the ids of the releases that `plan_return` refuses."""
+    members = {each.service.id: each for each in _members(view, services, releases)}
+    return {
+        release.id
+        for release in releases
+        if any(
+            members[each.service_id].lacks(each) for each in release.services if each.service_id in members
+        )
+    }
 
 
 def plan_repetition(view: View, services: Mapping[str, Service], last: Release) -> RollbackPlan:
@@ -128,25 +159,73 @@ class _Member:
         self.service, self.entry, self.is_job = service, entry, is_job
         self.history = history_of(view, service.id)
         self._current = current_revision(view, service)
-        self._tasks = view.find(Task, BY_SERVICE, service.id)
+        self._view = view
 
-    def add_rollback(self, plan: RollbackPlan, number: int, *, floor: int, is_named: bool = False) -> None:
-        """Plan to restore a revision; 0 if the service did not exist. One that never served must be named."""
-        name, asked, released = self.service.name, self.history.get(number), self._as_released(floor)
+    @cached_property
+    def _tasks(self) -> Sequence[Task]:
+        return self._view.find(Task, BY_SERVICE, self.service.id)
+
+    def lacks(self, wanted: ReleasedService) -> bool:
+        """Tell whether a return to a release needs a revision that is no longer kept."""
+        if not wanted.revision or wanted.revision in self.history or self.is_job:
+            return False
+        has = self._current.spec.task.container
+        is_same = (wanted.image, wanted.image_digest) == (has.image, has.image_digest)
+        return wanted.revision != self.entry.revision or not is_same
+
+    def add_return(self, plan: RollbackPlan, wanted: ReleasedService) -> None:
+        """Plan to give the service what it had in a release. A later change of its image alone is no obstacle."""
+        released, asked, count = self._as_released(0), self.history.get(wanted.revision), len(plan.services)
+        is_left_alone = asked is None or (released is not None and released.number == asked.number)
+        if wanted.revision and wanted.revision == self.entry.revision and is_left_alone:
+            return
+        self._add(
+            plan, wanted.revision, released or self._as_released(0, any_image=True), is_named=wanted.changed
+        )
+        if len(plan.services) > count:
+            plan.later_images += [] if released else [self._current]
+        elif self.service not in plan.already_back and not (
+            asked and same_settings(asked.spec, self._current.spec)
+        ):
+            plan.skipped.append(self.service.name)
+            self.add_other_image(plan, floor=0)
+
+    def add_removal(self, plan: RollbackPlan) -> None:
+        """Plan to remove a service that a release has created."""
+        if self._as_released(0) is None:
+            plan.notes.append(f"Skipped {self.service.name}: it was changed after the deploy that created it")
+        else:
+            plan.removed.append(self.service)
+
+    def add_rollback(self, plan: RollbackPlan, number: int, *, is_whole: bool) -> None:
+        """Plan to restore the revision from before some releases; 0 if the service did not exist."""
+        self._add(plan, number, self._as_released(number), is_whole=is_whole)
+
+    def _add(
+        self,
+        plan: RollbackPlan,
+        number: int,
+        released: Revision | None,
+        *,
+        is_named: bool = False,
+        is_whole: bool = False,
+    ) -> None:
+        """Plan a rollback, or say why there is none. A revision that never served must be named."""
+        name, asked = self.service.name, self.history.get(number)
         target = asked if asked is None or is_named else last_served(asked, self.history.values())
         if not number:
             why = f"the deploy created it; `covey service rm {name}` removes it"
             if released is None and not self.is_job:
                 undo = f"`covey service rollback {name}` undoes its last update"
                 why = f"it was changed after the deploy that created it; {undo}"
-        elif self.is_job:
+        elif self.is_job and not is_whole:
             why = "it is a job, and a rollback would run its old version again; its changes to data are not undone"
         elif asked is None or target is None:
             why = f"no earlier revision of it was rolled out; see `covey service history {name}`"
         elif self._is_back(target, asked, released):
             plan.already_back.append(self.service)
             return
-        elif not (why := self._obstacle(target, released)):
+        elif not (why := "" if is_whole and released else self._obstacle(target, released)):
             assert released is not None, "that would be an obstacle"
             plan.services.append(self._rollback(target, asked, released))
             return
@@ -160,12 +239,14 @@ class _Member:
         if not same_image(released.spec, self._current.spec):
             plan.other_images.append(self._current)
 
-    def _as_released(self, floor: int) -> Revision | None:
+    def _as_released(self, floor: int, *, any_image: bool = False) -> Revision | None:
         """Find the revision of a release that the service has, apart from what a rollback keeps."""
-        spec, deployed = self._current.spec, based_on(self._current, self.history)
+        deployed = based_on(self._current, self.history)
         for number in (self.entry.revision, deployed if deployed > floor else 0):
-            found = self.history.get(number)
-            if found and same_settings(spec, with_versions(found.spec, _newer_versions(spec, found.spec))):
+            if (found := self.history.get(number)) is None:
+                continue
+            spec = _with_image_of(self._current.spec, found.spec) if any_image else self._current.spec
+            if same_settings(spec, with_versions(found.spec, _newer_versions(spec, found.spec))):
                 return found
         return None
 
@@ -216,6 +297,18 @@ class _Member:
             default=None,
         )
         return last is not None and last.status.state is TaskState.COMPLETE
+
+
+def _with_image_of(spec: ServiceSpec, other: ServiceSpec) -> ServiceSpec:
+    """Return a spec with the image of another one, and with all that an update of the image changes."""
+    has = other.task.container
+    container = replace(
+        spec.task.container, image=has.image, image_digest=has.image_digest, registry_auth=has.registry_auth
+    )
+    placement = replace(spec.task.placement, platforms=other.task.placement.platforms)
+    labels = {key: value for key, value in spec.labels.items() if key != IMAGE_LABEL}
+    labels |= {key: value for key, value in other.labels.items() if key == IMAGE_LABEL}
+    return replace(spec, labels=labels, task=replace(spec.task, container=container, placement=placement))
 
 
 def versions_of(spec: ServiceSpec) -> dict[str, int]:

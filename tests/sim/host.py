@@ -44,6 +44,7 @@ class ImageBehavior:
     stops_ms: tuple[float, float] = (2.0, 300.0)
     has_health_check: bool = False  # it has a health check
     healthy_after_ms: tuple[float, float] = (0.0, 700.0)  # from start to healthy
+    start_period_s: int = 1
     turns_unhealthy: float = 0.0
     unhealthy_after_ms: tuple[float, float] = (1_000.0, 6_000.0)  # from start to unhealthy
     volumes: tuple[str, ...] = ()  # the paths that it declares as volumes
@@ -55,6 +56,11 @@ BEHAVIORS = {
     "slow-pull": ImageBehavior(pull_ms=(1_000.0, 5_000.0), pull_fails=0.3),
     "crash": ImageBehavior(fails=1.0),
     "flaky": ImageBehavior(fails=0.3, fails_ms=(100.0, 8_000.0)),
+    "late-crash": ImageBehavior(fails=1.0, fails_ms=(11_000.0, 13_000.0)),
+    "errors": ImageBehavior(),  # it answers requests with errors
+    "slow-start": ImageBehavior(
+        has_health_check=True, healthy_after_ms=(24_000.0, 27_000.0), start_period_s=30
+    ),
     "absent": ImageBehavior(absent=True),
     "healthy": ImageBehavior(has_health_check=True),
     "unhealthy": ImageBehavior(has_health_check=True, healthy_after_ms=(1e9, 1e9)),
@@ -94,8 +100,8 @@ def _config(behavior: ImageBehavior) -> ImageConfig:
     check = ImageHealthcheck(
         test=("CMD", "check"),
         interval_ns=300_000_000,
-        start_period_ns=1_000_000_000,
-        start_interval_ns=100_000_000,
+        start_period_ns=behavior.start_period_s * 1_000_000_000,
+        start_interval_ns=min(behavior.start_period_s, 10) * 100_000_000,
         retries=2,
     )
     return ImageConfig(

@@ -7,8 +7,10 @@ from msgspec.structs import replace
 
 from agent.session import messages
 from covey import errors
+from covey.model.error_limits import RouteAnswers
 from covey.model.objects import Node
 from covey.statemachine import Tick
+from manager.control.stacks.follow_ups import FollowUps
 from manager.dispatcher import events
 from manager.dispatcher.node_writes import write_clones, write_node, write_statuses, write_volumes
 from manager.dispatcher.sessions import Sessions
@@ -44,6 +46,8 @@ class SimulatedLeader:
             manager.wall_ns,
             boot_id_of=boot_id_of,
             samples=self.sessions.samples,
+            route_counts=self.sessions.route_counts,
+            follow_ups=FollowUps(rng),
         )
         self.streams: dict[str, AgentStream] = {}
         self._writes: list[
@@ -58,6 +62,10 @@ class SimulatedLeader:
         self._tick_dispatcher()
         self._reconcile_roles()
         self._schedule_wake()
+
+    def count_answers(self, answers: RouteAnswers) -> None:
+        """Take the counts of a proxy, as its node's heartbeat would bring them."""
+        self.sessions.route_counts.record([answers], self._now())
 
     def end(self) -> None:
         """Redirect the agents to other managers."""

@@ -3,7 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
+from covey.cli.show import release_verdict
+from covey.model.objects import Release
 from covey.model.states import ReleaseOutcome
+from manager.orchestrator import rollback_data
 from manager.releases import outcomes, records
 from tests.sim.operations.release_world import ReleaseWorld
 from tests.sim.operations.releases import OutcomesAreTrue, RollbacksReachTheirTarget
@@ -47,6 +50,22 @@ def undo_good_releases(patch: pytest.MonkeyPatch) -> None:
     patch.setattr("covey.derived.releases.is_unfit", lambda release: release.number > 1)
 
 
+def trust_whichever_release_runs(patch: pytest.MonkeyPatch) -> None:
+    """A deploy exits with 0 although another has replaced it."""
+    patch.setattr(
+        release_verdict, "verdict_of", lambda *_: release_verdict.ReleaseVerdict(Release(), True, "")
+    )
+
+
+def judge_no_image_change(patch: pytest.MonkeyPatch) -> None:
+    """A pipeline's image succeeds as soon as it is rolled out."""
+    patch.setattr(records, "watch_image", lambda *_: False)
+
+
+def roll_back_without_the_check_for_data(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(rollback_data, "find_risks", lambda draft: [])
+
+
 @pytest.mark.parametrize(
     ("plant", "expected"),
     [
@@ -54,6 +73,9 @@ def undo_good_releases(patch: pytest.MonkeyPatch) -> None:
         (trust_new_services, "is stored as succeeded, but"),
         (overlook_automatic_rollbacks, "its update was paused or rolled back"),
         (undo_good_releases, "a rollback returns to release"),
+        (trust_whichever_release_runs, "exits with 0, but"),
+        (judge_no_image_change, "stored as succeeded, but its requests fail|the history says succeeded"),
+        (roll_back_without_the_check_for_data, "an automatic rollback takes"),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )

@@ -38,7 +38,7 @@ def _rest(name: str, done: StackRollback) -> list[str]:
         if step.action is StackAction.KEEP
     ]
     nothing = f"No changes: stack {name} has nothing left to roll back."
-    return [*back, *done.notes, *([nothing] if len(back) == len(done.steps) else [])]
+    return [*back, *done.notes, *([nothing] if len(back) == len(done.steps) and not done.skipped else [])]
 
 
 def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:

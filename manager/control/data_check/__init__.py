@@ -19,5 +19,5 @@ Invariants:
 * A risk is reported once, by the change that causes it. What would happen without the change is not its risk.
 * What the user has declared or asked for is no risk: `separate`, a limited `--data-wait`, a restore, `compose up -V`.
 * A risk that the user has accepted does not return as a problem that asks for acceptance.
-* Planners never call this, so nothing automatic is refused.
+* Nothing automatic is refused. Of the planners, only rollbacks call this (`manager.orchestrator.rollback_data`).
 """

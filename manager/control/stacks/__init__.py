@@ -6,6 +6,7 @@
 * `kept_settings`: what a redeployed service keeps, because no stack file can say it.
 * `known_warnings` stores which harmless warnings a deploy had, so that the next one leaves them out.
 * `rollback` returns a stack to an earlier release, as `manager.releases` plans it.
+* `follow_ups`: the planner that rolls back a release with `--rollback-on-failure`, or prunes after it.
 * `makers`: which command made a stack, and what the other one may do to it.
 * `name_clashes` warns of DNS names that a deploy makes ambiguous.
 * `order` decides which updates a deploy holds back for the services that they depend on.

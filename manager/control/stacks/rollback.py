@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from random import Random
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from covey.derived.releases import find_release, is_unfit, numbered, undone_by_default
 from covey.derived.stable_revision import current_revision
@@ -16,12 +17,14 @@ from covey.model.quantity import counted
 from covey.model.specs import ServiceSpec
 from covey.model.states import ReleaseKind
 from covey.v1.control_pb2 import STACK_ACTION_KEEP, STACK_ACTION_UPDATE
+from covey.wording.text import short
 from manager.control.services.change_warnings import rollback_warnings
 from manager.control.services.changes import claim_endpoint, get_service, roll_back_service
 from manager.releases.last_deploy import deploys_in, released
 from manager.releases.records import record_rollback, stores_releases
 from manager.releases.rollback_plan import (
     ServiceRollback,
+    find_unrestorable,
     plan_repetition,
     plan_return,
     plan_undo,
@@ -44,6 +47,7 @@ class RolledBackStack(Struct, frozen=True):
     notes: tuple[str, ...]
     target: int
     risks: tuple[str, ...] = ()
+    skipped: tuple[str, ...] = ()
 
 
 def roll_back_stack(
@@ -73,7 +77,9 @@ def roll_back_stack(
     parts = [_kept_part(draft, each) for each in plan.already_back]
     other_images = [_other_image_text(each) for each in plan.other_images]
     if not plan.services:
-        return RolledBackStack(tuple(parts), tuple(other_images), tuple(plan.notes), to)
+        return RolledBackStack(
+            tuple(parts), tuple(other_images), tuple(plan.notes), to, (), tuple(plan.skipped)
+        )
     notes = [*_notes_on_range(undone), *plan.notes]
     together = {each.service.name for each in plan.services}
     restored = [_write(draft, each, together, rng, now_ns, author) for each in plan.services]
@@ -88,8 +94,10 @@ def roll_back_stack(
     warnings += _warnings_on_target(draft, target, last)
     before = [each.service for each in plan.services]
     record_rollback(draft, releases, before, restores=to, notes=plan.notes, author=author, now_ns=now_ns)
-    risks = (*_risks_of_range(undone), *other_images)
-    return RolledBackStack(tuple(parts), tuple(warnings), tuple(dict.fromkeys(notes)), to, risks)
+    risks = (*_risks_of_range(undone), *other_images, *map(_later_image_text, plan.later_images))
+    return RolledBackStack(
+        tuple(parts), tuple(warnings), tuple(dict.fromkeys(notes)), to, risks, tuple(plan.skipped)
+    )
 
 
 def history_of_stack(view: View, stack: str, services: dict[str, Service]) -> list[Release]:
@@ -97,6 +105,13 @@ def history_of_stack(view: View, stack: str, services: dict[str, Service]) -> li
     if not services:
         raise NotFound(f"there is no stack {stack!r}; `covey stack ls` lists them")
     return stack_history(view, stack, services)
+
+
+def listed_history(view: View, stack: str) -> list[Release]:
+    """Return the history of a stack, with a mark on the releases that can no longer be restored."""
+    history = history_of_stack(view, stack, services := services_of(view, stack))
+    marked = find_unrestorable(view, services, numbered(history))
+    return [replace(each, unrestorable=each.id in marked) for each in history]
 
 
 def _releases(view: View, stack: str, services: dict[str, Service], last_seen: int) -> list[Release]:
@@ -141,11 +156,18 @@ def _risks_of_range(undone: Sequence[Release]) -> Iterator[str]:
 
 
 def _other_image_text(current: Revision) -> str:
-    name, image = current.spec.name, current.spec.task.container.image
-    return (
-        f"service {name} got the image {image} after the last deploy, and a rollback of the stack skips it, so "
-        f"it may not fit the other services; `covey service history {name}` shows the change, and `covey service "
-        f"rollback {name}` undoes it"
+    return f"{_new_image_text(current)}, and this rollback skips it, so it may not fit the other services"
+
+
+def _later_image_text(current: Revision) -> str:
+    return f"{_new_image_text(current)}, and this rollback undoes that too"
+
+
+def _new_image_text(current: Revision) -> str:
+    container = current.spec.task.container
+    digest = short(container.image_digest.partition(":")[2])  # its tag may be the same as before
+    return f"service {current.spec.name} got the image {container.image} after the last deploy" + (
+        digest and f" (digest {digest})"
     )
 
 

@@ -6,7 +6,6 @@ import asyncio
 import logging
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from functools import partial
 from random import Random
 
 from msgspec.structs import replace
@@ -14,7 +13,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, CoveyError, FailedPrecondition, Refused
-from covey.feature_level import COMPOSE, FILES, RELEASES, STACK_ROLLBACKS, needed_by_managers
+from covey.feature_level import COMPOSE, FILES, FOLLOW_UPS, RELEASES, STACK_ROLLBACKS, needed_by_managers
 from covey.images.registry import ResolvedImage
 from covey.model import reference
 from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
@@ -44,8 +43,9 @@ from manager.store.store import Store
 
 from .anonymous_volumes import has_same_digest
 from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, keeps_data, reworded
+from .follow_ups import store_follow_up
 from .parts import parts_of
-from .rollback import RolledBackStack, history_of_stack, roll_back_stack
+from .rollback import RolledBackStack, listed_history, roll_back_stack
 
 # At the same time, so that an unreachable registry delays a deployment only once.
 STACK_IMAGE_LOOKUPS_MAX = 64
@@ -91,7 +91,8 @@ class StackServer:
                 planned.parts, lambda draft, rng: deploy_stack(draft, stack, rng, time.time_ns()).parts
             )
             return _response(planned.parts, [*warnings, *planned.warnings], tasks)
-        done = await self._commit(stack, author, accepted=caller.accepts_risk)
+        prunes_later = request.prunes_later if request.rolls_back else None
+        done = await self._commit(stack, author, prunes_later, accepted=caller.accepts_risk)
         parts = [part for each in done for part in each.parts]
         response = _response(parts, [*warnings, *(text for each in done for text in each.warnings)])
         response.notes.extend(text for each in done for text in each.notes)
@@ -103,7 +104,7 @@ class StackServer:
         self, request: pb.ListReleasesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListReleasesResponse]:
         require(self._store, RELEASES)
-        for each in history_of_stack(self._store, request.name, services_of(self._store, request.name)):
+        for each in listed_history(self._store, request.name):
             yield pb.ListReleasesResponse(releases=[to_message(each, objects_pb2.Release)])
 
     async def _roll_back_stack(
@@ -130,12 +131,15 @@ class StackServer:
             notes=done.notes,
             target=done.target,
             risks=() if request.plan else done.risks,
+            skipped=done.skipped,
         )
 
     def _checked(self, request: pb.DeployStackRequest) -> WantedStack:
         """Read what a stack should consist of, and check it as far as it does not depend on other objects."""
         if request.files:
             require(self._store, FILES)
+        if request.rolls_back:
+            require(self._store, FOLLOW_UPS)
         if request.by_compose:
             require(self._store, COMPOSE)
         networks = tuple(from_message(each, NetworkSpec) for each in request.networks)
@@ -234,20 +238,26 @@ class StackServer:
         declared = {spec.name: paths for spec, paths in zip(stack.services, found, strict=True)}
         return replace(stack, image_volumes=declared), sorted(warnings)
 
-    async def _commit(self, stack: WantedStack, author: str, *, accepted: bool) -> list[Deployment]:
-        """Change everything at once, if a log entry can hold it."""
+    async def _commit(
+        self, stack: WantedStack, author: str, prunes_later: Sequence[str] | None, *, accepted: bool
+    ) -> list[Deployment]:
+        """Change everything at once, if a log entry can hold it. If `prunes_later` is None, there is no follow-up."""
         done, parts = list[Deployment](), parts_of(stack)
         # What cannot be done must not be half done, and only the whole shows what moves from one part to another.
         whole = Deployment((), (), known_warnings=stack.known_warnings)
         if len(parts) > 1:
             whole = self._write(Draft(self._store), stack, author, accepted=accepted)
-        for each in parts:
+
+        def write(draft: Draft) -> Deployment:
             continues = stack.continues or any(earlier.release for earlier in done)
-            part = replace(each, continues=continues, known_warnings=whole.known_warnings)
+            part = replace(parts[len(done)], continues=continues, known_warnings=whole.known_warnings)
+            written = self._write(draft, part, author, accepted=accepted, is_part=len(parts) > 1)
+            if prunes_later is not None and len(done) + 1 == len(parts):
+                store_follow_up(draft, stack.name, [*done, written], prunes_later)
+            return written
+
+        for _ in parts:
             try:
-                write = partial(
-                    self._write, stack=part, author=author, accepted=accepted, is_part=len(parts) > 1
-                )
                 done.append(await self._store.update(write))
             except CoveyError as error:
                 if not done and isinstance(error, Refused):

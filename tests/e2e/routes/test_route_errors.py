@@ -86,7 +86,7 @@ def test_a_release_that_answers_with_errors_is_rolled_back(site: Site) -> None:
     ):
         assert text in output
     assert "ask shop_web.1 on node" in output, "its last lines, if it has any"
-    assert "server error" in site.covey("stack", "history", "shop")
+    assert "server error" in " ".join(site.covey("stack", "history", "shop").split())
 
 
 @pytest.mark.campaign

@@ -2,6 +2,9 @@
 
 import json
 import os
+import signal
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -43,6 +46,51 @@ services:
     deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}
 """
 EXPORTER = "  exporter: {image: %s, entrypoint: ['false'], deploy: {restart_policy: {condition: none}}}"
+
+
+GATED = """
+services:
+  web:
+    image: %s
+    entrypoint: [sh, -c, "%s; exec sleep 999"]
+    healthcheck: {test: [CMD, ls, /up], interval: 200ms, start_period: 5m, start_interval: 200ms}
+    stop_grace_period: 100ms
+    deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}
+"""
+
+
+def test_a_deploy_that_is_overtaken_fails_and_one_that_is_killed_is_still_rolled_back(
+    dev: DevCluster, tmp_path: Path
+) -> None:
+    def outcomes() -> list[str]:
+        return [each["outcome"] for each in json.loads(dev.covey("stack", "history", "-f", "json", "race"))]
+
+    def deploy(name: str, script: str) -> tuple[str, ...]:
+        (file := tmp_path / f"{name}.yml").write_text(GATED % (dev.tools, script))
+        return "stack", "deploy", "-c", str(file), "race"
+
+    def begin(*words: str) -> subprocess.Popen[str]:
+        count, env = len(outcomes()), os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}
+        command = [str(Path(sys.executable).with_name("covey")), *words]
+        process = subprocess.Popen(
+            command, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        )
+        dev.until("its release", lambda: len(outcomes()) > count)
+        return process
+
+    dev.covey(*deploy("first", "touch /up"))
+    with begin(*deploy("mine", "true")) as mine:
+        dev.covey(*deploy("theirs", "touch /up /theirs"))
+        said = mine.communicate(timeout=120)[0]
+    assert (mine.returncode, "complete" in said) == (1, False), said
+    assert "Release 2 of stack race was replaced by release 3" in said
+
+    crashing = "sleep 3; exit 3"
+    with begin(*deploy("crashing", crashing), "--rollback-on-failure") as careful:
+        careful.send_signal(signal.SIGKILL)
+    dev.until("the rollback", lambda: outcomes()[:2] == ["succeeded", "failed"])
+    assert "theirs" in dev.covey("exec", "race_web", "ls", "/")
+    dev.covey("stack", "rm", "race")
 
 
 def test_a_broken_service_fails_only_its_own_release(

@@ -137,7 +137,12 @@ def test_a_bad_image_fails_every_deploy(fake_cluster: FakeCluster, tmp_path: Pat
     assert "Stack shop is complete" in deploy("web", 0)
 
 
-def test_moved_ports_return_if_the_stack_does_not_run(fake_cluster: FakeCluster, tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_upgraded", [False, True])
+def test_moved_ports_return_if_the_stack_does_not_run(
+    fake_cluster: FakeCluster, tmp_path: Path, is_upgraded: bool
+) -> None:
+    if is_upgraded:
+        fake_cluster.change(_upgrade)
     file = tmp_path / "stack.yml"
     rules = (
         "update_config: {monitor: 50ms}, rollback_config: {monitor: 50ms}, restart_policy: {condition: none}"
@@ -219,6 +224,12 @@ def test_releases_are_listed_and_a_changed_image_is_a_risk(fake_cluster: FakeClu
     assert "got the image a:3" in covey(fake_cluster, "stack", "rollback", "-d", "--accept-risk", "s")[1]
     assert history() == [(3, "rollback", ["a:3", "b:1"]), *before]
     assert "rollback to release 1" in covey(fake_cluster, "stack", "history", "s")[0]
+    to = ("stack", "rollback", "-d", "--to", "1", "s")
+    assert "undoes that too" in covey(fake_cluster, *to, code=1)[1]
+    covey(fake_cluster, *to, "--accept-risk")
+    assert history()[0] == (4, "rollback", ["a:1", "b:1"])
+    covey(fake_cluster, "service", "update", "-d", "--env-add", "A=1", "s_b")
+    assert covey(fake_cluster, *to, code=1)[1].splitlines()[-1] == "Skipped, so not as in release 1: s_b"
 
 
 def test_a_rollback_of_three_deploys_is_refused_and_names_the_way(

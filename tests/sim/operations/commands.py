@@ -22,6 +22,7 @@ from manager.control.one_offs import updates as one_off_updates
 from manager.control.rebalancing import request_rebalance
 from manager.control.services.changes import promote_service
 from manager.control.stacks.deploy import WantedStack, deploy_stack
+from manager.control.stacks.follow_ups import store_follow_up
 from manager.control.stacks.rollback import roll_back_stack
 from manager.releases.records import record_image_changes
 from manager.store.draft import Draft
@@ -51,11 +52,13 @@ def deploy(operator: "Operator", draft: Draft) -> Typed:
     return deploy_again(operator, draft)
 
 
-def deploy_again(operator: "Operator", draft: Draft) -> Typed:
+def deploy_again(operator: "Operator", draft: Draft, *, rolls_back: bool = False) -> Typed:
     """Deploy the stack file as it is."""
     specs = dict(operator.file)
     wanted = WantedStack(stack.STACK, services=tuple(map(_checked, specs.values())), members=frozenset(specs))
-    deploy_stack(draft, wanted, operator.rng, operator.now_ns, _AUTHOR)
+    done = deploy_stack(draft, wanted, operator.rng, operator.now_ns, _AUTHOR)
+    if rolls_back:
+        store_follow_up(draft, stack.STACK, [done], ())
     return Typed("deploy", specs=specs)
 
 

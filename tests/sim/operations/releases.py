@@ -18,7 +18,7 @@ _OPEN, _SUCCEEDED, _FAILED = ReleaseOutcome.IN_PROGRESS, ReleaseOutcome.SUCCEEDE
 _START_DEADLINE_MS = 20_000 - 1_000  # of all simulated services, less the time of a commit
 
 
-def _new_releases(commit: Commit) -> list[Release]:
+def new_releases(commit: Commit) -> list[Release]:
     written = (each for each in commit.changes if each.kind is Release and each.after is not None)
     return [
         each.after
@@ -27,7 +27,7 @@ def _new_releases(commit: Commit) -> list[Release]:
     ]
 
 
-def _new_revisions(world, commit: Commit) -> Iterator[tuple[Revision | None, Revision]]:
+def new_revisions(world, commit: Commit) -> Iterator[tuple[Revision | None, Revision]]:
     """Yield the old and the new current revision of each service that a commit gives another one."""
     revisions = world.history.revisions
     for old, new in ((each.before, each.after) for each in commit.changes if each.kind is Service):
@@ -65,13 +65,13 @@ class OutcomesAreTrue(Promise):
 
     def on_command(self, typed: Typed, commit: Commit) -> None:
         """A command that changes an image is stored, with all that it has changed, and nothing else."""
-        changes = {new.service_id: (old, new) for old, new in _new_revisions(self.world, commit)}
+        changes = {new.service_id: (old, new) for old, new in new_revisions(self.world, commit)}
         images = {
             id
             for id, (old, new) in changes.items()
             if old is None or image_of(old.spec) != image_of(new.spec)
         }
-        stored = _new_releases(commit)
+        stored = new_releases(commit)
         listed = {one.service_id for each in stored for one in each.services if one.changed}
         if typed.verb in ("deploy", "stack rollback", "update", "rollback") and images - listed:
             raise InvariantViolation(f"{typed.verb} changes an image, and the history does not say so")
@@ -100,6 +100,8 @@ class OutcomesAreTrue(Promise):
             entry = next((each for each in release.services if each.service_id == service_id), None)
             if entry is None or entry.outcome is not _OPEN:
                 del self._open[id, service_id]
+            if release.follow_up and release.follow_up.is_rolled_back:
+                change.was_given_up = False  # it has gone back for the failure of another service
             if entry is not None and (problem := self._problem(entry, change)):
                 outcome = entry.outcome.name.lower()
                 raise InvariantViolation(
@@ -134,6 +136,10 @@ class OutcomesAreTrue(Promise):
                 raise InvariantViolation(f"the outcome of release {new.id} changes to {new.outcome.name}")
             return
         found = {each.outcome for each in new.services if each.changed}
+        if new.is_watched or (old is not None and old.is_watched):
+            if new.outcome is _SUCCEEDED and found - {_SUCCEEDED}:
+                raise InvariantViolation(f"release {new.id} has succeeded, unlike all that it has changed")
+            return  # its errors decide too: see `ErrorsAreJudged`
         if (new.outcome is _FAILED) != (_FAILED in found):
             raise InvariantViolation(f"release {new.id} is {new.outcome.name}, unlike what it has changed")
         if (new.outcome is _SUCCEEDED) != (found <= {_SUCCEEDED}):
@@ -197,6 +203,8 @@ class OutcomesAreTrue(Promise):
         service = self.world.service(told)
         waits = told.is_on_trial or service.stopped or service.awaited or self.world.is_stuck(told)
         for release in () if waits and not self._must_fail(told) else self.world.tables.all(Release):
+            if release.follow_up and release.outcome is _FAILED and not release.follow_up.is_rolled_back:
+                yield f"is not rolled back after release {release.id}"
             if any(e.changed and e.outcome is _OPEN for e in release.services if e.service_id == told.id):
                 yield f"has no outcome in release {release.id}"
 
@@ -223,8 +231,8 @@ class RollbacksReachTheirTarget(Promise):
         self._after.clear()
 
     def on_command(self, typed: Typed, commit: Commit) -> None:
-        tables, changes = self.world.tables, list(_new_revisions(self.world, commit))
-        for release in (each for each in _new_releases(commit) if each.kind is not ReleaseKind.IMAGE_CHANGE):
+        tables, changes = self.world.tables, list(new_revisions(self.world, commit))
+        for release in (each for each in new_releases(commit) if each.kind is not ReleaseKind.IMAGE_CHANGE):
             after = {
                 each.id: inspect(tables, each) for each in tables.all(Service) if not each.pending_delete
             }
@@ -240,8 +248,8 @@ class RollbacksReachTheirTarget(Promise):
         target = to or undone[0].number - 1
         if rollback.restores != target:
             raise InvariantViolation(f"a rollback returns to release {rollback.restores}, not to {target}")
-        if not all(number in self._after for number in (to or target + 1, rollback.number - 1)):
-            return  # they were made before the cluster was restored
+        if not all(number in self._after for number in ([to] if to else [each.number for each in undone])):
+            return  # the leader has made them, or they were made before the cluster was restored
         self.rollbacks += 1
         for entry in rollback.services:
             id, is_named = entry.service_id, any(entry.name in note for note in rollback.notes)
@@ -267,9 +275,17 @@ class RollbacksReachTheirTarget(Promise):
             for each in self.world.tables.all(Release)
             if each.id.endswith(f"/{each.number}")
         }
-        undone = [stored[last]]
-        while (each := stored.get(undone[0].number - 1)) and each.kind is ReleaseKind.DEPLOY:
-            if each.outcome not in (_FAILED, ReleaseOutcome.ABANDONED) or each.recovered:
+
+        def is_unfit(number: int) -> bool:
+            each = stored.get(number)
+            has_failed = each is not None and each.outcome in (_FAILED, ReleaseOutcome.ABANDONED)
+            return has_failed and each.kind is ReleaseKind.DEPLOY and not each.recovered
+
+        undone = list[Release]()
+        for each in (stored[number] for number in range(last, 0, -1) if number in stored):
+            if each.author == "covey" and is_unfit(each.restores):
+                continue  # an automatic rollback that has only returned to a failed deploy
+            if undone and not is_unfit(each.number):
                 break
             undone.insert(0, each)
         return undone

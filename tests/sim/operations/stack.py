@@ -13,6 +13,7 @@ from covey.model.specs import (
     ContainerSpec,
     Dependency,
     EndpointSpec,
+    ErrorLimit,
     FileReference,
     HttpRoute,
     Mount,
@@ -49,6 +50,7 @@ CONNECTIONS = 600  # the target of autoscaling, for each task
 WINDOW_MS = 4_000
 TIME_LIMIT_MS = 7_000
 BAD_IMAGES = ("crash", "absent")
+FAULTY_IMAGES = ("late-crash", "errors")
 
 _MS = 1_000_000
 _S = 1_000 * _MS
@@ -84,6 +86,11 @@ def image_of(spec: ServiceSpec) -> str:
 def is_bad(spec: ServiceSpec) -> bool:
     """Whether the tasks of a spec cannot run."""
     return image_of(spec).startswith(BAD_IMAGES) or NO_NODE in spec.task.placement.constraints
+
+
+def is_faulty(spec: ServiceSpec) -> bool:
+    """Whether the tasks of a spec pass their rollout, and then let requests fail."""
+    return image_of(spec).startswith(FAULTY_IMAGES)
 
 
 def volume_of(spec: ServiceSpec) -> str:
@@ -126,6 +133,25 @@ def draw_app(rng: Random) -> dict[str, ServiceSpec]:
     api, web, migrate = (replace(_service(rng, role, roles), canary=None) for role in roles)
     web = replace(web, update=replace(web.update, failure_action=FailureAction.ROLLBACK))
     return {each.name: each for each in (api, web, migrate)}
+
+
+def draw_shop(rng: Random) -> dict[str, ServiceSpec]:
+    """Draw an application with a database, whose proxy has a limit on errors."""
+    file, db = draw_app(rng), replace(_service(rng, "db", ()), backup=None)
+    api, web = file[f"{STACK}_api"], file[f"{STACK}_web"]
+    one = ServiceMode(replicas=1)
+    api = replace(
+        api,
+        mode=one,
+        autoscale=None,
+        depends_on=(Dependency(db.name),),
+        task=replace(api.task, restart=RestartPolicy(delay_ns=4 * _S)),
+        update=replace(api.update, start_deadline_ns=60 * _S),
+        rollback=replace(api.rollback, start_deadline_ns=60 * _S),
+    )
+    routed = replace(web.endpoint, routes=(HttpRoute("shop.test", target_port=80),))
+    web = replace(web, mode=one, autoscale=None, endpoint=routed, error_limit=ErrorLimit(5, 30 * _S))
+    return file | {each.name: each for each in (db, api, web)}
 
 
 def draw_pair(rng: Random, *, fixed: bool) -> dict[str, ServiceSpec]:

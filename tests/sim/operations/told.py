@@ -26,6 +26,7 @@ class Typed:
     specs: dict[str, ServiceSpec] = field(default_factory=dict)
     number: int = 0
     then: Callable[[], None] = lambda: None
+    is_interrupted: bool = False
 
 
 AUTOMATIC = Typed("nothing")

@@ -52,6 +52,7 @@ from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
 from manager.control.one_offs.one_off_server import OneOffServer
 from manager.control.services.spec_checker import SpecChecker
+from manager.control.stacks.follow_ups import FollowUps
 from manager.dispatcher.applied_versions import AppliedVersions
 from manager.leader.planning_loop import lead
 from manager.store.draft import Draft
@@ -165,7 +166,7 @@ class FakeCluster:
         running = [
             asyncio.create_task(feed.run()),
             asyncio.create_task(standbys.keep_standbys()),
-            asyncio.create_task(lead(store, Random(3))),
+            asyncio.create_task(lead(store, Random(3), follow_ups=FollowUps(Random(4)))),
             asyncio.create_task(_simulate_agents(store)),
         ]
         self._ready.set()

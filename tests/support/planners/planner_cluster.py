@@ -34,6 +34,7 @@ from covey.model.states import Availability, NodeState, TaskState
 from covey.model.volumes import local_mounts, volume_name
 from covey.statemachine import Tick
 from manager.autoscaler.samples import Samples
+from manager.control.stacks.follow_ups import FollowUps
 from manager.leader.invariants import validate
 from manager.leader.leader import PLANNER_DEBOUNCE_MS, Changed, Leader, PlanCommitted, PlanRefused
 from manager.orchestrator import revisions
@@ -357,6 +358,7 @@ class PlannerCluster:
             boot_id_of,
             self.samples,
             route_counts=self.route_counts,
+            follow_ups=FollowUps(self.rng),
         )
         if self.in_turns:
             for _turn in self.leader.load(self.tables.objects()):

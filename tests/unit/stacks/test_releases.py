@@ -26,7 +26,7 @@ from covey.model.objects import (
 from covey.model.states import ReleaseKind, UpdateState
 from covey.wording.releases import history_table, outcome_text, target_text
 from manager.control.services import changes
-from manager.control.stacks.rollback import RolledBackStack, roll_back_stack
+from manager.control.stacks.rollback import RolledBackStack, listed_history, roll_back_stack
 from manager.releases.automatic_rollback import roll_back_release
 from manager.releases.records import record_image_changes
 from manager.releases.stacks import services_of, stack_history
@@ -242,6 +242,8 @@ def test_a_target_that_cannot_be_restored_is_refused() -> None:
         world.play(f"deploy worker image=w:{tag}\nrun 2s")
     with pytest.raises(FailedPrecondition, match="revision 1 of worker is no longer kept"):
         roll_back(world, to=1)
+    marks = [each.unrestorable for each in listed_history(world.tables, "stack")]
+    assert (marks[0], marks[-1]) == (True, False)
     with pytest.raises(NotFound, match="no release 99; `covey stack history stack`"):
         roll_back(world, to=99)
     with pytest.raises(Conflict, match="a deploy has just made release 13"):
@@ -250,7 +252,7 @@ def test_a_target_that_cannot_be_restored_is_refused() -> None:
 
 @pytest.mark.parametrize("to", [0, 1])
 @pytest.mark.parametrize("app", ["app:1", "app:2"])
-def test_an_image_that_another_client_has_changed_is_listed_and_stays(app: str, to: int) -> None:
+def test_an_image_that_another_client_has_changed_is_listed_and_only_to_undoes_it(app: str, to: int) -> None:
     world = started()
     world.play(f"deploy app image={app}; worker image=w:2\nrun 3s")
     update(world, "worker", "replicas=2")
@@ -261,8 +263,17 @@ def test_an_image_that_another_client_has_changed_is_listed_and_stays(app: str, 
     assert len(history(world)) == 3
     (risk,) = roll_back(world, to=to).risks
     assert "service app got the image app:3 after the last deploy" in risk
-    roll_back(world, to=to)
-    assert images(world) == ["app:3", "w:1", "w:1"]
+    assert ("undoes that too" if to else "skips it") in risk
+    assert roll_back(world, to=to).skipped == ()
+    assert images(world) == ["app:1" if to else "app:3", "w:1", "w:1"]
+
+
+def test_to_names_what_was_changed_in_more_than_its_image() -> None:
+    world = started()
+    update(world, "app", "image=app:3")
+    update(world, "app", "monitor=7s")
+    done = roll_back(world, to=1)
+    assert (done.skipped, done.parts, images(world)[0]) == (("app",), (), "app:3")
 
 
 def test_a_rollback_says_if_it_returns_to_an_image_of_a_pipeline() -> None:

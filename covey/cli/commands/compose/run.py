@@ -115,7 +115,7 @@ def _with_dependencies_up(project: ComposeProject, key: str, options: dict[str, 
     )
     specs = prepared(project, read, Builds.ALL if options["build"] else Builds.MISSING)
     others = replace(specs, services=tuple(each for each in specs.services if each.name != name))
-    steps = bring_up(project, read, others, resolution(read, "policy"), quiet=True)
+    steps = bring_up(project, read, others, resolution(read, "policy"), quiet=True).steps
     if not wait_for_stack(project.host, read.name, steps, quiet=True):
         raise FailedPrecondition(
             f"the dependencies of {key} are not running; --no-deps runs the command without them"

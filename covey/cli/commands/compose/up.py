@@ -24,7 +24,14 @@ from covey.cli.spec.apply_options import parse_scale_argument
 from covey.client.cluster import ClusterClient, connect
 from covey.client.localhost import is_dev_cluster
 from covey.client.retry import retry_on_conflict
-from covey.client.views import LogOptions, ResolveImages, ServiceDetail, StackAction, StackStep
+from covey.client.views import (
+    LogOptions,
+    ResolveImages,
+    ServiceDetail,
+    StackAction,
+    StackDeployment,
+    StackStep,
+)
 from covey.errors import InvalidArgument, NotFound
 from covey.feature_level import COMPOSE
 from covey.model.objects import Task
@@ -151,9 +158,10 @@ def up(
         _print_dry_run(project, read, builds, resolve, removes=remove_orphans, **anew)
         return
     began_ns, specs = time.time_ns(), prepared(project, read, builds)
-    steps = bring_up(project, read, specs, resolve, removes=remove_orphans, asks=not yes, **anew)
+    done = bring_up(project, read, specs, resolve, removes=remove_orphans, asks=not yes, **anew)
+    steps = done.steps
     if detach:
-        if not wait_for_stack(project.host, read.name, steps, quiet=False, judges=True):
+        if not wait_for_stack(project.host, read.name, steps, quiet=False, judges=True, release=done.release):
             report_mixed_releases(project.host, read.name)
             raise SomeFailedError
         print_urls(project.host, [step.name for step in steps])
@@ -272,8 +280,8 @@ def bring_up(
     renews: bool = False,
     asks: bool = True,
     quiet: bool = False,
-) -> list[StackStep]:
-    """Deploy specs, and start what is stopped or has ended. Returns the steps of these services, to wait for them."""
+) -> StackDeployment:
+    """Deploy specs, and start what is stopped or has ended. The result has only the steps of these services."""
     prunes = removes and not read.loaded.left_out  # managers would also remove what is only left out
     specs = specs_to_send(project, read, specs, resolve, prune=prunes, recreates=recreates)
     specs = with_data_kept(
@@ -294,7 +302,7 @@ def bring_up(
             own = (step for step in done.steps if step.kind == "service" and step not in others)
             return [await retry_on_conflict(partial(_started, cluster, step, recreates)) for step in own]
 
-    return run(work)
+    return replace(done, steps=tuple(run(work)))
 
 
 async def _started(cluster: ClusterClient, step: StackStep, recreates: bool) -> StackStep:

@@ -3,6 +3,7 @@
 import dataclasses
 import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 
 import click
 from click import echo
@@ -21,8 +22,10 @@ from covey.cli.show.stacks import done_lines, left_over, stack_plan_text, withou
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.localhost import is_dev_cluster
+from covey.client.older_managers import has_feature
 from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment, StackStep
 from covey.compose import LoadedStack, convert, load_stack, read_file
+from covey.feature_level import FOLLOW_UPS
 from covey.model import reference
 from covey.model.names import name_fault
 from covey.model.specs import ServiceSpec
@@ -98,7 +101,7 @@ class ReadStack:
     "--rollback-on-failure",
     "restores",
     is_flag=True,
-    help="Roll the stack back if it fails to start. Services are then removed (--prune) only after it runs.",
+    help="Roll the release back if it fails, also after Ctrl-C. Services are then removed (--prune) only after it runs.",
 )
 @click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
 @accept_risk_option
@@ -124,9 +127,7 @@ def deploy(
     Only what differs is changed, all or nothing. STACK is not needed if the files have a `name`.
     """
     if detach and restores:
-        raise click.UsageError(
-            "--detach and --rollback-on-failure cannot be combined: a failure can only be detected by waiting"
-        )
+        raise click.UsageError("--detach and --rollback-on-failure cannot be combined; leave out --detach")
     read = read_stack(host, files, name, GrantChanges(allow, revoke, prune), takes_over=take_over)
     if with_registry_auth:
         services = read.loaded.stack.services.items()
@@ -161,29 +162,63 @@ def deploy_stack(
 ) -> None:
     """Build and load what `builds` says, deploy the stack, wait for it, and print what runs where."""
     name, specs = read.name, prepare_stack(host, read, builds, quiet=quiet)
-    prunes_later = prune and restores
+    prunes_later, is_stored = prune and restores, restores and run(partial(_stores_follow_ups, host))
     done = send_stack(
-        host, name, specs, resolve_image, prune=prune and not prunes_later, frees_ports=prunes_later
+        host,
+        name,
+        specs,
+        resolve_image,
+        prune=prune and not restores,
+        prunes_later=prunes_later,
+        rolls_back=is_stored,
     )
     print_messages(done, read, prunes=prune)
     if not quiet:
         echo("\n".join(done_lines(name, done)))
     others = left_over(done, specs)
     own = [step for step in done.steps if step not in others]
-    if not detach and not wait_for_stack(host, name, own, quiet=quiet, judges=True):
-        if restores:
+    is_left_to_leader = is_stored and done.release > 0
+    if not detach and not wait_for_stack(
+        host,
+        name,
+        own,
+        quiet=quiet,
+        judges=True,
+        release=done.release,
+        rolls_back=is_left_to_leader,
+        interrupted=_after_interrupt(name, done.release, is_stored=is_stored) if restores else "",
+    ):
+        if restores and not is_stored:
             restore_stack(host, done.steps)
         report_mixed_releases(host, name)  # a restore does not undo earlier failed deploys
         raise SomeFailedError
-    if prunes_later and others:
+    if prunes_later and others and not is_left_to_leader:
         has_changed = any(step.action is not StackAction.KEEP for step in done.steps)
-        pruned = send_stack(host, name, specs, ResolveImages.NEVER, prune=True, continues=has_changed)
-        print_warnings([each for each in pruned.warnings if each not in done.warnings])
-        if not quiet:
-            echo("\n".join(done_lines(name, pruned)))
+        _remove_others(host, name, specs, done.warnings, continues=has_changed and not is_stored, quiet=quiet)
     if not quiet:
         print_urls(host, {spec.name for spec in specs.services})
         print_routes(host, specs.services)
+
+
+def _remove_others(
+    host: Host, name: str, specs: StackSpecs, warned: Sequence[str], *, continues: bool, quiet: bool
+) -> None:
+    pruned = send_stack(host, name, specs, ResolveImages.NEVER, prune=True, continues=continues)
+    print_warnings([each for each in pruned.warnings if each not in warned])
+    if not quiet:
+        echo("\n".join(done_lines(name, pruned)))
+
+
+async def _stores_follow_ups(host: Host) -> bool:
+    async with connect(host) as cluster:
+        return await has_feature(cluster.channel, FOLLOW_UPS)
+
+
+def _after_interrupt(name: str, release: int, *, is_stored: bool) -> str:
+    """Say what becomes of `--rollback-on-failure` without the command."""
+    if not is_stored:
+        return f"No rollback or pruning will follow; if the deploy fails, run `covey stack rollback {name}`."
+    return f"If release {release} fails, it is still rolled back." if release else "Nothing will be pruned."
 
 
 def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -> StackSpecs:
@@ -228,10 +263,14 @@ def send_stack(
     resolve: ResolveImages,
     *,
     prune: bool,
-    frees_ports: bool = False,
+    prunes_later: bool = False,
+    rolls_back: bool = False,
     continues: bool = False,
 ) -> StackDeployment:
-    """Have the managers deploy the specs. Returns what they did."""
+    """Have the managers deploy the specs. Returns what they did.
+
+    If the release `rolls_back` on failure, it is the leader that `prunes_later`.
+    """
 
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
@@ -239,9 +278,18 @@ def send_stack(
             # A stack of this name may just have been removed. Its networks stay until its last tasks have ended.
             await wait_for_networks(cluster, {network.name for network in specs.networks})
             await check_external(cluster, specs)
-            leaving = _without_moved_ports(name, specs, await cluster.services()) if frees_ports else ()
-            wanted = replace(specs, services=(*specs.services, *leaving))
-            return await cluster.deploy_stack(name, wanted, resolve, prune=prune, continues=continues)
+            present = await cluster.services() if prunes_later else []
+            wanted = replace(specs, services=(*specs.services, *_without_moved_ports(name, specs, present)))
+            later = [spec.name for spec in _leaving(name, specs, present) if rolls_back]
+            return await cluster.deploy_stack(
+                name,
+                wanted,
+                resolve,
+                prune=prune,
+                continues=continues,
+                _rolls_back=rolls_back,
+                _prunes_later=later,
+            )
 
     return run(work)
 
@@ -250,16 +298,19 @@ def _without_moved_ports(
     name: str, specs: StackSpecs, present: Sequence[ServiceDetail]
 ) -> Iterator[ServiceSpec]:
     """Yield the services that will be pruned later, if they must give up ports now, as they are without these."""
-    members = {spec.name for spec in specs.services}
     asked = [port for spec in specs.services for port in spec.endpoint.ports if port.published_port]
-    for spec in (each.revision.spec for each in present):
-        if stack_of(spec.labels) == name and spec.name not in members:
-            ports = spec.endpoint.ports
-            kept = tuple(
-                port for port in ports if not any(own.meets(each) for own in port.opened() for each in asked)
-            )
-            if kept != ports:
-                yield replace(spec, endpoint=replace(spec.endpoint, ports=kept))
+    for spec in _leaving(name, specs, present):
+        ports = spec.endpoint.ports
+        kept = tuple(
+            port for port in ports if not any(own.meets(each) for own in port.opened() for each in asked)
+        )
+        if kept != ports:
+            yield replace(spec, endpoint=replace(spec.endpoint, ports=kept))
+
+
+def _leaving(name: str, specs: StackSpecs, present: Sequence[ServiceDetail]) -> Iterator[ServiceSpec]:
+    members, found = {spec.name for spec in specs.services}, (each.revision.spec for each in present)
+    return (spec for spec in found if stack_of(spec.labels) == name and spec.name not in members)
 
 
 def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImages, *, prune: bool) -> None:

@@ -1,4 +1,4 @@
-"""Puts a stack back as it was before a deployment, for `stack deploy --rollback-on-failure`."""
+"""Puts a stack back as it was before a deployment, for `stack deploy --rollback-on-failure` with older managers."""
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial

@@ -12,7 +12,7 @@ from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.stack_rollbacks import mixed_releases_text, rollback_lines, rollback_plan_text
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.client.views import StackRollback
+from covey.client.views import StackAction, StackRollback
 from covey.derived.releases import numbered
 from covey.feature_level import RELEASES
 from covey.wording.releases import target_text
@@ -40,10 +40,11 @@ def rollback(host: Host, name: str, to: int | None, planned: bool, detach: bool,
     Without --to, it undoes the last release and the failed ones directly before it, and a second call changes nothing.
 
     Nothing is removed, and data stays as it is. Jobs without a schedule, services that were changed after the last
-    deploy, and databases whose image would change are skipped. STACK can also be a project of `covey compose`.
+    deploy, and databases whose image would change are skipped. But --to also undoes a later change of an image, and
+    exits with 1 if all that differs was skipped. STACK can also be a project of `covey compose`.
     """
 
-    async def work() -> StackRollback:
+    async def work() -> tuple[StackRollback, int]:
         async with connect(host) as cluster:
             is_upgraded = (await cluster.cluster()).feature_level >= RELEASES.level
             releases = numbered(await cluster.stack_history(name)) if is_upgraded else []
@@ -56,10 +57,16 @@ def rollback(host: Host, name: str, to: int | None, planned: bool, detach: bool,
                 echo(rollback_plan_text(name, done, await cluster.services()))
             elif lines := done.notes if quiet else rollback_lines(name, done):
                 echo("\n".join(lines), err=quiet)
-            return done
+            return done, last
 
-    steps = run(work).steps
-    if steps and not (planned or detach) and not wait_for_stack(host, name, steps, quiet=quiet):
+    done, last = run(work)
+    changes = any(step.action is StackAction.UPDATE for step in done.steps)
+    release, is_good = last + 1 if last and changes else 0, changes or planned or not done.skipped
+    if done.steps and is_good and not (planned or detach):
+        is_good = wait_for_stack(host, name, done.steps, quiet=quiet, release=release)
+    if done.skipped:
+        echo(f"Skipped, so not as in release {to}: {', '.join(done.skipped)}", err=True)
+    if not is_good:
         raise SomeFailedError
 
 

@@ -7,33 +7,54 @@ import click
 from click import echo
 
 from covey import limits
-from covey.cli.app import INTERRUPTED, run
+from covey.cli.app import INTERRUPTED, print_notes, run
 from covey.cli.converge import converge
 from covey.cli.error_watch import judge_release, open_watches
 from covey.cli.show.convergence import DataAwaitedError
+from covey.cli.show.release_verdict import ReleaseVerdict
 from covey.cli.show.service_convergence import ConvergeGoal
 from covey.cli.show.stack_progress import ServiceLine, StackDisplay
 from covey.cli.show.stacks import summary_text
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import ServiceDetail, StackAction, StackStep
+from covey.derived.releases import changed_services
 from covey.errors import CoveyError
+from covey.io.waiting import cancel_and_wait
 from covey.model.lingering import rollout_lingering_ns
+from covey.model.objects import ErrorWatch, Release
+from covey.model.states import ReleaseOutcome
 from covey.wire.metadata import stale_reads
+
+from .stored_outcome import StoredOutcome
+
+_LOOK_S = 1.0  # between two looks at whether a release was replaced
 
 
 def wait_for_stack(
-    host: Host, name: str, steps: Sequence[StackStep], *, quiet: bool, judges: bool = False
+    host: Host,
+    name: str,
+    steps: Sequence[StackStep],
+    *,
+    quiet: bool,
+    judges: bool = False,
+    release: int = 0,
+    rolls_back: bool = False,
+    interrupted: str = "",
 ) -> bool:
     """Wait for the services of a stack, then print a summary. Returns whether all run as they should.
 
-    If it `judges`, it also waits for the watches of errors that the deploy has opened, or has found open.
-    Ctrl-C ends only the waiting, and prints that.
+    If it `judges`, it also waits for the watches of errors that the deploy has opened, or has found open. If the steps
+    have made a `release`, it reports the stored outcome of that, and what the leader does if it `rolls_back` on failure.
+    Ctrl-C ends only the waiting, and prints that with the text `interrupted`.
     """
 
     async def work() -> bool:
         async with connect(host) as cluster:
             watched = await open_watches(cluster, {step.id for step in steps}) if judges else {}
+            if release:
+                wait = _ReleaseWait(cluster, name, release, steps, quiet=quiet)
+                return await wait.report(watched, rolls_back=rolls_back)
             services, missing = await stack_outcome(cluster, steps, quiet=quiet)
             if not missing and not await judge_release(cluster, watched, services, waits=True, quiet=quiet):
                 return False
@@ -46,11 +67,77 @@ def wait_for_stack(
     try:
         return run(work)
     except KeyboardInterrupt:
-        echo(
-            f"\nThe operation continues in the background; `covey stack ps {name}` shows the progress.",
-            err=True,
-        )
+        goes_on = f"The operation continues in the background; `covey stack ps {name}` shows the progress."
+        echo(f"\n{goes_on} {interrupted}".rstrip(), err=True)
         raise click.exceptions.Exit(INTERRUPTED) from None
+
+
+class _ReleaseWait:
+    """Shows the progress of a release's services, but takes its outcome from the history."""
+
+    def __init__(
+        self, cluster: ClusterClient, stack: str, number: int, steps: Sequence[StackStep], *, quiet: bool
+    ) -> None:
+        self._cluster, self._stack, self._steps, self._quiet = cluster, stack, steps, quiet
+        self._stored = StoredOutcome(cluster, stack, number, steps)
+
+    async def report(self, watched: Mapping[str, ErrorWatch], *, rolls_back: bool) -> bool:
+        """Returns whether the release is good or awaits a promotion, and the stack runs as it describes."""
+        cluster, quiet = self._cluster, self._quiet
+        services, missing = await self._progress()
+        has_passed = bool(missing) or await judge_release(cluster, watched, services, waits=True, quiet=quiet)
+        awaits_promotion = not missing and any(e.service.trial or e.awaited_promotions for e in services)
+        verdict = await self._stored.read()
+        if verdict.is_good is None and not awaits_promotion and (rolls_back or not missing):
+            if missing:
+                echo(f"{verdict.text} Waiting for its outcome, which decides on the rollback.", err=True)
+            verdict = await self._stored.until(lambda each: each.is_good is not None)
+            if missing and verdict.is_good:
+                services, missing = await self._progress()
+        excused = {*verdict.differing, *(_undone_for_others(verdict.release) if rolls_back else ())}
+        missing = {name: why for name, why in missing.items() if name not in excused}
+        is_good = (
+            not missing and has_passed and (awaits_promotion if verdict.is_good is None else verdict.is_good)
+        )
+        if missing or (is_good and not (quiet or verdict.differing)):
+            echo(summary_text(self._stack, services, missing), err=quiet)
+        if missing:
+            has_passed = await judge_release(cluster, watched, services, waits=False, quiet=True)
+        if has_passed:
+            self._print(verdict, is_good=is_good, has_summary=bool(missing))
+        if rolls_back and verdict.release.outcome is not ReleaseOutcome.IN_PROGRESS:
+            return await self._stored.report_follow_up(knows_rollback=not has_passed, quiet=quiet) and is_good
+        return is_good
+
+    async def _progress(self) -> tuple[list[ServiceDetail], dict[str, str]]:
+        """Wait for the services like `stack_outcome`, but not for those of another release that has replaced this one."""
+        progress = asyncio.ensure_future(stack_outcome(self._cluster, self._steps, quiet=self._quiet))
+        try:
+            while not (await asyncio.wait([progress], timeout=_LOOK_S))[0]:
+                verdict = await self._stored.read()
+                if verdict.is_good is False and verdict.differing:
+                    return [], {}
+            return progress.result()
+        finally:
+            await cancel_and_wait(progress)
+
+    def _print(self, verdict: ReleaseVerdict, *, is_good: bool, has_summary: bool) -> None:
+        """Say what the summary does not. If there is one, it has the cause of a failure."""
+        release = verdict.release
+        if has_summary and release.outcome is ReleaseOutcome.FAILED:
+            echo(f"Release {release.number} of stack {self._stack} has failed.", err=True)
+        elif has_summary and verdict.is_good:
+            echo(f"{verdict.text} But the stack does not run as its files describe.", err=True)
+        elif not is_good:
+            echo(verdict.text, err=True)
+        elif verdict.is_good and (verdict.differing or release.outcome is not ReleaseOutcome.SUCCEEDED):
+            print_notes([verdict.text])
+
+
+def _undone_for_others(release: Release) -> list[str]:
+    """Name the services of a failed release that have not failed themselves."""
+    entries = changed_services(release) if release.outcome is ReleaseOutcome.FAILED else []
+    return [each.name for each in entries if each.outcome is not ReleaseOutcome.FAILED]
 
 
 async def stack_outcome(

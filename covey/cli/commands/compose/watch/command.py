@@ -41,7 +41,7 @@ def watch(ctx: click.Context, no_up: bool, allow: Sequence[str], take_over: bool
         project.to_change(list(session.changes), take_over=take_over)
     else:
         specs = prepared(project, session.with_builds(read), Builds.MISSING)
-        steps = bring_up(project, read, specs, resolution(read, "policy"))
+        steps = list(bring_up(project, read, specs, resolution(read, "policy")).steps)
 
     async def report() -> None:
         if steps:

@@ -1,0 +1,49 @@
+"""What a command reports of its release, and what `--to` skips."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.cli.show.release_verdict import verdict_of
+from covey.model.objects import Release, ReleasedService
+from covey.model.states import ReleaseKind, ReleaseOutcome
+from covey.wording.releases import history_table
+
+
+def release(number: int, outcome: str, name: str = "web") -> Release:
+    found = ReleaseOutcome[outcome]
+    entry = ReleasedService(name, changed=True, outcome=found)
+    return Release(f"s/{number}", stack="s", number=number, author="bo", services=(entry,), outcome=found)
+
+
+@pytest.mark.parametrize(
+    ("own", "later", "differing", "is_good"),
+    [
+        ("IN_PROGRESS", "SUCCEEDED", [], None),
+        ("FAILED", "SUCCEEDED", [], False),
+        ("SUCCEEDED", "FAILED", ["web"], True),
+        ("ABANDONED", "SUCCEEDED", ["web"], False),
+        ("REPLACED", "IN_PROGRESS", ["web"], False),
+        ("REPLACED", "IN_PROGRESS", [], None),
+        ("REPLACED", "SUCCEEDED", [], True),
+        ("REPLACED", "FAILED", [], False),
+    ],
+)
+def test_the_stored_outcome_decides(own: str, later: str, differing: list[str], is_good: bool | None) -> None:
+    verdict = verdict_of([release(1, own), release(2, later)], 1, differing)
+    assert verdict.is_good is is_good
+    assert ("replaced by release 2 (bo)" in verdict.text) == (own in ("ABANDONED", "REPLACED", "FAILED"))
+
+
+def test_a_service_that_it_left_alone_must_have_served_too() -> None:
+    image = replace(release(2, "SUCCEEDED"), id="x", kind=ReleaseKind.IMAGE_CHANGE)
+    verdict = verdict_of([release(1, "ABANDONED"), release(2, "SUCCEEDED", "api"), image], 2, ["web"])
+    assert verdict.is_good is False
+    assert "replaced by a new image for web (bo)" in verdict.text
+
+
+def test_the_history_is_narrow_and_has_no_advice() -> None:
+    reason = f"web: update paused {'due to a failure ' * 12}; `covey service update web` continues it"
+    table = history_table([replace(release(1, "FAILED"), reason=reason, unrestorable=True)], 0)
+    assert max(map(len, table.splitlines())) <= 120
+    assert "covey" not in table
+    assert "can no longer be restored" in table
