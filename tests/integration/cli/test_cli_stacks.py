@@ -232,6 +232,20 @@ def test_releases_are_listed_and_a_changed_image_is_a_risk(fake_cluster: FakeClu
     assert covey(fake_cluster, *to, code=1)[1].splitlines()[-1] == "Skipped, so not as in release 1: s_b"
 
 
+def test_a_project_has_the_history_and_the_rollback_of_its_stack(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
+    fake_cluster.change(_upgrade)
+    for tag in "12":
+        (file := tmp_path / "s.yml").write_text(f"services: {{a: {{image: 'a:{tag}'}}}}")
+        covey(fake_cluster, "stack", "deploy", "-d", "-c", str(file), "s")
+    compose = ("compose", "-f", str(file), "-p", "s")
+    assert "--take-over" in covey(fake_cluster, *compose, "rollback", "-d", code=1)[1]
+    covey(fake_cluster, *compose, "rollback", "-d", "--take-over", "--to", "1")
+    newest = json.loads(covey(fake_cluster, *compose, "history", "--format", "json")[0])[0]
+    assert (newest["kind"], newest["services"][0]["image"]) == ("rollback", "a:1")
+
+
 def test_a_rollback_of_three_deploys_is_refused_and_names_the_way(
     fake_cluster: FakeCluster, tmp_path: Path
 ) -> None:

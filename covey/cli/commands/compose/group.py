@@ -40,6 +40,10 @@ _LAZY = {
     "up": LazyCommand("compose.up", "Create, update and start the services of the project."),
     "run": LazyCommand("compose.run", "Run a command once, in a new container of a service."),
     "down": LazyCommand("compose.down", "Remove the services, networks, secrets and configs of the project."),
+    "history": LazyCommand(
+        "compose.releases", "List the releases of the project, like `covey stack history`."
+    ),
+    "rollback": LazyCommand("compose.releases", "Return the project to an earlier release."),
     "watch": LazyCommand(
         "compose.watch.command",
         "Start the project, and update its services when files change.",
