@@ -16,7 +16,7 @@ from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.volume_doubts import NodeNames
 
-from .known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
+from .known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy, is_out_of_reach
 from .lost_data import is_member, loss_of, recover_command, replace_command, services_needing, shard_advice
 
 _WAYS_MAX = 3
@@ -97,8 +97,13 @@ def ways_back(known: KnownCopies, copy: VolumeLocation) -> str:
 
 def restore_advice(view: StoredObjects, spec: ServiceSpec, copy: VolumeLocation) -> str:
     """Say how a service gets its data back if a copy is lost; empty if there is no other copy, and no backups."""
-    others = survivors(KnownCopies(view), copy)
-    slot = next((each.slot for each in copy.claims if each.service == spec.name), 0)
+    known = KnownCopies(view)
+    others, slot = survivors(known, copy), next((e.slot for e in copy.claims if e.service == spec.name), 0)
+    if copy.restored_on:
+        homes = [restored_or_own(view, each) for each in (copy, *known.claimed_by(spec.name, slot))]
+        apart = [each for each in homes if each.node_id != homes[0].node_id]
+        if apart and not any(is_out_of_reach(view, each) for each in homes):
+            return f"bring its restored volumes together, which loses nothing ({joining_move(view, apart[0], homes[0])})"
     loss = loss_of(view, Node(id=copy.node_id), slot, [copy])
     if is_member(spec) and all(each.kind != CopyKind.STANDBY for each in others):
         return shard_advice(spec.name, loss) + REPLACE_MEMBER
@@ -107,12 +112,22 @@ def restore_advice(view: StoredObjects, spec: ServiceSpec, copy: VolumeLocation)
     return f"restore a backup, if one was made ({recover_command(view, copy.node_id, spec.name)})"
 
 
+def restored_or_own(view: StoredObjects, copy: VolumeLocation) -> VolumeLocation:
+    """Return the restored copy that stands for one which is out of reach, or else that one."""
+    restored = view.get(VolumeLocation, location_id(copy.restored_on, copy.name))
+    return restored if restored is not None and is_out_of_reach(view, copy) else copy
+
+
 def joining_move(view: StoredObjects, one: VolumeLocation, other: VolumeLocation) -> str:
     """Return the command that moves one of two volumes to the other, if possible past no old copy of it."""
     there = view.get(VolumeLocation, location_id(other.node_id, one.name))
     if there is not None and there.used and not there.leftover:
         one, other = other, one
-    return f"covey volume move {one.name} --to {NodeNames(view.all(Node)).typed(other.node_id)}"
+    names = NodeNames(view.all(Node))
+    source = (
+        "" if one.claims else f" --from {names.typed(one.node_id)}"
+    )  # it was restored, and is not in use yet
+    return f"covey volume move {one.name} --to {names.typed(other.node_id)}{source}"
 
 
 def newer_warnings(others: Iterable[KnownCopy], taken: str, at_ns: int) -> list[str]:

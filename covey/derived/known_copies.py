@@ -157,6 +157,10 @@ class KnownCopies:
             each for each in found if each.id != copy.id and (each.owner_id == copy.id or not others)
         )
 
+    def claimed_by(self, service: str, slot: int) -> Sequence[VolumeLocation]:
+        """List the volumes that a slot claims."""
+        return self._by_slot.get((service, slot), ())
+
     def names(self) -> list[str]:
         """Name the volumes of which anything is stored."""
         return sorted({*self._locations, *self._spares, *self._series})

@@ -17,7 +17,7 @@ from covey.model.dependencies import run_once
 from covey.model.history import AUTOMATIC
 from covey.model.missing_data import awaited_data, counted_state, left_data, left_text, waiting_summary
 from covey.model.names import container_name, listed, node_name
-from covey.model.objects import Node, Revision, Service, Task, VolumeLocation, location_id
+from covey.model.objects import MissingData, Node, Revision, Service, Task, VolumeLocation, location_id
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import counted, duration_text
 from covey.model.reasons import TaskReason
@@ -158,6 +158,7 @@ class ServiceCheck:
                     ProblemSeverity.WARNING,
                     f"{self._name}: started without its data",
                     f"task {self._name}.{task.slot} {left_text(missing, node_exists=node_exists)}"
+                    + self._also_left(missing)
                     + better_left(self._facts.copies, missing.volume, missing.node_id),
                     give_up if is_kept else "",
                     began_at_ns=task.status.at_ns,
@@ -165,6 +166,11 @@ class ServiceCheck:
                     service=self._name,
                 )
         return None
+
+    def _also_left(self, missing: MissingData) -> str:
+        there = (each for each in self._facts.view.all(VolumeLocation) if each.node_id == missing.node_id)
+        names = sorted(e.name for e in there if self._name in e.left_by and e.name != missing.volume)
+        return f"; it has left volume {listed(names)} there too" if names else ""
 
     def shared_files(self) -> ClusterProblem | None:
         """Say that a task runs a server on the files of another one. Nodes prevent that, but stop no task for it."""

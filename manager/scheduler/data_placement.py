@@ -26,8 +26,7 @@ from copy import copy as shallow_copy
 
 from msgspec.structs import replace
 
-from covey.derived.copy_advice import joining_move, restore_advice
-from covey.derived.known_copies import is_out_of_reach
+from covey.derived.copy_advice import joining_move, restore_advice, restored_or_own
 from covey.model.missing_data import apart_text, doubt_text, waiting_reason, waiting_text
 from covey.model.names import listed
 from covey.model.objects import Task, VolumeLocation
@@ -163,18 +162,14 @@ class DataPlacer:
 
     def _joining_move(self, data: SlotData, copy: VolumeLocation) -> str:
         """Return the move that joins a copy and another volume of its task; empty unless only that is in the way."""
-        apart = [self._restored(each) for each in data.left_behind(copy.node_id)]
-        apart = [each for each in apart if each.node_id != copy.node_id]
+        copy = restored_or_own(self._draft, copy)
+        others = ([restored_or_own(self._draft, each) for each in copies] for copies in data.copies)
+        apart = [some[0] for some in others if all(each.node_id != copy.node_id for each in some)]
         if not apart or any(
             is_folder(e.name) or e.lost or e.gone_back or self._rejection(e.node_id) for e in (copy, *apart)
         ):
             return ""
         return joining_move(self._draft, copy, apart[0])
-
-    def _restored(self, copy: VolumeLocation) -> VolumeLocation:
-        """Return the restored copy that stands for one which is out of reach, or else that one."""
-        is_replaced = copy.restored_on and is_out_of_reach(self._draft, copy)
-        return get_or_new(self._draft, copy.restored_on, copy.name) if is_replaced else copy
 
     def _unfinished_nodes(self, task: Task) -> set[str]:
         return {each.node_id for each in unfinished_for_task(self._draft, self._group.revision.spec, task)}

@@ -193,6 +193,8 @@ class Room:
 
     def choose(self, slots: Sequence[BoundSlot], nodes: Sequence[Node]) -> Node:
         """Choose among `nodes`, which all fit these slots, as the scheduler would for the first slot with a live task."""
+        if not slots:  # the volumes of removed services
+            return nodes[0]
         first = next((slot for slot in slots if slot.needs_room), slots[0])
         group = replace(
             first.group, confinement=None, data_nodes=DataNodes(frozenset(node.id for node in nodes))

@@ -195,8 +195,8 @@ async def _run(world: "CopiesWorld", words: list[str], *, force: bool) -> None:
                 await commands.restore_trash(world, id)
         case ["volume", "backup", "--node", source, name, *_, target, _]:
             await commands.copy_volume(world, name, source, target)
-        case ["volume", "move", name, "--to", node]:
-            await reunite(world, world.leading, node, name)
+        case ["volume", "move", name, "--to", node, *source]:
+            await reunite(world, world.leading, node, name, *source[1:])
         case ["volume", "use", name, "--node", node]:
             await commands.use(world, name, node)
         case ["backup", "restore", *options, name]:

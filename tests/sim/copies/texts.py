@@ -12,7 +12,7 @@ _ONE = (
     r"covey (?:trash restore(?: [a-f0-9]{12})+|volume use [a-z]+ --node w\d+|service recover [a-z]\w*"
     r"|backup restore(?: --force| --node w\d+)* [a-z][\w.:]*\w|node recover (?:--replace \w+ )?w\d+"
     r"|volume backup --node w\d+ [a-z]+ \| covey volume restore --node w\d+ [a-z]+"
-    r"|(?<=together, which loses nothing \(covey )volume move [a-z]+ --to w\d+"
+    r"|(?<=together, which loses nothing \(covey )volume move [a-z]+ --to w\d+(?: --from w\d+)?"
     r"|service start --empty [a-z][\w.]*\w)"
 )
 _COMMAND = re.compile(f"{_ONE}(?: && {_ONE})*")

@@ -130,9 +130,11 @@ async def make_switch(world: "StandbysWorld", leader: StandbyLeader, planned: Pl
     return is_verified
 
 
-async def reunite(world: "StandbysWorld", leader: StandbyLeader, node_id: str, name: str = "rows") -> None:
+async def reunite(
+    world: "StandbysWorld", leader: StandbyLeader, node_id: str, name: str = "rows", source_id: str = ""
+) -> None:
     """Copy a volume to the node of a task's other one, as is advised once a switch has taken only one of the two."""
-    (planned,) = plan_moves(leader.view, [name], node_id)
+    (planned,) = plan_moves(leader.view, [name], node_id, source_id)
     move = replace(planned, id=world.new_name("move"), standby_volumes=())
     world.trace(f"$ volume move {move}")
     await leader.update(lambda draft: begin_move(draft, move))
