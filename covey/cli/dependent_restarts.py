@@ -2,8 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 import click
+from msgspec.structs import replace
 
 from covey import limits
 from covey.client.cluster import ClusterClient, connect
@@ -12,7 +14,7 @@ from covey.client.rewinds import RewindClient
 from covey.errors import CoveyError
 from covey.io.waiting import Poll
 from covey.model.names import listed
-from covey.model.objects import Dependent
+from covey.model.objects import DataRewind, Dependent
 from covey.model.rewinds import RewindStatus
 from covey.wording.rewinds import due_text, left_alone_text, plan_lines, to_restart
 
@@ -33,6 +35,9 @@ class DependentRestarts:
     def __init__(self, host: Host, *, spared: bool, waits: bool = True) -> None:
         self._host, self._spared, self._waits = host, spared, waits
         self._counts = dict[str, int]()  # by service: its rewinds that had ended before the command
+        self._flagged = dict[
+            str, DataRewind
+        ]()  # those whose `--no-restart` it has changed, as they were before
         self._is_unknown = False  # the managers are too old to restart the dependents that there are
 
     async def plan(self, services: Sequence[str]) -> list[str]:
@@ -59,8 +64,9 @@ class DependentRestarts:
         found = await client.listed(services, volumes)
         self._counts = {each.service: each.rewind.count for each in found} | self._counts
         if rewinds or self._spared:
-            other = [each.service for each in found if each.rewind.spares_dependents != self._spared]
-            await client.spare(other, spares=self._spared)
+            other = {e.service: e.rewind for e in found if e.rewind.spares_dependents != self._spared}
+            self._flagged |= other
+            await client.spare(list(other), spares=self._spared)
 
     def begin_now(self, services: Sequence[str], *, rewinds: bool = True) -> None:
         """Call `begin` on a connection of its own."""
@@ -79,7 +85,7 @@ class DependentRestarts:
             yield
         except CoveyError:
             self._waits = False
-            self._report()
+            self._report(has_failed=True)
             raise
         if self._is_unknown:
             print_warnings(
@@ -91,18 +97,27 @@ class DependentRestarts:
         if not self._report():
             raise SomeFailedError
 
-    def _report(self) -> bool:
+    def _report(self, *, has_failed: bool = False) -> bool:
         try:
-            return not self._counts or run(self._follow)
+            return not self._counts or run(partial(self._follow, has_failed=has_failed))
         except CoveyError as error:
             print_error(
                 f"cannot tell whether the dependents of {listed(list(self._counts))} are restarted: {error}"
             )
             return False
 
-    async def _follow(self) -> bool:
+    async def _take_back_flags(self, client: RewindClient) -> None:
+        """Give the services that a failed command has not rewound their earlier choice."""
+        found = await client.listed(list(self._flagged)) if self._flagged else []
+        now = {each.service: replace(each.rewind, spares_dependents=not self._spared) for each in found}
+        untouched = [name for name, before in self._flagged.items() if now.get(name) == before]
+        await client.spare(untouched, spares=not self._spared)
+
+    async def _follow(self, *, has_failed: bool) -> bool:
         async with connect(self._host) as cluster:
             client = RewindClient(cluster.channel)
+            if has_failed:
+                await self._take_back_flags(client)
             found = await self._until_served(client)
             unused = [e for e in found if e.rewind.spares_dependents and e.serves and not e.rewind.slots]
             await client.spare([each.service for each in unused], spares=False)

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
+from covey.model.missing_data import counted_state
 from covey.model.names import listed
 from covey.model.objects import Service, Storage, Task
 from covey.model.specs import Mount, ServiceSpec
@@ -70,7 +71,7 @@ def find_splits(users: Iterable[MountingService], on_file_servers: Collection[st
 
 
 def _uses_of(user: MountingService) -> Iterator[tuple[Storage, _Use]]:
-    running = [t for t in user.tasks if t.desired_state.wants_up and t.status.state is TaskState.RUNNING]
+    running = [t for t in user.tasks if t.desired_state.wants_up and counted_state(t) is TaskState.RUNNING]
     server = database_server(user.spec, user.tasks)
     for mount in filter(is_common, user.spec.task.container.mounts):
         tasks = [t for t in running if may_hold_data(mount, t) and not is_on_file_server(mount, t)]

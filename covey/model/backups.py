@@ -196,10 +196,12 @@ def _deciding_series(some: list[BackupSeries]) -> BackupSeries:
     """Among the series of one copy, choose the one whose last good backup counts as the copy's.
 
     To restore a service takes both its dump and the files saved beside the dump, so its oldest series counts. If
-    several services back up the copy, any one of them suffices, so the most recent of those series counts.
+    several slots back up the copy, any one of them suffices, so the most recent of those series counts.
     """
     by_age = sorted(some, key=lambda each: each.good_at_ns, reverse=True)
-    oldest = {e.id if e.has_ended else e.source.service: e for e in by_age}  # the last of each service wins
+    oldest = {
+        e.id if e.has_ended else (e.source.service, e.source.place): e for e in by_age
+    }  # the last one wins
     return max(oldest.values(), key=lambda each: each.good_at_ns)
 
 

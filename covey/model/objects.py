@@ -582,11 +582,16 @@ class LostData(Part, frozen=True):
 
 
 class Dependent(Part, frozen=True):
-    """A service that depends on one whose data goes back in time. It is restarted, unless there is an `obstacle`."""
+    """A service that depends on one whose data goes back in time. It is restarted, unless there is an `obstacle`.
+
+    `is_deferred`: the obstacle will pass, and the restart follows then. `is_risky`: a restart could do harm.
+    """
 
     service: str = ""
     service_id: str = ""
     obstacle: str = ""
+    is_deferred: bool = False
+    is_risky: bool = False
 
 
 class DataRewind(Part, frozen=True):
@@ -659,6 +664,10 @@ class Service(Part, frozen=True):
     restart_round: Annotated[int, Option(since=8)] = 0
     """Rises to replace all its tasks without a new revision."""
     skipped_rollback: Annotated[SkippedRollback | None, Option(since=8)] = None
+    loading_until_ns: Annotated[int, Option(since=8)] = 0
+    """Until this time, the load of a dump counts as under way. The leader renews it."""
+    restart_owed_ns: Annotated[int, Option(since=8)] = 0
+    """A restart for a dependency's older data waits for an obstacle to pass. It is for tasks from before this time."""
 
 
 class Scaling(Part, frozen=True):

@@ -7,6 +7,8 @@ reason.
 from collections.abc import Iterator
 from functools import partial
 
+from msgspec.structs import replace
+
 from covey import limits
 from covey.derived.stable_revision import stable_revision
 from covey.model.backups import (
@@ -162,7 +164,7 @@ def unloaded_dumps(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the services with tasks that get no clients until a dump is loaded."""
     for service in facts.view.all(Service):
         if service.unloaded and not service.pending_delete:
-            yield ClusterProblem(
+            found = ClusterProblem(
                 f"dump:{service.id}",
                 ProblemKind.DUMP_NOT_LOADED,
                 ProblemSeverity.CRITICAL,
@@ -172,3 +174,7 @@ def unloaded_dumps(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 f"its current data: covey service start --empty {service.name}",
                 service=service.name,
             )
+            if facts.now_ns < service.loading_until_ns:
+                cause, remedy = "its dump is being loaded", "wait for the restore"
+                found = replace(found, severity=ProblemSeverity.ADVICE, cause=cause, remedy=remedy)
+            yield found

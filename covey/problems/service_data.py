@@ -9,12 +9,13 @@ from covey.derived.lost_data import open_losses, replace_command
 from covey.derived.replica_copies import ReplicaCopies, common_mounts, left_words, replica_copies
 from covey.derived.split_volumes import MountingService, Split, find_splits, may_split, split_words
 from covey.derived.stable_revision import current_revision, stable_revision
+from covey.model.names import listed
 from covey.model.objects import MountedStorage, Node, Service, Storage, Task, VolumeLocation
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age
 from covey.model.storage import storage_at, storage_of, storage_text
 from covey.model.volume_doubts import NodeNames
-from covey.model.volume_sharing import SEPARATE
+from covey.model.volume_sharing import SEPARATE, SHARED
 from covey.model.volumes import volume_name
 
 from .facts import ProblemFacts
@@ -37,8 +38,11 @@ def split_files(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     splits = {e.storage: e for e in find_splits((u for u in users if may_split(u.service, u.spec)), shared)}
     left = dict[Storage, tuple[str, Sequence[VolumeLocation]]]()
     for user in users:
-        for mount, in_use, idle in _claimed_copies(facts, user, volumes):
+        for mount, claimed, idle in _claimed_copies(facts, user, volumes):
             storage = storage_of(mount, mount.source) or Storage(volume=mount.source)
+            is_shared = user.spec.task.placement.volume_sharing == SHARED
+            # A replica that still waits for a lost node is about to follow the others.
+            in_use = [e for e in claimed if not (e.node_id in facts.down and (is_shared or e.restored_on))]
             if len(in_use) > 1 and not mount.read_only:
                 server = database_server(user.spec, user.tasks)
                 nodes = frozenset(each.node_id for each in in_use)
@@ -106,15 +110,17 @@ def left_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 continue
             names = NodeNames(facts.nodes)
             node = names.typed(copy.node_id)
+            volumes = sorted(e.name for e in left if e.node_id == copy.node_id and service.name in e.left_by)
             yield ClusterProblem(
                 f"data-left:{service.name}",
                 ProblemKind.DATA_LEFT,
                 ProblemSeverity.WARNING,
                 f"{service.name}: started without its data",
-                f"{service.name} has left its earlier data in volume {copy.name} on node {names.shown(copy.node_id)}"
+                f"{service.name} has left its earlier data in volume {listed(volumes)} on node "
+                + names.shown(copy.node_id)
                 + better_left(facts.copies, copy.name, copy.node_id),
                 f"to switch back: `covey volume use {copy.name} --node {node}`; to give it up: `covey volume rm "
-                f"--force --node {node} {copy.name}`",
+                f"--force --node {node} {' '.join(volumes)}`",
                 caused_by=facts.outage_of([copy.node_id]),
                 service=service.name,
             )

@@ -446,14 +446,18 @@ class UpdateStatus(_message.Message):
     def __init__(self, state: _Optional[_Union[_types_pb2.UpdateState, str]] = ..., started_at_ns: _Optional[int] = ..., completed_at_ns: _Optional[int] = ..., message: _Optional[str] = ..., is_restart: _Optional[bool] = ...) -> None: ...
 
 class Dependent(_message.Message):
-    __slots__ = ("service", "service_id", "obstacle")
+    __slots__ = ("service", "service_id", "obstacle", "is_deferred", "is_risky")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     OBSTACLE_FIELD_NUMBER: _ClassVar[int]
+    IS_DEFERRED_FIELD_NUMBER: _ClassVar[int]
+    IS_RISKY_FIELD_NUMBER: _ClassVar[int]
     service: str
     service_id: str
     obstacle: str
-    def __init__(self, service: _Optional[str] = ..., service_id: _Optional[str] = ..., obstacle: _Optional[str] = ...) -> None: ...
+    is_deferred: bool
+    is_risky: bool
+    def __init__(self, service: _Optional[str] = ..., service_id: _Optional[str] = ..., obstacle: _Optional[str] = ..., is_deferred: _Optional[bool] = ..., is_risky: _Optional[bool] = ...) -> None: ...
 
 class DataRewind(_message.Message):
     __slots__ = ("slots", "spares_dependents", "count", "dependents")
@@ -486,7 +490,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round", "skipped_rollback")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round", "skipped_rollback", "loading_until_ns", "restart_owed_ns")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -521,6 +525,8 @@ class Service(_message.Message):
     REWIND_FIELD_NUMBER: _ClassVar[int]
     RESTART_ROUND_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_ROLLBACK_FIELD_NUMBER: _ClassVar[int]
+    LOADING_UNTIL_NS_FIELD_NUMBER: _ClassVar[int]
+    RESTART_OWED_NS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -555,7 +561,9 @@ class Service(_message.Message):
     rewind: DataRewind
     restart_round: int
     skipped_rollback: SkippedRollback
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ..., skipped_rollback: _Optional[_Union[SkippedRollback, _Mapping]] = ...) -> None: ...
+    loading_until_ns: int
+    restart_owed_ns: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ..., skipped_rollback: _Optional[_Union[SkippedRollback, _Mapping]] = ..., loading_until_ns: _Optional[int] = ..., restart_owed_ns: _Optional[int] = ...) -> None: ...
 
 class SkippedRollback(_message.Message):
     __slots__ = ("revision_id", "at_ns", "reason")

@@ -4,7 +4,6 @@ from covey.model import predefined
 from covey.model.autoscaling import CPU, MEMORY, autoscale_text, targets_of
 from covey.model.specs import ServiceSpec
 from covey.model.states import ServiceModeKind
-from covey.model.volumes import local_mounts
 
 from .errors import invalid
 
@@ -64,14 +63,6 @@ def autoscale_doubts(spec: ServiceSpec) -> list[str]:
         found.append(
             f"memory={size} is {size} bytes for each task, so the service stays at its maximum; "
             f"{_as_percentage('memory', size)}, or add a unit, as in 512m"
-        )
-    shared = (
-        each.source for each in local_mounts(spec) if not each.read_only and ".Task." not in each.source
-    )
-    if wanted.max_replicas > 1 and (volume := next(shared, "")):
-        found.append(
-            f"its tasks write to the local volume {volume}, so another replica shares those files on the same node, "
-            "and starts with an empty volume on any other; make the mount read-only, or use a volume that all nodes reach"
         )
     return found
 

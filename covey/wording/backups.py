@@ -2,8 +2,10 @@
 
 from collections.abc import Iterable, Sequence
 
+from covey.backups.dumped_files import saved_mounts
 from covey.backups.retention import protections
 from covey.model.backups import Backup, SeriesEntry, is_overdue, series_name, time_text
+from covey.model.names import listed
 from covey.model.objects import BackupSeries
 from covey.model.quantity import age, data_size
 from covey.model.specs import ServiceSpec
@@ -117,6 +119,13 @@ def first_backup_notes(spec: ServiceSpec, before: ServiceSpec | None) -> list[st
             f"service {spec.name} has no backup from its new schedule yet; once it has its data, make the first: "
             f"covey backup run {spec.name}"
         )
+    elif spec.backup is not None and before is not None:
+        had = {each.source for each in saved_mounts(before)}
+        if new := sorted({each.source for each in saved_mounts(spec)} - had):
+            notes.append(
+                f"the backups of service {spec.name} lack volume {listed(new)} so far; once it runs, make one: "
+                f"covey backup run {spec.name}"
+            )
     if (moment := _moment_of_dumps(spec)) and not (before and _moment_of_dumps(before) == moment):
         notes.append(f"service {spec.name}: {moment}")
     if _dumps_no_accounts(spec) and not (before and _dumps_no_accounts(before)):

@@ -90,7 +90,7 @@ def switch_warnings(plan: RecoveryPlan) -> list[str]:
     return [
         *(text for each in switches for text in each.warnings),
         *[cut_off] * bool(plan.down_at_ns),
-        moments,
+        *[moments] * (sum(len(each.slots) for each in switches) > 1),
     ]
 
 

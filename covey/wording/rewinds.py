@@ -2,6 +2,8 @@
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from covey.model.names import listed
 from covey.model.objects import Dependent
 from covey.model.quantity import plural
@@ -41,14 +43,16 @@ def left_alone_text(outcomes: Mapping[str, Sequence[Dependent]], neighbours: Col
     """Name the services that were not restarted, with the commands. `outcomes` are by the service that was rewound."""
     dependents = [each for some in outcomes.values() for each in some]
     fresh = {*outcomes, *to_restart(dependents)}
-    reasons = dict.fromkeys(sorted(neighbours), "in the stack, but its depends_on does not lead there")
-    reasons |= {each.service: each.obstacle for each in dependents}
-    groups = dict[str, list[str]]()
+    reasons = dict.fromkeys(
+        neighbours, Dependent(obstacle="in the stack, but its depends_on does not lead there")
+    )
+    reasons |= {each.service: replace(each, service="", service_id="") for each in dependents}
+    groups = dict[Dependent, list[str]]()
     for name in sorted(reasons.keys() - fresh):
         groups.setdefault(reasons[name], []).append(name)
     if not groups:
         return ""
-    commands = (f"  covey service restart {' '.join(names)}  # {why}" for why, names in groups.items())
+    commands = (_restart_line(names, why) for why, names in groups.items())
     return "\n".join(
         (
             f"the data of {listed(list(outcomes))} has gone back in time. These services were not restarted; restart "
@@ -56,3 +60,10 @@ def left_alone_text(outcomes: Mapping[str, Sequence[Dependent]], neighbours: Col
             *commands,
         )
     )
+
+
+def _restart_line(names: Sequence[str], why: Dependent) -> str:
+    """The list is made to be pasted, so a command that could do harm is commented out."""
+    if why.is_deferred:
+        return f"  # {' '.join(names)}: {why.obstacle}; the restart follows by itself once that has ended"
+    return f"  {'# ' * why.is_risky}covey service restart {' '.join(names)}  # {why.obstacle}"

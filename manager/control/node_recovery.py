@@ -24,6 +24,7 @@ from covey.model.objects import BackupSeries, LostData, MissingData, Node, Servi
 from covey.model.specs import ServiceSpec
 from covey.model.states import DataState, NodeRole, NodeState
 from covey.model.volume_doubts import NodeNames
+from covey.model.volume_sharing import SHARED
 from covey.model.volumes import is_folder
 from manager.backups.restore_plan import NodeHasData, RestorePlan, plan_restore
 from manager.backups.restore_target import NoEmptyNode, own_target
@@ -40,6 +41,7 @@ from .recovery_choice import (
     PlannedRestore,
     newest_series,
     others_of,
+    parent_advice,
     restore_warnings,
     standby_moments,
     switch_warnings,
@@ -71,7 +73,8 @@ class LostSlot(NamedTuple):
     @property
     def start_empty(self) -> str:
         """The command that lets it go on without its data."""
-        return f"covey service start --empty {self.name}"
+        is_shared = self.spec.task.placement.volume_sharing == SHARED  # its replicas go together
+        return f"covey service start --empty {self.service.name if is_shared else self.name}"
 
 
 class LostNode(NamedTuple):
@@ -469,7 +472,7 @@ class _Planner:
         if not (lacking := [each for each in names if each not in back and each not in self._providers]):
             others = sorted({self._providers[each].slot for each in names if each in self._providers})
             return replace(step, skipped=f"its data comes back with that of {listed(others)}", is_note=True)
-        text = f"volume {listed(lacking)} has no backup"
+        text = f"volume {listed(lacking)} has no backup{parent_advice(slot.spec, lacking, slot.loss.volumes)}"
         if slot.waiting and (ways := self._other_copies(slot, lacking)):
             text = f"it has no standby or backup that this command can take; {ways}; else: {slot.start_empty}"
             return replace(step, skipped=text, is_note=self._is_idle(slot))

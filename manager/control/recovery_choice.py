@@ -1,15 +1,19 @@
 """Chooses between standbys and backups for a recovery, and names the copies that are newer than its choice. Pure."""
 
+import shlex
 from collections.abc import Collection, Iterable, Sequence
+from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from covey.backups.dumped_files import saved_mounts
 from covey.derived.copy_advice import newer_warnings, survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy, has_replaced_files
 from covey.derived.recovery_plan import RecoveryStep, RecoverySwitch
 from covey.model.backups import SeriesEntry
 from covey.model.objects import BackupSeries, Service, VolumeLocation, location_id
+from covey.model.specs import ServiceSpec
 from covey.model.standbys import standby_id
 from manager.backups.sources import database_volumes
 from manager.store.view import BY_NAME, View
@@ -119,6 +123,19 @@ def others_of(known: KnownCopies, node_id: str, name: str) -> list[KnownCopy]:
         return not is_kept and any(each.latest_ns > begun_ns for begun_ns in current.values())
 
     return [each for each in listed if each.id not in current and not is_of_successor(each)]
+
+
+def parent_advice(spec: ServiceSpec, lacking: Collection[str], saved: Collection[str]) -> str:
+    """Add to a text about volumes without a backup that a `saved` one is mounted above them, and may have their files."""
+    mounts = sorted(saved_mounts(spec), key=lambda each: -len(each.target))
+    for inner in (each for each in mounts if each.source in lacking):
+        path = PurePosixPath(inner.target)
+        above = (e for e in mounts if e.source in saved and path.is_relative_to(e.target))
+        if outer := next((each for each in above if each.source not in lacking), None):
+            folder = PurePosixPath("/", outer.subpath, path.relative_to(outer.target))
+            command = f"covey volume copy-folder --node NODE {shlex.quote(f'{outer.source}:{folder}')} {inner.source}"
+            return f", but the restored volume {outer.source} may have its earlier files; copy those first ({command})"
+    return ""
 
 
 def switch_warnings(view: View, known: KnownCopies, switch: RecoverySwitch) -> list[str]:

@@ -7,6 +7,7 @@ makes the present tasks stale, and an ordinary rollout replaces them. If that fa
 """
 
 from collections.abc import Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -23,11 +24,12 @@ from manager.store.view import BY_DEPENDENCY, BY_SERVICE, View
 
 from .service_context import ServiceContext
 
-SPARED = "--no-restart was given"
+SPARED, _JOB = "--no-restart was given", "a job"
 
 
 def restart_dependents(ctx: ServiceContext) -> bool:
     """Restart the dependents of a service if that is due. Tells whether it has yet to serve for that."""
+    _restart_if_owed(ctx)
     draft, rewind = ctx.plan.draft, ctx.service.rewind
     if rewind is None or not rewind.slots:
         return False
@@ -35,16 +37,35 @@ def restart_dependents(ctx: ServiceContext) -> bool:
         return True
     dependents = find_dependents(draft, ctx.service, spared=rewind.spares_dependents)
     for each in dependents:
-        if not each.obstacle and (service := draft.get(Service, each.service_id)) is not None:
-            status = UpdateStatus(
-                UpdateState.UPDATING, ctx.plan.now_ns, 0, "restart in progress", is_restart=True
-            )
-            draft.put(replace(service, restart_round=service.restart_round + 1, update_status=status))
+        if (service := draft.get(Service, each.service_id)) is not None and each.is_deferred:
+            draft.put(replace(service, restart_owed_ns=ctx.plan.now_ns))
+        elif service is not None and not each.obstacle:
+            draft.put(_restarted(service, ctx.plan.now_ns))
     # While other slots do not serve, the same command may have yet to restore them.
     spares = rewind.spares_dependents and not all_serve(draft, ctx.service)
     ctx.service = replace(ctx.service, rewind=DataRewind((), spares, rewind.count + 1, tuple(dependents)))
     draft.put(ctx.service)
     return False
+
+
+def _restart_if_owed(ctx: ServiceContext) -> None:
+    """Make up for a deferred restart once its obstacle has passed, unless the tasks were replaced meanwhile."""
+    draft, service = ctx.plan.draft, ctx.service
+    if not service.restart_owed_ns:
+        return
+    old = [
+        each for each in started_tasks(draft, service) if each.meta.created_at_ns < service.restart_owed_ns
+    ]
+    found = _as_dependent(draft, service, old) if old else None
+    if found is None or not found.is_deferred:
+        is_due = found is not None and not found.obstacle
+        ctx.service = _restarted(service, ctx.plan.now_ns) if is_due else replace(service, restart_owed_ns=0)
+        draft.put(ctx.service)
+
+
+def _restarted(service: Service, now_ns: int) -> Service:
+    status = UpdateStatus(UpdateState.UPDATING, now_ns, 0, "restart in progress", is_restart=True)
+    return replace(service, restart_round=service.restart_round + 1, update_status=status, restart_owed_ns=0)
 
 
 def slot_tasks(view: View, service: Service, slots: Sequence[int] = ()) -> list[list[Task]]:
@@ -78,9 +99,16 @@ def find_dependents(view: View, service: Service, *, spared: bool) -> list[Depen
             waiting = (stable_revision(view, other).spec for other in _depending_on(view, each.name))
             if spec.schedule is not None or each.name in run_once([spec, *waiting]):
                 names.append(each.name)
-                found += [] if spec.schedule or each.stopped else [Dependent(each.name, each.id, "a job")]
+                found += (
+                    []
+                    if spec.schedule or each.stopped
+                    else [Dependent(each.name, each.id, _JOB, is_risky=True)]
+                )
             elif tasks := started_tasks(view, each):
-                found.append(Dependent(each.name, each.id, _obstacle(view, each, tasks) or SPARED * spared))
+                dependent = _as_dependent(view, each, tasks)
+                if spared:
+                    dependent = replace(dependent, obstacle=dependent.obstacle or SPARED, is_deferred=False)
+                found.append(dependent)
     return sorted(found, key=lambda each: each.service)
 
 
@@ -101,21 +129,20 @@ def _depending_on(view: View, name: str) -> list[Service]:
     return [each for each in services if not each.pending_delete and stable_revision(view, each).id in ids]
 
 
-def _obstacle(view: View, service: Service, started: Sequence[Task]) -> str:
+def _as_dependent(view: View, service: Service, started: Sequence[Task]) -> Dependent:
     spec, status = stable_revision(view, service).spec, service.update_status
+    left = partial(Dependent, service.name, service.id)
     if database_server(spec, view.find(Task, BY_SERVICE, service.id)) is not None:
-        return "a database"
+        return left("a database")
     if has_members(spec):
-        return "its replicas are members"
+        return left("its replicas are members")
     if anonymous_targets(spec) or any(task.status.image_volumes for task in started):
-        return "a restart empties its anonymous volumes"
+        return left("a restart empties its anonymous volumes", is_risky=True)
     if any(task.status.image_volumes is None for task in started):
-        return "an older release started it, so it may have anonymous volumes"
-    if (
-        service.hold
-        or service.trial
-        or open_watch(service)
-        or (status.state.unfinished and not status.is_restart)
-    ):
-        return "its update is unfinished"
-    return "its node is down" if all(task.silence for task in started) else ""
+        return left("an older release started it, so it may have anonymous volumes", is_risky=True)
+    is_updating = status.state.unfinished and not status.is_restart
+    if service.hold or service.trial or open_watch(service) or is_updating:
+        return left(
+            "its update is unfinished", is_deferred=True, is_risky=True
+        )  # a restart would continue it
+    return left("its node is down", is_deferred=True) if all(task.silence for task in started) else left()

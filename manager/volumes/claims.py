@@ -44,6 +44,7 @@ def assign(
     without, or None.
     """
     left, writes = data.left_behind(node.id), volumes.names(task)
+    left.sort(key=lambda each: each.restored_on == node.id)  # name one that it really lacks
     missing = volumes.missing(left[0]) if left else task.missing_data
     is_new_member = task.missing_data is not None and task.missing_data.is_new_member
     # The task lacks data if a copy stays behind, or if the node that had its data has been removed.

@@ -197,15 +197,15 @@ def _note_restore(draft: Draft, name: str, *, was_on: str, now_on: str) -> int:
     Pass `now_on` when a backup was restored on that node, or `was_on` when the copy on that node was deleted. A copy
     that is in use does not get `restored_on`: its next write makes it newer than the backup.
     """
-    others = [
-        other
-        for other in draft.find(VolumeLocation, BY_VOLUME, name)
-        if (
-            other.restored_on == was_on
-            if was_on
-            else other.node_id != now_on and not _is_in_use(draft, other)
-        )
-    ]
+    found = draft.find(VolumeLocation, BY_VOLUME, name)
+    if was_on:
+        others = [each for each in found if each.restored_on == was_on]
+    else:
+        others = [each for each in found if each.node_id != now_on and not _is_in_use(draft, each)]
+        if any(
+            each.claims for each in others
+        ):  # the backup is of that copy, not of one that slots left for it
+            others = [each for each in others if each.claims or each.restored_on or not each.left_by]
     for other in others:
         draft.put(copies.with_restored_on(other, now_on))
     return len(others)

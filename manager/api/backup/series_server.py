@@ -5,7 +5,7 @@
 import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, nullcontext
 from functools import partial
 from random import Random
 
@@ -60,6 +60,7 @@ from .attempts import Attempts, CallNode
 from .backup_loop import BackupLoop
 from .cluster_series import ClusterSeries
 from .destination_access import DestinationAccess
+from .load_lease import loading_dump
 from .refusals import checked_refusal
 from .restorer import Restorer
 
@@ -257,7 +258,8 @@ class SeriesServer:
                 if plan.dump is None
                 else restorer.load_dump(plan.dump, request.command)
             )
-            async with aclosing(steps):
+            lease = loading_dump(self._store, plan.service_id) if plan.dump else nullcontext()
+            async with lease, aclosing(steps):
                 async for step in steps:
                     yield step
 

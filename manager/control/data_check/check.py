@@ -78,6 +78,8 @@ def _concerned(draft: Draft) -> list[Service]:
         match change.before, change.after:
             case (_, Revision(service_id=id)) | (Service(stopped=True), Service(stopped=False, id=id)):
                 ids.add(id)
+            case (Service(pending_delete=False), Service(pending_delete=True, name=name)):
+                ids.update(_sharing_with(draft, name))
             case (Node(id=id), _):
                 ids.update(_on_node(draft.base, id))
             case (VolumeLocation(move=None), VolumeLocation(move=VolumeMove()) as copy):
@@ -86,6 +88,12 @@ def _concerned(draft: Draft) -> list[Service]:
                 pass
     services = (each for id in ids if (each := draft.get(Service, id)) and not each.pending_delete)
     return sorted((each for each in services if _may_have_data(draft, each)), key=lambda each: each.name)
+
+
+def _sharing_with(view: View, name: str) -> Iterator[str]:
+    """Yield the services that claim a copy together with this one, which may have kept their replicas together."""
+    names = {claim.service for copy in view.find(VolumeLocation, BY_SERVICE, name) for claim in copy.claims}
+    yield from (service.id for each in names for service in view.find(Service, BY_NAME, each))
 
 
 def _on_node(view: View, node_id: str) -> Iterator[str]:

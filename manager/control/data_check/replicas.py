@@ -31,7 +31,8 @@ def replica_risks(before: View, after: View, service: Service) -> Iterator[Risk]
         if without is None or not without.all_slots(history):  # it goes on as before its removal or pause
             is_known = len(copies) > 1 and (had is None or most_replicas(had) > 1)
         else:
-            is_known = _splits(without, mount, history)
+            is_first = len(copies) < 2 and without.spec.mode.replicas < 2 <= forecast.spec.mode.replicas
+            is_known = _splits(without, mount, history) and not is_first
         if not is_known:
             text = texts.files_split(forecast, mount.target, copies)
             yield Risk(RiskKind.SPLIT_VOLUME, service.name, (), mount.target, text)

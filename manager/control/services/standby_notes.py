@@ -2,7 +2,7 @@
 
 from covey.derived.stable_revision import current_revision
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Service, VolumeLocation
+from covey.model.objects import Node, Revision, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import covered_mounts, uncovered_mounts
 from covey.parse.labelled_options import STANDBY
@@ -65,8 +65,10 @@ def _of_new_standby(view: View, spec: ServiceSpec) -> list[str]:
         f"the tasks that use the volumes of {spec.name} may restart once, in a moment; that pause grows with the "
         "number of files, and can be a minute for 100,000"
     )
-    texts = [restart] if nodes else []
     service = next(iter(view.find(Service, BY_NAME, spec.name)), Service(name=spec.name))
+    earlier = (e.spec for e in view.find(Revision, BY_SERVICE, service.id) if e.id != service.revision_id)
+    is_prepared = any(each.standby_ns and covered_mounts(each) == covered_mounts(spec) for each in earlier)
+    texts = [restart] if nodes and not is_prepared else []
     sharing, covered = VolumeSharing(view, service, spec), {each.source for each in covered_mounts(spec)}
     partners = {each.id: each for name in sorted(covered) for each in sharing.partners(name)}
     for other in (current_revision(view, each).spec for each in partners.values()):

@@ -1,5 +1,6 @@
 """`covey service start` after a rewind, with a real control API and simulated agents."""
 
+import asyncio
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -7,6 +8,7 @@ from tempfile import TemporaryDirectory
 import pytest
 from msgspec.structs import replace
 
+from covey.cli.app import run
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Meta, Revision, Task
 from manager.store.draft import Draft
@@ -61,3 +63,17 @@ def test_the_command_fails_if_a_dependent_does_not_come_up(cluster: FakeCluster)
     said = covey(cluster, "service", "start", "db", code=1)[1]
     assert "app has not come up after its restart" in said
     assert "rollback" not in said
+
+
+def test_a_command_that_fails_takes_its_flag_back(cluster: FakeCluster) -> None:
+    covey(cluster, "backup", "restore", "--no-restart", "db", code=3)  # this manager has no backups
+    assert "app is restarted" in covey(cluster, "service", "start", "db")[1]
+
+
+def test_the_end_of_a_call_may_come_after_its_loop() -> None:
+    async def own_loop() -> asyncio.AbstractEventLoop:
+        return asyncio.get_running_loop()
+
+    calls = []
+    run(own_loop).call_soon_threadsafe(calls.append, "late")
+    assert calls == []

@@ -142,16 +142,9 @@ def test_a_forgotten_percent_sign_is_taken_with_a_warning(target: str, limits: R
     assert [said in doubt for _, doubt in doubts_about(spec)] == [True] * bool(said)
 
 
-@pytest.mark.parametrize(
-    ("source", "read_only", "warns"),
-    [("d", False, True), ("d", True, False), ("d{{.Task.Slot}}", False, False)],
-)
-def test_a_local_volume_that_all_replicas_write_gets_a_warning(
-    source: str, read_only: bool, warns: bool
-) -> None:
-    mount = Mount(kind=MountKind.VOLUME, source=source, target="/d", read_only=read_only)
-    spec = replace(SCALED, task=TaskSpec(ContainerSpec(image="web:1", mounts=(mount,))))
-    assert ["local volume d" in doubt for _, doubt in doubts_about(spec)] == [True] * warns
+def test_what_replicas_do_to_a_volume_is_left_to_the_managers_who_know_its_copies() -> None:
+    mount = Mount(kind=MountKind.VOLUME, source="d", target="/d")
+    assert not doubts_about(replace(SCALED, task=TaskSpec(ContainerSpec(image="web:1", mounts=(mount,)))))
 
 
 def test_the_data_wait_goes_by_the_minimum() -> None:

@@ -420,6 +420,13 @@ def test_a_task_gets_no_clients_and_no_backup_until_its_dump_is_loaded(
         cluster.run(8)
         assert (cluster.where(id), state(), cluster.saved()) == (["b"], EndpointState.DRAINING, [])
     assert cluster.problems()[0].startswith("dump-not-loaded")
+    until_ns = cluster.now_ns() + 5 * 10**9
+    cluster.write(lambda draft: draft.put(replace(cluster.service(id), loading_until_ns=until_ns)))
+    for severity in ("advice", "critical"):  # the lease of the load runs out
+        assert [each.severity for each in problems_of(cluster) if each.kind == "dump-not-loaded"] == [
+            severity
+        ]
+        cluster.run(6)
     cluster.write(lambda draft: note_loaded(draft, plan) if loads else start_empty(draft, id))
     cluster.run(1)
     assert (state(), cluster.problems()) == (EndpointState.ACTIVE, [])

@@ -8,15 +8,17 @@ from covey.derived.known_copies import KnownCopies
 from covey.derived.recovery_plan import RecoveryStep
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.backups import Backup, SeriesEntry, series_by_copy
-from covey.model.objects import BackupSeries, SpareCopy
+from covey.model.objects import BackupSeries, Node, SpareCopy
 from covey.model.states import NodeState
 from covey.parse.backup import backup_policy
-from covey.wording.backups import earlier_backup_notes
+from covey.wording.backups import earlier_backup_notes, first_backup_notes
 from manager.backups.known_series import naming_other_copies
+from manager.control.volumes.empty_start import start_empty
+from manager.control.volumes.users import Room
 from manager.volumes import copies
 from manager.volumes.claims import release_outdated
 from manager.volumes.standbys import standby_of
-from tests.support.planners.data_cluster import mount
+from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.problems import problems_of
 from tests.unit.backups.test_recovery_plan import POSTGRES
 from tests.unit.volumes.test_switches import SwitchingCluster
@@ -231,6 +233,44 @@ def test_the_volumes_of_an_old_disk_switch_together_and_a_newer_backup_is_named(
     plan = cluster.recover("work")
     assert ([each.move.volumes for each in plan.switches], plan.steps) == ([("data", "scratch")], ())
     assert "volume data has a copy that is newer than its standby" in plan.switches[0].warnings[0]
+
+
+def test_a_volume_that_was_split_off_is_said_to_lack_a_backup_and_is_found_in_its_parent(
+    cluster: RenamingCluster,
+) -> None:
+    wiki = cluster.add("wiki", replace(mount("storage"), target="/storage"))
+    cluster.save()
+    before, media = cluster.revision(wiki).spec, replace(mount("media"), target="/storage/data/media")
+    cluster.update(wiki, lambda spec: with_mounts(spec, *spec.task.container.mounts, media))
+    cluster.run(8)
+    (note,) = first_backup_notes(cluster.revision(wiki).spec, before)
+    assert "lack volume media so far" in note
+    cluster.lose()
+    cluster.carry_out()
+    assert (
+        "covey volume copy-folder --node NODE storage:/data/media media" in cluster.recover().steps[0].skipped
+    )
+
+
+def test_the_recovery_of_a_later_copy_does_not_settle_one_that_the_slot_has_left(
+    cluster: RenamingCluster,
+) -> None:
+    db = cluster.add("db", mount("data"), saved=False)
+    cluster.only("b")
+    cluster.lose()
+    cluster.write(lambda draft: start_empty(draft, db))
+    cluster.run(8)
+    cluster.only("a", "b")
+    cluster.set_node("b", NodeState.DOWN)
+    cluster.run(2)
+    cluster.volume("a", "data", used=True, restored_ns=1)
+    cluster.run(8)
+    assert (cluster.where(db), "volume data on node c" in cluster.problem("data-left:db")) == (["a"], True)
+
+
+def test_the_volumes_of_removed_services_can_be_given_a_node(cluster: RenamingCluster) -> None:
+    nodes = list(cluster.tables.all(Node))
+    assert Room(cluster.tables).choose([], nodes) == nodes[0]
 
 
 def test_a_second_loss_does_not_take_the_mark_from_unsent_writes(cluster: RenamingCluster) -> None:

@@ -128,3 +128,11 @@ def test_a_service_that_is_created_again(before, after, expected) -> None:
     cluster.remove("svc-db")
     cluster.wait(20)
     assert kinds(cluster, lambda: cluster.create(after, "svc-new")) == expected
+
+
+def test_the_removal_of_the_service_that_kept_autoscaled_replicas_together_is_reported() -> None:
+    cluster = started(service(name="cron"), started(service()))
+    assert updated(cluster, lambda spec: replace(spec, autoscale=AUTOSCALE)) == []
+    assert kinds(cluster, lambda: cluster.remove("svc-cron")) == SPLIT
+    more = replace(AUTOSCALE, min_replicas=3)
+    assert updated(cluster, lambda spec: replace(spec_with(spec, ["replicas=3"]), autoscale=more)) == SPLIT

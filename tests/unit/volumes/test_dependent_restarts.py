@@ -187,13 +187,35 @@ def test_who_is_restarted_and_who_is_named(shop: Shop) -> None:
     assert len(shop.ids(web) - own) == 1
     status = shop.status()
     assert left_alone_text({"db": status.rewind.dependents}, status.neighbours).splitlines()[1:] == [
-        "  covey service restart declares scratch  # a restart empties its anonymous volumes",
+        "  # covey service restart declares scratch  # a restart empties its anonymous volumes",
         "  covey service restart members  # its replicas are members",
-        "  covey service restart migrate  # a job",
+        "  # covey service restart migrate  # a job",
         "  covey service restart proxy  # in the stack, but its depends_on does not lead there",
         "  covey service restart replica  # a database",
-        "  covey service restart updating  # its update is unfinished",
+        "  # updating: its update is unfinished; the restart follows by itself once that has ended",
     ]
+
+
+@pytest.mark.parametrize("is_rolled_back", [True, False])
+def test_a_dependent_is_restarted_after_its_update_if_that_has_left_its_old_task(
+    shop: Shop, is_rolled_back: bool
+) -> None:
+    db, web = shop.add("db", mount("data"), saved=False), shop.client("web")
+    (old,) = shop.ids(web)
+    shop.holds = lambda task, state: task.service_id == web and state is TaskState.READY
+    shop.update(web, lambda spec: spec_with(spec, ["image=web:2"]))
+    shop.run(1)
+    restore(shop, db)
+    shop.run(10)
+    shop.new_leader()
+    assert shop.ids(web) == {old}
+    if is_rolled_back:
+        shop.roll_back(web)
+        shop.run(1)
+    shop.holds = lambda task, state: False
+    shop.run(40)
+    assert (len(shop.ids(web) - {old}), shop.service(web).restart_owed_ns) == (1, 0)
+    assert shop.service(web).restart_round == is_rolled_back
 
 
 @pytest.mark.parametrize("changes_at", range(0, 12, 2))
