@@ -31,6 +31,11 @@ def pair(scratch: Path) -> Iterator[Bed]:
         bed.close()
 
 
+def next_request(connection: socket.socket) -> bytes:
+    connection.sendall(b"next request")
+    return connection.recv(100)
+
+
 def test_connections_to_a_task_that_is_gone_fail_at_once(pair: Bed) -> None:
     proxy = pair.hosts[0].task_path("t1")
     for host, name in zip(pair.hosts, ("t2", "t3"), strict=True):
@@ -41,9 +46,9 @@ def test_connections_to_a_task_that_is_gone_fail_at_once(pair: Bed) -> None:
             pair.remove(host, name)
             pair.push()
             for kept_alive, address in ((first, ipv4), (second, ipv6)):
-                kept_alive.sendall(b"next request")
-                with pytest.raises(ConnectionResetError):
-                    kept_alive.recv(100)
+                # The agent aborts it in the background. A request that comes before that is reset.
+                with pytest.raises((ConnectionAbortedError, ConnectionResetError)):
+                    next_request(kept_alive)
                 with pytest.raises(ConnectionRefusedError):
                     connect(proxy, address)
     assert "covey_vip" not in pair.hosts[0].ask("audit")  # links may stay a moment longer

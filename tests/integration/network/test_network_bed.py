@@ -100,8 +100,7 @@ def _a_removed_backend_is_let_go(bed: Bed, client: Path) -> None:
         second.sandboxes.clear()
         bed.push()
         wait_until("the flow to find another backend", lambda: asked(flow) in ("t2", "t5"))
-        stream.sendall(b"anyone?")
-        with pytest.raises(ConnectionResetError):
+        with pytest.raises(ConnectionAbortedError):  # although it has sent nothing
             stream.recv(100)
 
 
