@@ -906,6 +906,8 @@ class FileVersion(Part, frozen=True):
     created_at_ns: int = 0
     revokes: Annotated[bool, Option(since=6, managers_only=True)] = False
     """The versions before it were revoked."""
+    by_hand: Annotated[bool, Option(since=8, managers_only=True)] = False
+    """It belongs to a stack, but no deploy has had its data."""
 
 
 class StoredFile(Part, frozen=True):

@@ -1036,16 +1036,18 @@ class Endpoint(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., network_id: _Optional[str] = ..., node_id: _Optional[str] = ..., task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Iterable[str]] = ..., state: _Optional[_Union[_types_pb2.EndpointState, str]] = ..., standby: _Optional[bool] = ...) -> None: ...
 
 class FileVersion(_message.Message):
-    __slots__ = ("number", "size_bytes", "created_at_ns", "revokes")
+    __slots__ = ("number", "size_bytes", "created_at_ns", "revokes", "by_hand")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_NS_FIELD_NUMBER: _ClassVar[int]
     REVOKES_FIELD_NUMBER: _ClassVar[int]
+    BY_HAND_FIELD_NUMBER: _ClassVar[int]
     number: int
     size_bytes: int
     created_at_ns: int
     revokes: bool
-    def __init__(self, number: _Optional[int] = ..., size_bytes: _Optional[int] = ..., created_at_ns: _Optional[int] = ..., revokes: _Optional[bool] = ...) -> None: ...
+    by_hand: bool
+    def __init__(self, number: _Optional[int] = ..., size_bytes: _Optional[int] = ..., created_at_ns: _Optional[int] = ..., revokes: _Optional[bool] = ..., by_hand: _Optional[bool] = ...) -> None: ...
 
 class StoredFile(_message.Message):
     __slots__ = ("id", "meta", "spec", "versions")

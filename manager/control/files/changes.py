@@ -25,6 +25,7 @@ from covey.model.objects import (
     content_id,
 )
 from covey.model.specs import StoredFileSpec, files_of
+from covey.model.stacks import stack_of
 from covey.model.states import FileKind
 from covey.validation.errors import check_labels, invalid
 from manager.backups.destination import is_destination, set_destination
@@ -125,6 +126,8 @@ def update_file(
         draft.put(file)
     else:
         file = _add_version(draft, file, newest + 1, data, now_ns)
+        if stack_of(spec.labels):
+            file = mark_by_hand(draft, file, by_hand=True)
         _follow_destination(draft, file, checked)
     if is_new or roll or revoke:
         _check_as_variable(draft, file, together)
@@ -132,6 +135,14 @@ def update_file(
     if revoke:
         remember_revoked(draft, file, rng)
     return _forget_versions(draft, file, all_older=revoke), services
+
+
+def mark_by_hand(draft: Draft, file: StoredFile, *, by_hand: bool) -> StoredFile:
+    """Store whether the newest version was made by hand. Each is, until a deploy has its data."""
+    if file.versions[-1].by_hand != by_hand:
+        file = replace(file, versions=(*file.versions[:-1], replace(file.versions[-1], by_hand=by_hand)))
+        draft.put(file)
+    return file
 
 
 def _check_as_variable(view: View, file: StoredFile, without: Container[str]) -> None:

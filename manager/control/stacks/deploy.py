@@ -30,7 +30,7 @@ from covey.v1.control_pb2 import (
 )
 from covey.validation.networks import with_encryption
 from covey.wording.backups import first_backup_notes
-from manager.control.files.changes import create_file, roll_services, update_file
+from manager.control.files.changes import create_file, mark_by_hand, roll_services, update_file
 from manager.control.files.revoked_data import is_revoked, may_be_revoked
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
@@ -48,6 +48,7 @@ from manager.control.services.image_volumes import unused_volume_notes
 from manager.control.services.notes import autoscale_note, dependency_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.releases.records import record_deploy
+from manager.releases.returning_images import returning_image_warnings
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
@@ -176,6 +177,7 @@ class _StackWriter:
         for renewed in self._renewed:  # services of other stacks can use them, too
             list(roll_services(self._draft, renewed, self._rng, self._author, without=mine))
             self._warnings += login_renewal_warnings(self._draft, renewed.spec)
+        self._warnings += returning_image_warnings(self._draft, self._stack.name, present.values())
         notes = self._warn_of_changes(before)
         digests = self._warn_of_news(known_warnings(present.values()))
         release = record_deploy(
@@ -342,16 +344,12 @@ class _StackWriter:
                 f"{noun} {spec.name} stays at version {before}, because the stack's file or variable has revoked "
                 f"data; put the new data there, or set the old data on purpose: covey {noun} update {spec.name} FILE"
             )
-        if before != after:
-            self._renewed.append(file)
-            if is_unsure:
-                self._warnings.append(
-                    f"{noun} {spec.name}: this deploy replaces version {before}, which replaced revoked "
-                    "data; if the stack's file or variable still has that data, change it and run `covey "
-                    f"{noun} update --revoke {spec.name} FILE` again"
-                )
+        else:
+            mark_by_hand(self._draft, file, by_hand=False)
         changed = list(_label_changes(present.spec.labels, spec.labels))
         if before != after:
+            self._renewed.append(file)
+            self._warnings += _replacement_warnings(present, is_unsure=is_unsure)
             changed.append(FieldChange("version", str(before), str(after)))
         action = STACK_ACTION_UPDATE if file != present else STACK_ACTION_KEEP
         return DeployedPart(action, noun, file.id, spec.name, tuple(changed))
@@ -464,6 +462,22 @@ class _StackWriter:
         )
         same = newest is not None and used is not None and newest.data == used.data
         return replace(wanted, version=present.version) if same else wanted
+
+
+def _replacement_warnings(present: StoredFile, *, is_unsure: bool) -> Iterator[str]:
+    """Warn of a deploy that replaces the newest version. If it `is_unsure`, its data may have been revoked."""
+    noun, name, newest = present.spec.kind.name.lower(), present.spec.name, present.versions[-1]
+    what = f"{noun} {name}: this deploy replaces version {newest.number}"
+    if is_unsure:
+        yield (
+            f"{what}, which replaced revoked data; if the stack's file or variable still has that data, change it "
+            f"and run `covey {noun} update --revoke {name} FILE` again"
+        )
+    elif newest.by_hand:
+        yield (
+            f"{what}, which was set by hand; to go on using that data, put it into the stack's file or variable, "
+            "and deploy that"
+        )
 
 
 def _fixed_differences(present: NetworkSpec, wanted: NetworkSpec) -> Iterator[str]:

@@ -292,3 +292,28 @@ def test_a_mistake_in_an_anchor_is_reported_once(tmp_path: Path) -> None:
     )
     said = covey(None, "stack", "config", "-c", str(file), code=1)[1]
     assert (said.count("stack.yml:1:"), said.count("stack.yml:2:")) == (1, 1)
+
+
+@pytest.mark.parametrize(
+    ("deploy", "plan"), [("stack deploy -d -c {} s", "--plan"), ("compose -f {} -p s up -d", "--dry-run")]
+)
+def test_a_deploy_and_its_plan_warn_of_what_they_undo(
+    fake_cluster: FakeCluster, tmp_path: Path, deploy: str, plan: str
+) -> None:
+    def said(digit: str, *flags: str) -> str:
+        (file := tmp_path / "s.yml").write_text(
+            f"services: {{a: {{image: 'a:main@sha256:{digit * 64}', secrets: [key]}}}}\n"
+            "secrets: {key: {file: key}}"
+        )
+        return covey(fake_cluster, *deploy.format(file).split(), *flags)[1]
+
+    fake_cluster.change(_upgrade)
+    (tmp_path / "key").write_text("old")
+    (tmp_path / "new").write_text("new")
+    assert "rolled back" not in said("1") + said("2")
+    covey(fake_cluster, "stack", "rollback", "-d", "s")
+    covey(fake_cluster, "secret", "update", "-d", "s_key", str(tmp_path / "new"))
+    for text in (said("2", plan), said("2")):
+        assert "which was rolled back after release 2" in text
+        assert "secret s_key: this deploy replaces version 2, which was set by hand" in text
+    assert "which was" not in said("2")

@@ -348,6 +348,8 @@ def spec_with(spec: ServiceSpec, words: list[str]) -> ServiceSpec:
         match key:
             case "image":
                 task = replace(task, container=replace(task.container, image=value))
+            case "digest":
+                task = replace(task, container=replace(task.container, image_digest=f"sha256:{value * 64}"))
             case "replicas":
                 mode = replace(mode, replicas=int(value))
             case "mode":

@@ -148,6 +148,7 @@ def test_no_request_collects_the_warnings_of_specs_by_itself() -> None:
         "clash_warnings",
         "kept_replicas_warnings",
         "removal_warnings",
+        "returning_image_warnings",
     }
     allowed = {
         deploy: {"anonymous_warnings", "dependency_warnings", "known_warnings", "store_known_warnings"},

@@ -1,4 +1,4 @@
-"""What a deploy does with data that was revoked."""
+"""What a deploy does with data that was revoked, or set by hand."""
 
 import hashlib
 
@@ -17,6 +17,7 @@ from tests.support.planners.cluster_objects import change
 from tests.unit.stacks.test_deploy_stack import World, secret, service, stack
 
 KEPT = "stays at version"
+BY_HAND = "which was set by hand"
 UNSURE = "covey secret update --revoke shop_key"
 
 
@@ -67,7 +68,7 @@ def test_a_deploy_keeps_the_current_version_and_does_the_rest(shop: Shop) -> Non
     assert f"{KEPT} 2" in warning
     assert "covey secret update shop_key FILE" in warning
     assert (shop.key, shop.spec("web").task.container.image) == (b"new", "a:2")
-    assert not shop.deploy_key(b"newer")
+    assert BY_HAND in shop.deploy_key(b"newer")
     shop.set_key(None, revoke=True)
     for old in (b"leaked", b"new"):
         assert KEPT in shop.deploy_key(old)
@@ -87,7 +88,7 @@ def test_revoked_data_can_be_set_on_purpose(shop: Shop) -> None:
 
 def test_what_equals_the_newest_version_is_not_revoked(shop: Shop) -> None:
     shop.set_key(b"new")
-    assert not shop.deploy_key(b"leaked")
+    assert BY_HAND in shop.deploy_key(b"leaked")
     shop.set_key(None, revoke=True)
     assert not shop.deploy_key(b"leaked")
     assert KEPT in shop.deploy_key(b"new")
@@ -113,3 +114,26 @@ def test_the_hashes_are_bounded(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> 
         shop.set_key(key, revoke=True)
     assert KEPT in shop.deploy_key(b"2")
     assert UNSURE in shop.deploy_key(b"leaked")
+
+
+def test_a_deploy_warns_once_that_it_replaces_a_version_that_was_set_by_hand(shop: Shop) -> None:
+    shop.set_key(b"rotated")
+    warning = shop.deploy_key(b"leaked")
+    assert warning.startswith(f"secret shop_key: this deploy replaces version 2, {BY_HAND}; ")
+    assert ("rotated" in warning, shop.key) == (False, b"leaked")
+    assert not shop.deploy_key(b"leaked")
+    assert not shop.deploy_key(b"other")
+
+
+def test_data_that_a_deploy_has_had_is_no_longer_set_by_hand(shop: Shop) -> None:
+    shop.set_key(b"rotated")
+    done = shop.deploy(stack(service("web", "a:1", ("shop_key",)), files=(secret(b"rotated"),)))
+    assert (done.warnings, done.release) == ((), 0)
+    assert not shop.deploy_key(b"other")
+
+
+def test_older_managers_are_not_given_the_mark(shop: Shop) -> None:
+    shop.set_level(7)
+    shop.set_key(b"rotated")
+    assert b"by_hand" not in msgpack.encode(list(shop.tables.all(StoredFile)))
+    assert not shop.deploy_key(b"leaked")
