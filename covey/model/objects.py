@@ -1462,6 +1462,8 @@ class ReleasedService(Part, frozen=True):
     changed: bool = False
     revision_before: int = 0
     outcome: ReleaseOutcome = ReleaseOutcome.IN_PROGRESS
+    changes: Annotated[tuple[str, ...], Option(since=8)] = ()
+    """The names of the first settings that the release has changed, without their values."""
 
 
 class FollowUp(Part, frozen=True):
@@ -1510,6 +1512,8 @@ class Release(Part, frozen=True):
     follow_up: Annotated[FollowUp | None, Option(since=8)] = None
     unrestorable: Annotated[bool, Option(since=8)] = False
     """Only in lists: a revision that a return to it needs is no longer kept."""
+    other_changes: Annotated[tuple[str, ...], Option(since=8)] = ()
+    """The first networks, secrets and configs that a deploy has created or updated."""
 
 
 Object = (

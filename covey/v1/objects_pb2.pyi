@@ -626,7 +626,7 @@ class LastDeploy(_message.Message):
     def __init__(self, number: _Optional[int] = ..., changed: _Optional[bool] = ..., revision_before: _Optional[int] = ..., rolled_back: _Optional[bool] = ..., pruned: _Optional[_Iterable[str]] = ..., failed_before: _Optional[int] = ...) -> None: ...
 
 class ReleasedService(_message.Message):
-    __slots__ = ("name", "service_id", "revision", "image", "image_digest", "changed", "revision_before", "outcome")
+    __slots__ = ("name", "service_id", "revision", "image", "image_digest", "changed", "revision_before", "outcome", "changes")
     NAME_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -635,6 +635,7 @@ class ReleasedService(_message.Message):
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     REVISION_BEFORE_FIELD_NUMBER: _ClassVar[int]
     OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
     name: str
     service_id: str
     revision: int
@@ -643,10 +644,11 @@ class ReleasedService(_message.Message):
     changed: bool
     revision_before: int
     outcome: _types_pb2.ReleaseOutcome
-    def __init__(self, name: _Optional[str] = ..., service_id: _Optional[str] = ..., revision: _Optional[int] = ..., image: _Optional[str] = ..., image_digest: _Optional[str] = ..., changed: _Optional[bool] = ..., revision_before: _Optional[int] = ..., outcome: _Optional[_Union[_types_pb2.ReleaseOutcome, str]] = ...) -> None: ...
+    changes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., service_id: _Optional[str] = ..., revision: _Optional[int] = ..., image: _Optional[str] = ..., image_digest: _Optional[str] = ..., changed: _Optional[bool] = ..., revision_before: _Optional[int] = ..., outcome: _Optional[_Union[_types_pb2.ReleaseOutcome, str]] = ..., changes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Release(_message.Message):
-    __slots__ = ("id", "meta", "stack", "number", "kind", "author", "started_at_ns", "ended_at_ns", "services", "outcome", "reason", "is_watched", "recovered", "pruned", "restores", "notes", "failed_before", "not_judged", "follow_up", "unrestorable")
+    __slots__ = ("id", "meta", "stack", "number", "kind", "author", "started_at_ns", "ended_at_ns", "services", "outcome", "reason", "is_watched", "recovered", "pruned", "restores", "notes", "failed_before", "not_judged", "follow_up", "unrestorable", "other_changes")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
@@ -667,6 +669,7 @@ class Release(_message.Message):
     NOT_JUDGED_FIELD_NUMBER: _ClassVar[int]
     FOLLOW_UP_FIELD_NUMBER: _ClassVar[int]
     UNRESTORABLE_FIELD_NUMBER: _ClassVar[int]
+    OTHER_CHANGES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     stack: str
@@ -687,7 +690,8 @@ class Release(_message.Message):
     not_judged: str
     follow_up: FollowUp
     unrestorable: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., kind: _Optional[_Union[_types_pb2.ReleaseKind, str]] = ..., author: _Optional[str] = ..., started_at_ns: _Optional[int] = ..., ended_at_ns: _Optional[int] = ..., services: _Optional[_Iterable[_Union[ReleasedService, _Mapping]]] = ..., outcome: _Optional[_Union[_types_pb2.ReleaseOutcome, str]] = ..., reason: _Optional[str] = ..., is_watched: _Optional[bool] = ..., recovered: _Optional[bool] = ..., pruned: _Optional[_Iterable[str]] = ..., restores: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., failed_before: _Optional[int] = ..., not_judged: _Optional[str] = ..., follow_up: _Optional[_Union[FollowUp, _Mapping]] = ..., unrestorable: _Optional[bool] = ...) -> None: ...
+    other_changes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., kind: _Optional[_Union[_types_pb2.ReleaseKind, str]] = ..., author: _Optional[str] = ..., started_at_ns: _Optional[int] = ..., ended_at_ns: _Optional[int] = ..., services: _Optional[_Iterable[_Union[ReleasedService, _Mapping]]] = ..., outcome: _Optional[_Union[_types_pb2.ReleaseOutcome, str]] = ..., reason: _Optional[str] = ..., is_watched: _Optional[bool] = ..., recovered: _Optional[bool] = ..., pruned: _Optional[_Iterable[str]] = ..., restores: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., failed_before: _Optional[int] = ..., not_judged: _Optional[str] = ..., follow_up: _Optional[_Union[FollowUp, _Mapping]] = ..., unrestorable: _Optional[bool] = ..., other_changes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class FollowUp(_message.Message):
     __slots__ = ("created", "prunes", "is_rolled_back")

@@ -31,6 +31,18 @@ def image_text(service: ReleasedService) -> str:
     return f"{service.image} ({short(digest)})" if digest and "@" not in service.image else service.image
 
 
+def _service_text(service: ReleasedService) -> str:
+    """Return the image of a service, and what a release has changed of it if that is known."""
+    is_new = service.changed and not service.revision_before
+    what = "created" if is_new else ", ".join(service.changes)
+    return image_text(service) + (what and f" [{what}]")
+
+
+def service_lines(release: Release) -> list[tuple[str, str]]:
+    """List the services that a release has changed, each with its image and the names of the changed settings."""
+    return [(each.name, _service_text(each)) for each in shown_services(release)]
+
+
 def shown_services(release: Release) -> list[ReleasedService]:
     """List the services that a release has changed; all of them if that is not known."""
     changed = changed_services(release)
@@ -47,6 +59,8 @@ def remarks(release: Release) -> Iterator[str]:
         yield f"removed {', '.join(release.pruned)}"
     elif not shown_services(release):
         yield "changed no service"
+    if release.other_changes and not shown_services(release):
+        yield f"changed: {', '.join(release.other_changes)}"
     if release.reason:
         yield without_advice(release.reason)
     if release.not_judged:
@@ -70,7 +84,7 @@ def history_table(history: Sequence[Release], now_ns: int) -> str:
     room = _WIDTH - table(_HEADERS, [(*head, "") for head in heads]).index(_HEADERS[-1])
     rows = list[tuple[str, ...]]()
     for head, each in zip(heads, reversed(history), strict=True):
-        texts = [*(f"{one.name} {image_text(one)}" for one in shown_services(each)), *remarks(each)]
+        texts = [*(f"{name} {text}" for name, text in service_lines(each)), *remarks(each)]
         first, *more = (
             line
             for text in texts
@@ -101,6 +115,7 @@ def history_json(history: Sequence[Release]) -> list[dict[str, object]]:
             "restorable": each.kind is not ReleaseKind.IMAGE_CHANGE and not each.unrestorable,
             "restores": each.restores,
             "pruned": list(each.pruned),
+            "other_changes": list(each.other_changes),
             "notes": list(each.notes),
             "services": [_service_json(one) for one in each.services],
         }
@@ -115,6 +130,7 @@ def _service_json(service: ReleasedService) -> dict[str, object]:
         "image": service.image,
         "image_digest": service.image_digest,
         "changed": service.changed,
+        "changes": list(service.changes),
         "outcome": enum_text(service.outcome) if service.changed else None,
     }
 

@@ -5,7 +5,8 @@ service that it changed in the transaction that ends that rollout, so no later s
 stored").
 
 * `stacks`: finds the services and the history of a stack.
-* `records`: stores deploys, rollbacks and changes of images.
+* `records`: stores deploys, rollbacks and changes of images. `changed_settings` names what they have changed.
+* `returning_images`: warns of a deploy that brings back an image that was rolled back.
 * `last_deploy`: the record that release 0.6.0 keeps on each service. It is read until a release is stored.
 * `outcomes`: when a service, and with it its release, has succeeded or failed.
 * `recorder`: the planner that stores outcomes, and deletes the history of a removed stack.

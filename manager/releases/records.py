@@ -17,6 +17,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import history_of
 from manager.store.view import View
 
+from .changed_settings import changed_settings, first_names
 from .error_watches import watch_image, watch_release
 from .last_deploy import release_id, released, write_summary
 from .outcomes import concluded, with_replaced_services
@@ -35,15 +36,15 @@ def record_deploy(
     *,
     author: str,
     written: Set[str],
-    changed_more: bool,
+    other_changes: Sequence[str],
     continues: bool,
     now_ns: int,
 ) -> int:
     """Store the deploy that a draft has, and return the number of its release; 0 if it has changed nothing.
 
     `before` has the services that the stack had, by name, and `written` names those in this part of the deploy.
-    `changed_more` means that a network, secret or config has changed. If it `continues` the last deploy, it is added to
-    that release.
+    `other_changes` name the networks, secrets and configs that it has changed. If it `continues` the last deploy, it is
+    added to that release.
     """
     after = services_of(draft, stack)
     if not after or cluster_level(draft.all(Cluster)) < STACK_ROLLBACKS.level:
@@ -52,7 +53,7 @@ def record_deploy(
     last = releases[-1] if releases else Release()
     changed = {name for name, service in after.items() if _has_changed(draft, before.get(name), service)}
     pruned, accepted = sorted(before.keys() - after.keys()), _accepted_failures(draft, last, after) & written
-    if not (changed or pruned or changed_more or accepted):
+    if not (changed or pruned or other_changes or accepted):
         return 0
     if continues and releases and last.kind is ReleaseKind.DEPLOY:
         release = releases.pop()
@@ -70,6 +71,7 @@ def record_deploy(
         draft.put(replace(current_revision(draft, after[name]), deploy=release.number))
     all_pruned = tuple(dict.fromkeys([*release.pruned, *pruned]))
     release = replace(release, services=_all_services(draft, after, entries), pruned=all_pruned)
+    release = replace(release, other_changes=first_names([*release.other_changes, *other_changes]))
     if changed and release.outcome is not ReleaseOutcome.FAILED:
         release = replace(release, outcome=ReleaseOutcome.IN_PROGRESS, ended_at_ns=0)
     write_summary(draft, after.values(), undone_by_default(_store(draft, releases, release, now_ns)))
@@ -192,9 +194,11 @@ def _changed(
         or after.update_status.state.unfinished
         or after.trial is not None
     )
+    settings = changed_settings(view, old.spec, new.spec) if old else []
     return replace(
         released(new),
         changed=True,
+        changes=first_names([*(earlier.changes if earlier else ()), *settings]),
         revision_before=earlier.revision_before if earlier else old.number if old else 0,
         outcome=ReleaseOutcome.IN_PROGRESS if has_rollout else ReleaseOutcome.SUCCEEDED,
     )
@@ -205,7 +209,7 @@ def _freed(
 ) -> dict[str, ReleasedService]:
     """Return the held updates of the last release that become part of this one, since it changes what they wait for."""
     freed, names = dict[str, ReleasedService](), set(changed)
-    before = {each.service_id: each.revision_before for each in changed_services(last)}
+    before = {each.service_id: each for each in changed_services(last)}
     held = {
         each.id: each
         for each in services.values()
@@ -214,7 +218,7 @@ def _freed(
     while found := [each for each in held.values() if any(one.service in names for one in held_for(each))]:
         for service in found:
             names.add(held.pop(service.id).name)
-            freed[service.id] = replace(_changed(view, None, service), revision_before=before[service.id])
+            freed[service.id] = _changed(view, None, service, before[service.id])
     return freed
 
 

@@ -26,7 +26,7 @@ _OUTCOME_TONES: dict[ReleaseOutcome, Tone] = {
 
 
 class ShownRelease(NamedTuple):
-    """An entry of a stack's history, with the names and images of the services that it has changed."""
+    """An entry of a stack's history, with the services that it has changed: their names, images and changes."""
 
     release: Release
     number: str
@@ -144,6 +144,6 @@ def _shown_release(release: Release) -> ShownRelease:
         release,
         releases.number_text(release),
         Standing(_OUTCOME_TONES.get(release.outcome, "idle"), releases.outcome_text(release).capitalize()),
-        [(each.name, releases.image_text(each)) for each in releases.shown_services(release)],
+        releases.service_lines(release),
         list(releases.remarks(release)),
     )

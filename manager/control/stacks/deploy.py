@@ -186,7 +186,7 @@ class _StackWriter:
             present,
             author=self._author,
             written={spec.name for spec in self._stack.services},
-            changed_more=any(part.kind != "service" and part.action != STACK_ACTION_KEEP for part in parts),
+            other_changes=list(_other_changes(parts)),
             continues=self._stack.continues,
             now_ns=self._now_ns,
         )
@@ -462,6 +462,12 @@ class _StackWriter:
         )
         same = newest is not None and used is not None and newest.data == used.data
         return replace(wanted, version=present.version) if same else wanted
+
+
+def _other_changes(parts: list[DeployedPart]) -> Iterator[str]:
+    for part in parts:
+        if part.kind != "service" and part.action != STACK_ACTION_KEEP:
+            yield f"{'new ' if part.action == STACK_ACTION_CREATE else ''}{part.kind} {part.name}"
 
 
 def _replacement_warnings(present: StoredFile, *, is_unsure: bool) -> Iterator[str]:

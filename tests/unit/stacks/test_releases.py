@@ -258,7 +258,7 @@ def test_an_image_that_another_client_has_changed_is_listed_and_only_to_undoes_i
     update(world, "worker", "replicas=2")
     update(world, "app", "image=app:3")
     first, second = history_table(history(world), world.now_ns()).splitlines()[1:3]
-    assert (first.split()[0], first.split()[-4:]) == ("-", ["ci", "succeeded", "app", "app:3"])
+    assert (first.split()[0], first.split()[-5:]) == ("-", ["ci", "succeeded", "app", "app:3", "[image]"])
     assert second.strip() == "image changed outside a deploy"
     assert len(history(world)) == 3
     (risk,) = roll_back(world, to=to).risks

@@ -22,8 +22,8 @@ from covey.wording.releases import history_json, history_table
 def history(host: Host, name: str, form: str | ListTemplate) -> None:
     """List the releases of a stack, newest first.
 
-    Each deploy and each rollback is a release. The list says who made it, how it ended, and which images it gave to the
-    services that it changed. It also has, without a number, the changes of images by pipelines and other clients.
+    Each deploy and each rollback is a release. The list says who made it, how it ended, and which images and settings
+    of services it changed. It also has, without a number, the changes of images by pipelines and other clients.
     `covey stack rollback --to RELEASE` returns to a release.
     """
 
