@@ -160,7 +160,8 @@ async def wait_for_rollbacks(cluster: ClusterClient, ids: Container[str]) -> lis
         except CoveyError as error:
             found.append(f"The rollback of {name} has failed: {error}")
         else:
-            found.append(f"Rolled back service {name} to revision {detail.revision.restores}")
+            to = "" if stack_of(detail.revision.spec.labels) else f" to revision {detail.revision.restores}"
+            found.append(f"Rolled back service {name}{to}")
     return found
 
 

@@ -16,6 +16,7 @@ The functions are pure, and are not part of the public API.
 * `recovery_plan`: the steps of `covey node recover`, as the leader plans them.
 * `known_warnings`: the harmless warnings of a stack's last deploy, which the next one leaves out.
 * `releases`: which releases of a stack a rollback undoes.
+* `paused_releases`: whether the advice for a paused update is the rollback of its stack.
 * `database_servers`: whether a task is a database server, and on which files; `server_programs`: those that are known.
 * `split_volumes`: databases and shared files that have separate copies on several nodes.
 * `replica_copies`: the separate copies that replicas have written, also those that scaling down has left.

@@ -10,6 +10,7 @@ from covey import limits
 from covey.derived.copy_advice import better_left
 from covey.derived.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
 from covey.derived.lost_data import is_given_up
+from covey.derived.paused_releases import paused_stack, stack_remedy, without_remedies
 from covey.derived.serving import serves
 from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
@@ -245,6 +246,8 @@ class ServiceCheck:
         )
         if not self._service.hold and self._runs_once():  # a rollback would run an old migration again
             return replace(found, severity=ProblemSeverity.WARNING)
+        if stack := paused_stack(self._service, self._facts.revision(self._service.revision_id)):
+            return replace(found, remedy=stack_remedy(stack), detail=without_remedies(status.message, name))
         back = (
             ""
             if status.state.rollback or status.is_restart

@@ -5,6 +5,7 @@ from pathlib import Path
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
+from covey.derived.paused_releases import without_remedies
 from covey.model.names import node_name
 from covey.model.quantity import age, cpus_text, data_size, memory_size, memory_text, plural
 from covey.wording import tasks, text
@@ -49,6 +50,7 @@ def _name_parts(name: str) -> list[str]:
 _ENVIRONMENT.globals.update(url=url, stack_url=stack_url)
 _ENVIRONMENT.filters.update(
     age=age,
+    without_remedies=without_remedies,
     ago=text.ago,
     code_spans=_code_spans,
     counted=lambda number, noun: f"{number:,} {plural(number, noun)}",

@@ -2,6 +2,7 @@
 
 from rich.text import Text
 
+from covey.derived.paused_releases import without_remedies
 from covey.wording.text import first_line
 
 from .convergence import Convergence
@@ -23,8 +24,8 @@ class StackDisplay(Screen):
         before, self._states[service] = self._states.get(service), state
         if self.redraws:
             self._draw_services()
-        elif before is None or _progress(before) != _progress(state):
-            self.print(f"{service}: {_progress(state)}")
+        elif before is None or _progress(service, before) != _progress(service, state):
+            self.print(f"{service}: {_progress(service, state)}")
 
     def _draw_services(self) -> None:
         """Draw one line per service, as many as fit on the terminal; those that are not ready come first."""
@@ -34,7 +35,7 @@ class StackDisplay(Screen):
         width = max(map(len, self._states))
         for name, each in sorted(self._states.items(), key=lambda item: (item[1].converged, item[0]))[:room]:
             text.append(f"  {name.ljust(width)}  ")
-            text.append(f"{_progress(each)}\n", style="green" if each.converged else "")
+            text.append(f"{_progress(name, each)}\n", style="green" if each.converged else "")
         self.redraw(text)
 
 
@@ -51,8 +52,8 @@ class ServiceLine(ProgressDisplay):
         self._display.update(self._service, state)
 
 
-def _progress(state: Convergence) -> str:
-    """Return how many tasks are ready, and the first error."""
-    text = state.summary or f"{state.running} of {state.desired} tasks ready"
+def _progress(service: str, state: Convergence) -> str:
+    """Return how many tasks are ready, and the first error. Advice comes at the end, with the summary."""
+    text = without_remedies(state.summary, service) or f"{state.running} of {state.desired} tasks ready"
     error = next((slot.error for slot in state.slots if slot.error and not slot.ok), "")
     return f"{text}, {first_line(error, keep_end=True)}" if error else text

@@ -3,17 +3,18 @@
 from collections.abc import Sequence
 
 from covey.client.views import ServiceDetail, StackAction, StackRollback
+from covey.derived.paused_releases import stack_remedy
 from covey.model.dependencies import run_once
 from covey.model.stacks import stack_of
 
-from .stacks import detail_lines
+from .stacks import detail_lines, paused_members
 
 
 def rollback_lines(name: str, done: StackRollback) -> list[str]:
     """Return a line for each service that is rolled back, and the notes."""
     changed = (step for step in done.steps if step.action is StackAction.UPDATE)
     return [
-        *(f"Rolling back service {step.name} to revision {step.restores}" for step in changed),
+        *(f"Rolling back service {step.name}" for step in changed),
         *_rest(name, done),
     ]
 
@@ -24,7 +25,7 @@ def rollback_plan_text(name: str, plan: StackRollback, services: Sequence[Servic
     lines = [f"Warning: {text}" for step in plan.steps for text in step.tasks.harms]
     for step in plan.steps:
         if step.action is StackAction.UPDATE:
-            lines.append(f"roll back service {step.name} to revision {step.restores}")
+            lines.append(f"roll back service {step.name}")
             lines += detail_lines(step, specs.get(step.id))
     return "\n".join(
         [*lines, *_rest(name, plan), f"This is only a plan for stack {name}. Nothing was changed."]
@@ -42,7 +43,8 @@ def _rest(name: str, done: StackRollback) -> list[str]:
 
 
 def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:
-    """Say which services the last deploy has updated and which not; empty if they are all on one release."""
+    """Say which services the last deploy has updated and which not, and what to do; empty if no rollback is needed."""
+    remedy = f"To recover, {stack_remedy(name)}."
     members = [each for each in services if stack_of(each.revision.spec.labels) == name]
     jobs = run_once([each.revision.spec for each in members])
     groups = dict[str, list[str]]()
@@ -55,12 +57,9 @@ def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:
     if "updated" in groups and failed:
         groups["not ready"] = failed
     if len(groups) < 2 and len(groups.get(_PARTLY, ())) < 2:
-        return ""
+        return remedy if paused_members(name, services) else ""
     found = "; ".join(f"{state}: {', '.join(names)}" for state, names in sorted(groups.items(), reverse=True))
-    return (
-        f"The services of stack {name} are on different releases ({found}).\n"
-        f"Deploy a fix, or go back with `covey stack rollback {name}`."
-    )
+    return f"The services of stack {name} are on different releases ({found}).\n{remedy}"
 
 
 _PARTLY = "update unfinished"

@@ -5,9 +5,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec.structs import replace
 
 from covey.client.views import ServiceDetail, StackAction, StackDeployment, StackStep
+from covey.derived.paused_releases import paused_stack, without_remedies
+from covey.model.dependencies import run_once
 from covey.model.difference import FieldChange
 from covey.model.specs import ServiceSpec
-from covey.model.stacks import IMAGE_LABEL, StackSpecs
+from covey.model.stacks import IMAGE_LABEL, StackSpecs, stack_of
 from covey.wording import tasks
 from covey.wording.plan import changes_text, task_lines
 from covey.wording.text import first_few, table
@@ -78,6 +80,13 @@ def detail_lines(step: StackStep, spec: ServiceSpec | None) -> Iterator[str]:
         yield from (f"    Warning: {text}" for text in step.tasks.warnings if text not in step.tasks.harms)
 
 
+def paused_members(name: str, services: Sequence[ServiceDetail]) -> set[str]:
+    """Name the services of a stack whose paused updates its rollback undoes."""
+    members = [each for each in services if stack_of(each.revision.spec.labels) == name]
+    paused = {each.service.name for each in members if paused_stack(each.service, each.revision)}
+    return paused - set(run_once([each.revision.spec for each in members]))
+
+
 def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[str, str]) -> str:
     """Say what runs, which ports answer, and what is missing and why. `missing` has reasons by name of a service."""
     rows = [
@@ -106,7 +115,11 @@ def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[
         lines.append(
             f"{len(missing)} of {len(rows)} services of stack {name} are not in their desired state:"
         )
-        lines += [f"  {service}: {why}" for service, why in missing.items()]
+        paused = paused_members(name, services)  # the advice for them follows, once
+        lines += (
+            f"  {each}: {without_remedies(why, each) if each in paused else why}"
+            for each, why in missing.items()
+        )
     elif not waiting:
         lines.append(f"Stack {name} is complete.")
     return "\n".join(lines)

@@ -67,7 +67,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         for task in tasks if service.update_status.state.unfinished else ():
             summary = summary.replace(f"task {task.id}", f"task {task_name(view, service, task)}")
         summary = "; ".join(filter(None, (summary, lingering_text(view, revision.spec))))
-    usual = advice(service, revision.spec, shown if isinstance(target, Task) else tasks, feasibility)
+    usual = advice(service, revision, shown if isinstance(target, Task) else tasks, feasibility)
     deadlock = deadlock_advice(view, service, revision.spec)
     return ExplainServiceResponse(
         service_id=service.id,

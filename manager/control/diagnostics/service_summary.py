@@ -4,12 +4,12 @@ from collections import Counter
 from collections.abc import Sequence
 
 from covey.derived.limits_hit import limits_hit, oom_remedy
+from covey.derived.paused_releases import paused_stack, stack_remedy, without_remedies
 from covey.model.dependencies import describe_wait, held_for
 from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.objects import Revision, Service, Task
 from covey.model.quantity import counted
-from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState, TaskState
 from manager.scheduler.feasibility import Feasibility
 from manager.volumes.data_notes import awaited_notes
@@ -35,16 +35,8 @@ def summarize_service(service: Service, revision: Revision, wanted: Sequence[Tas
     if service.allocation_error:
         parts.append(service.allocation_error)
     if service.update_status.state.unfinished and not service.hold:
-        parts.append(_without_remedies(service))
+        parts.append(without_remedies(service.update_status.message, service.name))  # `advice` has them
     return "; ".join(parts)
-
-
-def _without_remedies(service: Service) -> str:
-    """Return the status of a rollout without the commands, which `advice` names."""
-    message = service.update_status.message.replace(
-        f"; `covey service update {service.name}` continues it", ""
-    )
-    return message.replace(f", `covey service rollback {service.name}` rolls it back", "")
 
 
 def _finds_no_node(task: Task) -> bool:
@@ -69,9 +61,11 @@ def _counts(service: Service, revision: Revision, wanted: Sequence[Task], comple
     return f"{running} of {mode.replicas} tasks of {name} are running"
 
 
-def advice(service: Service, spec: ServiceSpec, tasks: Sequence[Task], feasibility: Feasibility) -> list[str]:
+def advice(
+    service: Service, revision: Revision, tasks: Sequence[Task], feasibility: Feasibility
+) -> list[str]:
     """Say what to do, a sentence each; nothing while all is well."""
-    name, found = service.name, list[str]()
+    name, spec, found = service.name, revision.spec, list[str]()
     if service.stopped:
         return [f"`covey {'service start' if spec.one_off is None else 'start'} {name}` starts it again"]
     if any(map(_finds_no_node, tasks)):
@@ -87,6 +81,8 @@ def advice(service: Service, spec: ServiceSpec, tasks: Sequence[Task], feasibili
         found += _hold_advice(service)
     elif service.update_status.state.paused and service.update_status.is_restart:
         found.append(f"`covey service update {name}` continues the restart")
+    elif stack := paused_stack(service, revision):
+        found.append(f"{stack_remedy(stack)}; `covey stack history {stack}` shows what changed")
     elif service.update_status.state.paused:
         found.append(
             f"`covey service update {name}` continues the rollout, `covey service rollback {name}` rolls it back, "

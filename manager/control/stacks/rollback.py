@@ -224,7 +224,7 @@ def _remarks(wanted: ServiceRollback, restored: ServiceSpec, target: Release) ->
     got = released(wanted.target)
     listed = next((each for each in target.services if each.service_id == got.service_id), got)
     if wanted.target.number != wanted.asked:
-        yield f"skips revision {wanted.asked}, which was never rolled out"
+        yield "goes back further, because the version that it had then was never rolled out"
     elif (listed.image, listed.image_digest) != (got.image, got.image_digest):
         yield f"goes back to the image {got.image}, which it got after release {target.number}"
     has, had = versions_of(wanted.current.spec), versions_of(wanted.target.spec)

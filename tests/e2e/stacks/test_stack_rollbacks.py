@@ -151,7 +151,7 @@ def test_the_release_that_last_served_comes_back(dev: DevCluster, tmp_path: Path
         said = covey(f"{deploy} --rollback-on-failure", "crashes-too", code=1)
         assert "on an earlier failed deploy: shop_worker" in said
     assert "2 not rolled out" in covey("service history shop_web")
-    assert "roll back service shop_worker to revision 3" in covey("stack rollback --plan shop")
+    assert "roll back service shop_worker" in covey("stack rollback --plan shop")
     assert releases() == ["good", "crashes"]
     said = covey("stack rollback shop")
     assert "Skipped shop_migrate" in said

@@ -184,10 +184,10 @@ def test_a_stack_is_rolled_back(fake_cluster: FakeCluster, tmp_path: Path) -> No
         file.write_text(text)
         covey(fake_cluster, "stack", "deploy", "-d", "-c", str(file))
     plan = covey(fake_cluster, "stack", "rollback", "--plan", "shop")[0]
-    assert "roll back service shop_web to revision 1" in plan
+    assert "roll back service shop_web\n" in plan
     assert "shop_db" not in plan
     done = covey(fake_cluster, "stack", "rollback", "shop")[0]
-    assert "Rolling back service shop_web to revision 1" in done
+    assert ("Rolling back service shop_web\n" in done, "revision" in plan + done) == (True, False)
     assert "web:2" not in covey(fake_cluster, "stack", "services", "shop")[0]
     assert "No changes" in covey(fake_cluster, "stack", "rollback", "-d", "shop")[0]
 
@@ -265,7 +265,7 @@ def test_a_rollback_of_three_deploys_is_refused_and_names_the_way(
     out, err = covey(fake_cluster, "stack", "rollback", "-d", "s", code=1)
     assert "This undoes releases 2 to 4." in out
     assert "`covey stack rollback --to RELEASE s`" in err
-    assert "service s_a to revision 1" in covey(fake_cluster, "stack", "rollback", "-d", "--to", "1", "s")[0]
+    assert "back service s_a" in covey(fake_cluster, "stack", "rollback", "-d", "--to", "1", "s")[0]
 
 
 def test_each_rollback_says_that_a_sidecar_leaves_its_owner(
@@ -317,3 +317,18 @@ def test_a_deploy_and_its_plan_warn_of_what_they_undo(
         assert "which was rolled back after release 2" in text
         assert "secret s_key: this deploy replaces version 2, which was set by hand" in text
     assert "which was" not in said("2")
+
+
+def test_a_failed_deploy_advises_the_rollback_of_the_stack_once(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
+    def deploy(image: str, code: int) -> str:
+        service = f"{{image: {image}, deploy: {{update_config: {{monitor: 50ms}}}}}}"
+        (file := tmp_path / "s.yml").write_text(f"services: {{a: {service}, b: {service}}}")
+        return "".join(covey(fake_cluster, "stack", "deploy", "-c", str(file), "s", code=code))
+
+    fake_cluster.change(_upgrade)
+    deploy("web", 0)
+    said = deploy("broken", 1)
+    assert said.count("`covey stack rollback s`") == 1, said
+    assert not any(each in said for each in ("continues it", "service rollback", "revision")), said

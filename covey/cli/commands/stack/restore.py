@@ -86,7 +86,7 @@ async def _roll_back(cluster: ClusterClient, steps: Sequence[StackStep]) -> None
         await cluster.roll_back_together(wanted, automatic=True, warn=print_warnings)
     for name, number in numbers.items():
         echo(
-            f"Rolled back service {name} to revision {number}"
+            f"Rolled back service {name}"
             if number
             else f"Service {name} was not changed: no earlier revision of it was rolled out"
         )

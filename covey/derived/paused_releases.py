@@ -1,0 +1,28 @@
+"""Tells when a paused update is part of a failed release, for which the advice is a rollback of the stack."""
+
+from covey.model.objects import Revision, Service
+from covey.model.stacks import stack_of
+
+
+def paused_stack(service: Service, current: Revision) -> str:
+    """Return the stack whose rollback undoes the paused update of a service; empty if there is none.
+
+    An update that waits for a failed dependency has advice of its own.
+    """
+    status, record = service.update_status, service.last_deploy
+    if not status.state.paused or status.state.rollback or status.is_restart or service.hold:
+        return ""
+    if not (current.deploy and record and record.revision_before) or record.rolled_back:
+        return ""
+    return "" if service.skipped_rollback else stack_of(current.spec.labels)
+
+
+def without_remedies(message: str, service: str) -> str:
+    """Return the status of a rollout without the commands that continue it or roll it back."""
+    message = message.replace(f"; `covey service update {service}` continues it", "")
+    return message.replace(f", `covey service rollback {service}` rolls it back", "")
+
+
+def stack_remedy(stack: str) -> str:
+    """Say what to do about a failed release."""
+    return f"go back with `covey stack rollback {stack}`, or deploy a fix"

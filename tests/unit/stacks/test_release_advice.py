@@ -1,0 +1,51 @@
+"""The advice for a failed release."""
+
+import pytest
+
+from covey.cli.show.stack_rollbacks import mixed_releases_text
+from covey.cli.show.stacks import summary_text
+from covey.client.views import ServiceDetail
+from covey.model.objects import Service
+from covey.model.problem import ProblemKind
+from covey.wire.codec import from_message
+from manager.control.diagnostics.service_summary import advice
+from manager.control.services.details import service_detail
+from manager.scheduler.feasibility import Feasibility
+from tests.support.planners.problems import problems_of
+from tests.support.planners.scenario import World
+from tests.unit.stacks.test_releases import started, update
+
+BACK = "`covey stack rollback stack`"
+
+
+def output(world: World) -> str:
+    """Return what a deploy prints at its end."""
+    details = [
+        from_message(service_detail(world.tables, e), ServiceDetail) for e in world.tables.all(Service)
+    ]
+    statuses = {each.service.name: each.service.update_status for each in details}
+    missing = {name: each.message for name, each in statuses.items() if each.state.paused}
+    return summary_text("stack", details, missing) + mixed_releases_text("stack", details)
+
+
+def why(world: World) -> str:
+    return advice(world.service("svc-app"), world.revision("svc-app"), [], Feasibility([], {}))[0]
+
+
+@pytest.mark.parametrize("more", ["", "; worker image=w:2", "; worker image=app:bad"])
+def test_a_failed_release_gets_one_piece_of_advice(more: str) -> None:
+    world = started()
+    world.play(f"deploy app image=app:bad{more}\nrun 3s")
+    said = output(world)
+    assert ("update paused" in said, said.count(BACK), said.count("`covey ")) == (True, 1, 1)
+    assert why(world).startswith(f"go back with {BACK}")
+    (problem,) = (e for e in problems_of(world) if e.service == "app" and e.kind is ProblemKind.UPDATE_PAUSED)
+    assert (BACK in problem.remedy, "`covey " in problem.detail) == (True, False)
+
+
+def test_a_failed_update_outside_a_deploy_keeps_the_advice_for_its_service() -> None:
+    world = started()
+    world.play("deploy app image=app:2\nrun 3s")
+    update(world, "app", "image=app:bad")
+    for said in (output(world), why(world)):
+        assert ("`covey service rollback app`" in said, BACK in said) == (True, False)
