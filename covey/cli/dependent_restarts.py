@@ -133,10 +133,9 @@ class DependentRestarts:
             outcomes = {each.service: each.rewind.dependents for each in ended}
             restarted = {e: None for some in outcomes.values() for e in some if not e.obstacle}
             if restarted:
+                causes = [name for name, some in outcomes.items() if to_restart(some)]
                 print_notes(
-                    [
-                        f"restarting {', '.join(to_restart(restarted))}, for the older data of {listed(list(outcomes))}"
-                    ]
+                    [f"restarting {', '.join(to_restart(restarted))}, for the older data of {listed(causes)}"]
                 )
             are_up = [await _comes_up(cluster, each) for each in restarted if self._waits]
             neighbours = {name for each in ended for name in each.neighbours}

@@ -257,8 +257,8 @@ def set_aside_text(copy: SetAsideCopy, now_ns: int) -> str:
 
 def set_aside_notes(before: NodeVolume | None, after: NodeVolume) -> list[str]:
     """Say how to get back the files that a command has just replaced, if it has set them aside."""
-    earlier = {each.id for each in before.set_aside} if before else set[str]()
-    if all(each.id in earlier for each in after.set_aside):
+    # A volume that did not exist had no files. Those of an earlier one of its name may still be in the trash.
+    if before is None or {each.id for each in after.set_aside} <= {each.id for each in before.set_aside}:
         return []
     choice = " --newest" if len(after.set_aside) > 1 else ""
     return [

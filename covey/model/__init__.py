@@ -25,7 +25,8 @@ Begin with the first row. The other modules are pure functions and small types t
 | templates and secrets | `template`, `expansion`, `file_template`, `secret_variables` |
 | logs | `log_drivers`, `log_limits`, `log_origin` |
 | images | `reference`, `registries`, `platforms`, `cluster_images`, `image_copies` |
-| volumes and backups | `volumes`, `missing_data`, `volume_moves`, `volume_doubts`, `standbys`, `backups`, `chosen_backups` |
+| volumes | `volumes`, `missing_data`, `volume_moves`, `volume_doubts`, `standbys` |
+| backups | `backups`, `chosen_backups` |
 | volumes of several tasks | `volume_sharing`, `database_files` |
 | where files are kept, and what a change does to them | `storage`, `risks`, `rewinds` |
 | networks | `addressing`, `network_options`, `predefined`, `fixed_addresses`, `tunnels`, `changes` |

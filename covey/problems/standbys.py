@@ -94,10 +94,14 @@ def _problem(facts: ProblemFacts, service: str, copies: list[VolumeLocation]) ->
     else:
         kind, title = ProblemKind.STANDBY_LATE, f"The standby of service {service} is late"
         cause = f"a switch to node {node} would lose the recent writes to {volumes}"
+    source = facts.view.get(VolumeLocation, location_id(state.source_node_id, worst.name))
+    is_restoring = source is not None and (source.awaits_dump or source.unfinished_restore is not None)
     return ClusterProblem(
         f"standby:{service}",
         kind,
-        ProblemSeverity.WARNING,
+        ProblemSeverity.ADVICE
+        if is_restoring
+        else ProblemSeverity.WARNING,  # a failed one has its own problem
         title,
         cause,
         remedy,

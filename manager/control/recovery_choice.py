@@ -134,7 +134,10 @@ def parent_advice(spec: ServiceSpec, lacking: Collection[str], saved: Collection
         if outer := next((each for each in above if each.source not in lacking), None):
             folder = PurePosixPath("/", outer.subpath, path.relative_to(outer.target))
             command = f"covey volume copy-folder --node NODE {shlex.quote(f'{outer.source}:{folder}')} {inner.source}"
-            return f", but the restored volume {outer.source} may have its earlier files; copy those first ({command})"
+            return (
+                f", but the restored volume {outer.source} may have its earlier files; copy those ({command}), and "
+                "then run the last of these commands"
+            )
     return ""
 
 

@@ -28,12 +28,15 @@ def list_rewinds(view: View, services: Sequence[str], volumes: Sequence[str]) ->
     for service in _named(view, names):
         spec, rewind = stable_revision(view, service).spec, service.rewind or DataRewind()
         if not (spec.mode.kind.job or spec.one_off):
+            dependents = tuple(find_dependents(view, service, spared=False))
+            # One that had no task when the others were restarted has started afresh, and is no mere neighbour.
+            related = {service.name, *(each.service for each in dependents)}
             found.append(
                 RewindStatus(
                     service.name,
                     rewind,
-                    tuple(find_dependents(view, service, spared=False)),
-                    tuple(each for each in running_in(stack_of(spec.labels)) if each != service.name),
+                    dependents,
+                    tuple(each for each in running_in(stack_of(spec.labels)) if each not in related),
                     is_starting=bool(rewind.slots) and _is_starting(view, service, rewind.slots),
                     serves=all_serve(view, service),
                 )

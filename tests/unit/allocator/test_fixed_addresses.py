@@ -222,9 +222,9 @@ def test_a_deploy_warns_of_an_impossible_address_unless_one_would_be_lost(cluste
     file = StackFile(cluster)
     wanted = {"x": ON_LAN, "y": ON_LAN, "z": "name=both,ip=10.7.0.5,ip6=fd00:7::5"}
     file.services = {name: spec(name, network) for name, network in wanted.items()}
-    for _ in range(2):
-        warned = [each.partition(" has no effect")[0] for each in file.deploy().warnings]
-        assert warned == ["service y: ipv4_address", "service z: ipv6_address"]
+    warned = [each.partition(" has no effect")[0] for each in file.deploy().warnings]
+    assert warned == ["service y: ipv4_address", "service z: ipv6_address"]
+    assert not file.deploy().warnings, "that is no news"
     cluster.run()
     assert [holder(cluster, each).service_id for each in (LAN, "10.7.0.5")] == ["svc-x", "svc-z"]
     file.services["x"] = spec("x", "name=lan,ip=10.9.0.53")

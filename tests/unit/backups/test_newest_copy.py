@@ -273,6 +273,15 @@ def test_the_volumes_of_removed_services_can_be_given_a_node(cluster: RenamingCl
     assert Room(cluster.tables).choose([], nodes) == nodes[0]
 
 
+def test_a_standby_that_a_restore_holds_back_is_only_advice(cluster: RenamingCluster) -> None:
+    cluster.covered("db", mount("data"))
+    cluster.send(is_late=True)
+    for awaits_dump, severity in ((False, "warning"), (True, "advice")):
+        source = replace(cluster.location("c", "data"), awaits_dump=awaits_dump)
+        cluster.write(lambda draft, source=source: draft.put(source))
+        assert [each.severity for each in problems_of(cluster) if each.kind == "standby-late"] == [severity]
+
+
 def test_a_second_loss_does_not_take_the_mark_from_unsent_writes(cluster: RenamingCluster) -> None:
     cluster.covered("data")
     cluster.lose()

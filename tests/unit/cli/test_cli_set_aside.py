@@ -39,7 +39,7 @@ def test_lists_show_what_is_set_aside() -> None:
 
 
 def test_a_restore_says_how_to_undo_it_only_if_it_has_set_files_aside() -> None:
-    assert set_aside_notes(None, data()) == set_aside_notes(data(FIRST), data(FIRST)) == []
+    assert set_aside_notes(None, data(FIRST)) == set_aside_notes(data(FIRST), data(FIRST)) == []
     assert set_aside_notes(data(), data(FIRST))[0].endswith(": covey volume revert --node w1 data")
     assert set_aside_notes(data(FIRST), data(FIRST, LAST))[0].endswith("--node w1 --newest data")
 

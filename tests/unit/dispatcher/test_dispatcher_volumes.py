@@ -105,7 +105,8 @@ def test_only_a_volume_that_is_known_to_be_gone_loses_its_claims() -> None:
     assert changes(cluster, volumes("data")) == []
     assert changes(cluster, VolumeReport(unreadable=("data",))) == []
     assert changes(cluster, VolumeReport(truncated=True)) == []
-    assert changes(cluster, VolumeReport()) == [None]
+    service, copy = changes(cluster, VolumeReport())
+    assert (service.rewind.slots, copy) == ((1,), None)
 
 
 def start(sessions: Sessions, node_id: str, level: int = FEATURE_LEVEL) -> list[SendKeptVolumes]:

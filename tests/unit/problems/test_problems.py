@@ -11,6 +11,7 @@ from covey.cli.show.problems import problem_lines
 from covey.model.conditions import DISK_FULL, EFFECT_EXCLUDE, PATH_BLOCKED
 from covey.model.objects import JobRun, NodeCondition, ScheduleState
 from covey.model.problem import ClusterProblem, ProblemKind
+from covey.model.reasons import TaskReason
 from covey.model.specs import Schedule
 from covey.model.states import Availability, HealthState, NodeState, RunState, TaskState
 from tests.support.planners.data_cluster import DataCluster, mount
@@ -125,6 +126,18 @@ def test_failures_after_longer_runs_are_a_problem_once_they_repeat() -> None:
     cluster.run(30, 500)
     assert summary(cluster) == ["service:web service-restarting warning"]
     cluster.run(limits.problem_restarts_window_s, 60_000)
+    assert not problems_of(cluster)
+
+
+def test_tasks_that_were_lost_with_their_host_are_no_restarts() -> None:
+    cluster = DataCluster()
+    web = create(cluster, "web", "restart-delay=1s")
+    for _ in range(limits.problem_restarts):
+        cluster.run(30, 500)
+        (task,) = cluster.running(web)
+        lost = replace(task.status, state=TaskState.FAILED, reason=TaskReason.LOST, at_ns=cluster.now_ns())
+        cluster.write(lambda draft, task=task, lost=lost: draft.put(replace(task, status=lost)))
+    cluster.run(30, 500)
     assert not problems_of(cluster)
 
 

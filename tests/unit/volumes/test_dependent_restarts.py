@@ -276,3 +276,16 @@ def test_a_second_rewind_takes_over_a_restart_that_has_paused(shop: Shop) -> Non
     shop.restore()
     shop.run(30)
     assert (len(shop.ids(web) - old), shop.service(web).update_status.state) == (2, UpdateState.COMPLETED)
+
+
+def test_a_dependent_that_starts_after_the_restarts_is_not_named(shop: Shop) -> None:
+    db, web = shop.add("db", mount("data"), saved=False), shop.client("web")
+    shop.update(db, lambda spec: replace(spec, labels={NAMESPACE_LABEL: "shop"}))
+    shop.stop(web)
+    restore(shop, db)
+    shop.run(20)
+    shop.start(web)
+    shop.run(5)
+    status = shop.status()
+    assert (len(shop.ids(web)), status.rewind.count) == (1, 1)
+    assert left_alone_text({"db": status.rewind.dependents}, status.neighbours) == ""
