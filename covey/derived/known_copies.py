@@ -123,7 +123,11 @@ def has_replaced_files(view: StoredObjects, row: VolumeLocation, equal_at_ns: in
     if row.standby is None or (equal_at_ns or row.standby.equal_at_ns) >= row.standby.replaced_ns:
         return False
     source = view.get(VolumeLocation, location_id(row.standby.source_node_id, row.name))
-    return any(e.chosen_id for e in series_with(view.all(BackupSeries), source.lineage if source else ""))
+    if (
+        source is None or row.standby.sent_ns > source.restored_ns
+    ):  # it was sent before the node's report came
+        return False
+    return any(each.chosen_id for each in series_with(view.all(BackupSeries), source.lineage))
 
 
 class KnownCopies:

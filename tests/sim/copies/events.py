@@ -97,6 +97,7 @@ async def put_back_old_disk(world: "CopiesWorld") -> bool:
     names = [name for name in disk.volumes if disk.in_use(name)]
     if len(names) < len(disk.volumes) or not all(_has_newer_standby(world, node, name) for name in names):
         return False
+    keepers = [world.standby(node, name).node_id for name in names]
     world.trace(f"! {node} gets an old disk, with {[*image.volumes]}")
     (agent := world.agent(node)).power_off()
     ids = {each.id for each in disk.trash}
@@ -112,7 +113,8 @@ async def put_back_old_disk(world: "CopiesWorld") -> bool:
         world.sync_volume(node, name)
     await sleep(world.clock, world.choices.choice((300, 7_000)))
     world.boot(agent)
-    if world.choices.random() < 0.3:
+    # The manual promises nothing if the standby's node has failed together with the leader.
+    if world.choices.random() < 0.3 and all(map(world.is_up, keepers)):
         await change_leader(world)
     world.seen["old disk"] += 1
     return True

@@ -179,6 +179,16 @@ def test_a_standby_of_the_restored_files_counts_again(cluster: RenamingCluster) 
     assert ([each.warnings for each in cluster.recover().switches], cluster.recover().steps) == ([()], ())
 
 
+def test_so_does_one_that_was_sent_before_the_restore_was_reported(cluster: RenamingCluster) -> None:
+    _go_back(cluster, has_standby=True)
+    source = cluster.location("c", "data")
+    row = standby_of(cluster.tables, source)
+    sent = replace(row.standby, sent_ns=source.restored_ns + 1)
+    cluster.write(lambda draft: draft.put(copies.with_standby(row, sent)))
+    cluster.lose()
+    assert ([each.warnings for each in cluster.recover().switches], cluster.recover().steps) == ([()], ())
+
+
 def test_a_standby_of_replaced_files_is_taken_with_a_warning_if_no_backup_can_be_read(
     cluster: RenamingCluster,
 ) -> None:
