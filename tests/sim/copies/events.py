@@ -151,6 +151,8 @@ async def change_leader(world: "CopiesWorld") -> bool:
     await sleep(world.clock, world.choices.choice((5, 2_000)))
     manager.boot()
     await world.until(world.has_leader)
+    # A new leader waits for all nodes anew before it notices a loss.
+    world.out_of_touch_ms.update({each.name: world.clock.now_ms for each in world.agents})
     return True
 
 

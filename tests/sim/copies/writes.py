@@ -79,7 +79,11 @@ class WriteChecker:
         wanted = (each for each in copies if each not in self.turned_down)
         copies = (each._replace(rows=each.rows & self.expected[each.volume]) for each in wanted)
         best = max(copies, key=lambda each: self.newest_ms(each.rows), default=None)
-        return best if best and self.newest_ms(best.rows) > self.newest_ms(rows) + MARGIN_MS else None
+        if best is None or self.newest_ms(best.rows) <= self.newest_ms(rows) + MARGIN_MS:
+            return None
+        # After a pause of the writes, `rows` may be of any moment until the first one that it lacks.
+        first_ms = self._written_ms[min(best.rows - rows)] if self.newest_ms(rows) else 0.0
+        return best if self.newest_ms(best.rows) > first_ms + MARGIN_MS else None
 
     def go_on_from(self, name: str, rows: Rows) -> None:
         """The user goes on with these files. That releases nothing: copies that have diverged are both kept."""
