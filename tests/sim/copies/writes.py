@@ -79,11 +79,14 @@ class WriteChecker:
         wanted = (each for each in copies if each not in self.turned_down)
         copies = (each._replace(rows=each.rows & self.expected[each.volume]) for each in wanted)
         best = max(copies, key=lambda each: self.newest_ms(each.rows), default=None)
-        if best is None or self.newest_ms(best.rows) <= self.newest_ms(rows) + MARGIN_MS:
-            return None
-        # After a pause of the writes, `rows` may be of any moment until the first one that it lacks.
-        first_ms = self._written_ms[min(best.rows - rows)] if self.newest_ms(rows) else 0.0
-        return best if self.newest_ms(best.rows) > first_ms + MARGIN_MS else None
+        return best if best and self._is_clearly_later(best.rows, rows) else None
+
+    def _is_clearly_later(self, later: Rows, rows: Rows) -> bool:
+        """After a pause of the writes, `rows` may be of any moment until the first one that it lacks."""
+        at_ms = self.newest_ms(rows)
+        if at_ms and later - rows:
+            at_ms = max(at_ms, self._written_ms[min(later - rows)])
+        return self.newest_ms(later) > at_ms + MARGIN_MS
 
     def go_on_from(self, name: str, rows: Rows) -> None:
         """The user goes on with these files. That releases nothing: copies that have diverged are both kept."""
@@ -121,7 +124,7 @@ class WriteChecker:
                 raise InvariantViolation(f"(d) the backup of {new.origin} pushes out a newer one of {name}")
             volume = self.world.destination.volume_of(name)
             own = each.rows.difference(*(other.rows for other in self.copies(volume)))
-            if self.newest_ms(own) <= self.newest_ms(each.rows - own) + MARGIN_MS:
+            if not self._is_clearly_later(own, each.rows - own):
                 self.released |= (
                     own  # it was too close to the standby to outrank it, and backups expire as ever
                 )
