@@ -71,7 +71,7 @@ class _Recovery:
         self._world, self._troubled = world, troubled
         self._taken_ns: dict[str, int] = {}  # by volume: the moment of the copy that was brought back
         self._tried = Counter[Hint]()
-        self._read = set[str]()
+        self._read, self._began_ns = set[str](), next(iter(world.nodes.values())).now_ns()
         self.taken_along = set[str]()  # the volumes that went back to an old copy, as the advice had said
 
     async def take_step(self) -> bool:
@@ -144,13 +144,28 @@ class _Recovery:
             return False
         if way.hint.command.startswith((EMPTY, MOVE)):
             return self._world.waits_for(way.volume)
+        if self._completes_restore(way):
+            return True
         taken_ns = self._taken_ns.get(way.volume)
         return taken_ns is None or way.hint.at_ns > taken_ns + _CLEARLY_NEWER_NS
+
+    def _completes_restore(self, way: _Way) -> bool:
+        """Tell whether a hint sends running services to the copy that the operator has last restored."""
+        world, name = self._world, way.volume
+        restored = [(each.host.restored_ns.get(name, 0), each.name) for each in world.agents]
+        at_ns, node = max(restored)
+        is_elsewhere = not world.waits_for(name) and node not in world.nodes_serving(name)
+        return (
+            at_ns >= self._began_ns
+            and is_elsewhere
+            and way.hint.command == f"covey volume use {name} --node {node}"
+        )
 
     async def _take(self, way: _Way) -> None:
         world, name = self._world, way.volume
         world.trace(f"$ {way.hint.command}")
         self._tried[way.hint] += 1
+        keeps_moment = way.hint.command.startswith(MOVE) or self._completes_restore(way)
         is_entry = " trash restore " in way.hint.command  # it may name the entries of several volumes
         names = [
             each
@@ -166,7 +181,7 @@ class _Recovery:
         except (errors.Refused, errors.Unavailable) as error:
             world.print(str(error))
         else:
-            if not way.hint.command.startswith(MOVE):
+            if not keeps_moment:
                 self._taken_ns |= (
                     self._moments(way.plan) if way.plan else dict.fromkeys(names, way.hint.at_ns)
                 )

@@ -330,16 +330,16 @@ class CopiesWorld(StandbysWorld):
         return bool(self._old_disks(volume)) or volume in self.rows.lacking
 
     def _old_disks(self, volume: str) -> list[str]:
-        return [each for each in self._nodes_serving(volume) if (each, volume) in self.rows.on_old_disks]
+        return [each for each in self.nodes_serving(volume) if (each, volume) in self.rows.on_old_disks]
 
-    def _nodes_serving(self, volume: str) -> list[str]:
+    def nodes_serving(self, volume: str) -> list[str]:
         return sorted({each.node for each in self.serving() if volume in volumes_of(each)})
 
     def served_rows(self, volume: str) -> Rows | None:
         """Return the writes that all services of a volume have; None unless they all run."""
         if self.waits_for(volume):
             return None
-        nodes = self._nodes_serving(volume)
+        nodes = self.nodes_serving(volume)
         return frozenset.intersection(*(self.nodes[each].volumes[volume].rows for each in nodes))
 
     # --- what the operator can read ---
