@@ -5,7 +5,7 @@
 installed=(systemd-sysv systemd-resolved libpam-systemd dbus udev openssh-server sudo iproute2 procps curl ca-certificates
     apt-utils linux-sysctl-defaults)
 # The hosts reach no mirror. Their apt offers these packages, Covey's dependencies, and all that those recommend.
-offered=(python3.13 crun ufw needrestart bash-completion fish zsh buildah docker-cli)
+offered=(python3.13 python3-venv pipx git crun ufw needrestart bash-completion fish zsh buildah docker-cli)
 dependencies=$("$checkout/deploy/install.sh" --control | sed -En 's/^(Depends|Recommends): //p' | tr ',|' ' ')
 
 make_system() {
