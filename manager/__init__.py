@@ -20,6 +20,7 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
     releases                      the history of each stack, and what a rollback of a stack restores
     autoscaler, orchestrator, scheduler, allocator       the planners
     backups                       what is saved when; where a backup is restored (beside the orchestrator)
+    data_check                    what a change does to data (beside the allocator)
     volumes | images              which node has the data of a slot; which nodes hold the cluster's images
     certificates                  which certificate serves the host of a route; orders at an ACME CA
     notifications                 which problems people are told of, and when

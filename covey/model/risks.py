@@ -1,4 +1,4 @@
-"""What a change would do to data, as `manager.control.data_check` reports it."""
+"""What a change would do to data, as `manager.data_check` reports it."""
 
 from enum import Enum, auto
 from typing import NamedTuple

@@ -2,7 +2,6 @@
 
 * `covey.validation` checks specs by themselves.
 * `feasible` refuses services that cannot run on the nodes that exist.
-* `data_check` finds what a change does to data, and `risks` turns that into warnings or a refusal.
 * `dryrun` shows what a change would do; `diagnostics` explains what services wait for.
 * `node_recovery` plans the switches and restores for a lost node, and `recovery_choice` says which of them is the newer.
 * `visible` takes keys and credentials out of the objects that callers get.

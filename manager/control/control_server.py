@@ -22,7 +22,6 @@ from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control import clusters, nodes, rebalancing
-from manager.control.data_check.check import check_change
 from manager.control.dryrun.node_plan import plan_node_update
 from manager.control.networks.network_server import GetAppliedVersions, NetworkServer
 from manager.control.paging import split_pages
@@ -31,6 +30,7 @@ from manager.control.services.service_server import ServiceServer
 from manager.control.services.spec_checker import FindImageVolumes, ResolveImage, SpecChecker
 from manager.control.stacks.stack_server import StackServer
 from manager.control.volumes.volume_server import VolumeServer
+from manager.data_check.check import check_change
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker

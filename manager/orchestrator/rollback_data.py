@@ -13,7 +13,7 @@ from covey.model.risks import Risk, RiskKind
 from covey.model.states import HealthState, TaskState
 from covey.model.storage import storage_at
 from covey.model.timeline import Stage
-from manager.control.data_check.check import find_risks
+from manager.data_check.check import find_risks
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_SERVICE, View

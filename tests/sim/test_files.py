@@ -10,9 +10,9 @@ from covey.model.risks import Risk, RiskKind
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import MountKind
-from manager.control.data_check import check
-from manager.control.risks import warn_or_refuse
 from manager.control.services.service_server import ServiceServer
+from manager.data_check import check
+from manager.data_check.risks import warn_or_refuse
 from tests.sim.__main__ import run_seeds
 from tests.sim.checkers import InvariantViolation
 from tests.sim.files.commands import COMMANDS

@@ -129,7 +129,7 @@ class PlanReport:
     def _data_warnings(self, service: Service) -> list[str]:
         """Say which tasks wait for their data although no step shows them, and whose wait would run out.
 
-        What the change itself does to data is reported by `manager.control.data_check`.
+        What the change itself does to data is reported by `manager.data_check`.
         """
         texts = list[tuple[Task, str]]()
         for task in self._latest.values():

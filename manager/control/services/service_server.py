@@ -20,12 +20,12 @@ from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.control.data_check.check import check_change
 from manager.control.diagnostics.explainer import Explainer
 from manager.control.dryrun.dry_runner import DryRunner, WriteChange
 from manager.control.paging import split_pages
 from manager.control.stacks.makers import check_member
 from manager.control.volumes.empty_start import start_empty
+from manager.data_check.check import check_change
 from manager.orchestrator.deletion import awaits_only_down_nodes
 from manager.releases.records import record_image_changes
 from manager.store.draft import Draft

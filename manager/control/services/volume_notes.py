@@ -1,4 +1,4 @@
-"""Advises on how tasks share their volumes. What would cost data is the concern of `manager.control.data_check`. Pure."""
+"""Advises on how tasks share their volumes. What would cost data is the concern of `manager.data_check`. Pure."""
 
 from collections.abc import Iterator
 

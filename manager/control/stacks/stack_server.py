@@ -25,7 +25,6 @@ from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.control.data_check.check import check_change
 from manager.control.dryrun.dry_runner import DryRunner
 from manager.control.files.changes import check_file
 from manager.control.networks.settings import check_settings
@@ -34,6 +33,7 @@ from manager.control.services.changes import with_credentials
 from manager.control.services.details import author_of
 from manager.control.services.older_clients import with_unknown_fields
 from manager.control.services.spec_checker import FindImageVolumes, SpecChecker
+from manager.data_check.check import check_change
 from manager.images.catalog import image_meant_by
 from manager.releases.records import stores_releases
 from manager.releases.stacks import services_of

@@ -21,8 +21,8 @@ from covey.model.names import listed
 from covey.model.objects import Node, Service, SwitchRecord, SwitchRestore, Task, VolumeLocation
 from covey.model.states import NodeState
 from covey.model.volume_moves import PlannedMove
-from manager.control.data_check.check import check_change
 from manager.control.services.changes import stop_service
+from manager.data_check.check import check_change
 from manager.store.draft import Draft
 from manager.store.lookup import find_service, name_of_node
 from manager.store.view import BY_SERVICE, View

@@ -19,8 +19,8 @@ from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.control.data_check.check import check_change
 from manager.control.paging import split_pages
+from manager.data_check.check import check_change
 from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_VOLUME

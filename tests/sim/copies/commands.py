@@ -12,10 +12,10 @@ from manager.api.standbys.passes import read_standbys
 from manager.backups.known_series import live_series, with_losses, without_earlier_series
 from manager.backups.restore_plan import RestoredVolume, RestorePlan, plan_restore
 from manager.control import node_recovery
-from manager.control.data_check.check import check_change
 from manager.control.services.changes import start_service, stop_service
 from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.other_copy import use_volume
+from manager.data_check.check import check_change
 from manager.standbys.sets import node_fault
 from manager.store.draft import Draft
 from manager.store.lookup import find_service

@@ -12,7 +12,7 @@ from covey import errors
 from covey.model.risks import Risk
 from covey.wire.method import Caller, Method, Role
 from manager.control.control_server import ControlServer
-from manager.control.data_check import check
+from manager.data_check import check
 from manager.store.log.log import LeaderStatus
 from manager.store.store import Store
 from manager.store.transaction import Commit, Transaction

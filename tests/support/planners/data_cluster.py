@@ -11,7 +11,7 @@ from covey.model.objects import Cluster, Node, Task, VolumeLocation, location_id
 from covey.model.risks import Risk
 from covey.model.specs import ClusterSpec, DataWait, Mount, ServiceSpec
 from covey.model.states import Availability, MountKind, TaskState
-from manager.control.data_check.check import check_change, find_risks
+from manager.data_check.check import check_change, find_risks
 from manager.store.draft import Draft
 from tests.support.planners.planner_cluster import PlannerCluster
 from tests.support.planners.scenario import FRESH, spec_with

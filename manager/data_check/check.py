@@ -10,7 +10,6 @@ from covey.model.objects import MountedStorage, Node, Revision, Service, Task, V
 from covey.model.risks import Risk
 from covey.model.states import NodeState
 from covey.model.storage import storage_at
-from manager.control.risks import warn_or_refuse
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_service
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
@@ -20,6 +19,7 @@ from .better_copies import empty_start_risks, gone_back_risks, removed_node_risk
 from .data_directories import directory_risks
 from .old_copies import old_copy_risks
 from .replicas import replica_risks
+from .risks import warn_or_refuse
 from .servers import server_risks
 from .slot_files import slot_risks
 

@@ -4,6 +4,7 @@ It compares the view before a change with the draft after it, in the change's tr
 files will each slot have at each path, and are they the ones that it has now? Its results are `covey.model.risks.Risk`s.
 
 * `check`: finds the services that a draft concerns, and turns their risks into warnings or a refusal.
+* `risks`: whether the cluster warns of risks or refuses them.
 * `slot_files`: slots that will have other, older or no files. `manager.volumes.held_files` says what they have now.
 * `old_copies`: slots that have no data at a path yet, and will get an old copy there.
 * `better_copies`: volumes that begin empty although their data has a copy, and removed nodes that have the best one.
