@@ -1016,9 +1016,11 @@ class Retirement(Part, frozen=True):
     """Marks the old copy that a switch to its standby has left. The leader has its node put the files into the trash.
 
     After a loss, they have what was written since `unsent_since_ns`, and stay there until a user deletes them.
+    Their entry will have the pin `pinned_for`: the copy that took their place was lost too.
     """
 
     unsent_since_ns: int = 0
+    pinned_for: Annotated[str, Option(since=8)] = ""
 
 
 class VolumeLocation(Part, frozen=True):
@@ -1357,6 +1359,11 @@ class BackupSource(Part, frozen=True):
     place: str = ""
     volume: str = ""
     lineage: str = ""
+
+    @property
+    def lineages(self) -> list[str]:
+        """The lineage of each of its volumes."""
+        return self.lineage.split("+")
 
 
 class BackupFinding(Part, frozen=True):

@@ -1176,10 +1176,12 @@ class Standby(_message.Message):
     def __init__(self, source_node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., sent_ns: _Optional[int] = ..., checked_boot_id: _Optional[str] = ..., leaves_at_ns: _Optional[int] = ..., replaced_ns: _Optional[int] = ...) -> None: ...
 
 class Retirement(_message.Message):
-    __slots__ = ("unsent_since_ns",)
+    __slots__ = ("unsent_since_ns", "pinned_for")
     UNSENT_SINCE_NS_FIELD_NUMBER: _ClassVar[int]
+    PINNED_FOR_FIELD_NUMBER: _ClassVar[int]
     unsent_since_ns: int
-    def __init__(self, unsent_since_ns: _Optional[int] = ...) -> None: ...
+    pinned_for: str
+    def __init__(self, unsent_since_ns: _Optional[int] = ..., pinned_for: _Optional[str] = ...) -> None: ...
 
 class VolumeLocation(_message.Message):
     __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump", "unfinished_restore", "former_lineage", "copied_from", "standby", "retirement", "created_ns", "left_ns", "gone_back", "restored_to_ns")

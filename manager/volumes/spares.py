@@ -121,7 +121,9 @@ def pin_survivors(draft: Draft, copy: VolumeLocation, *, is_final: bool = False)
     `is_final`: nothing will look at `copy` again, so old copies that are yet to go to the trash are marked, too.
     """
     old = draft.find(VolumeLocation, BY_VOLUME, copy.name) if is_final else ()
-    retired = {e.id: e for e in old if e.retirement is not None and not e.retirement.unsent_since_ns}
+    retired = {
+        e.id: (e, e.retirement) for e in old if e.retirement is not None and not e.retirement.pinned_for
+    }
     if not retired and all(each.is_removed for each in draft.find(SpareCopy, BY_VOLUME, copy.name)):
         return
     known, files = KnownCopies(draft).beside(copy), files_of(copy)
@@ -136,7 +138,8 @@ def pin_survivors(draft: Draft, copy: VolumeLocation, *, is_final: bool = False)
         if (spare := draft.get(SpareCopy, each.id)) is not None and spare.pinned_for in ("", files):
             draft.put(replace(spare, pinned_for=files if is_needed else ""))
         elif each.id in retired and is_needed:
-            draft.put(copies.retired(retired[each.id], Retirement(each.latest_ns)))
+            left, mark = retired[each.id]
+            draft.put(copies.retired(left, Retirement(mark.unsent_since_ns or each.latest_ns, files)))
 
 
 def update_pins(draft: Draft) -> None:
@@ -196,13 +199,14 @@ def _first_seen(
         lost = (each for each in current_copies(view, entry.name) if is_out_of_reach(view, each))
         was = copies.get_or_new(view, node_id, entry.name)
         is_rejected = was.gone_back and was.retirement is not None and entry.cause == UNSENT_CAUSE
+        pin = was.retirement.pinned_for if was.retirement and entry.cause == UNSENT_CAUSE else ""
         known = SpareCopy(
             location_id(node_id, entry.id),
             name=entry.name,
             node_id=node_id,
             entry_id=entry.id,
             is_removed=is_rejected or not (entry.files_ns or entry.cause == UNSENT_CAUSE),
-            pinned_for=next(map(files_of, lost), _UNKNOWN_FILES) if entry.is_pinned else "",
+            pinned_for=next(map(files_of, lost), _UNKNOWN_FILES) if entry.is_pinned else pin,
         )
     files_ns, removed_ns = (max(0, min(ns, now_ns or ns)) for ns in (entry.files_ns, entry.removed_ns))
     return replace(known, is_standby=False, is_leaving=False, files_ns=files_ns, removed_ns=removed_ns)

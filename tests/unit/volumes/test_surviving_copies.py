@@ -323,6 +323,27 @@ def test_the_standby_of_data_that_was_given_up_stays_until_the_user_deletes_it(c
     assert "trash" not in cluster.problem("data-left") + cluster.problem("trash-pinned")
 
 
+def test_the_copy_that_a_switch_has_left_is_named_if_its_successor_is_lost_too(cluster: TrashCluster) -> None:
+    cluster.only("c", cluster.keeper)
+    cluster.turn("c", NodeState.DOWN)
+    (switch,) = cluster.recovery().switches
+    move = cluster.begin_planned(switch.move)
+    cluster.run(1)
+    cluster.volume(cluster.keeper, "data", used=True)
+    assert cluster.end(move)
+    cluster.turn(cluster.keeper, NodeState.DOWN)
+    cluster.remove_service()
+    cluster.remove_node(cluster.keeper)
+    cluster.only(cluster.third)
+    cluster.deploy("again")
+    cluster.volume(cluster.third, "data", used=True)
+    cluster.turn("c", NodeState.READY)
+    cluster.remove_volume("c", "data")
+    cluster.keep(2)
+    (entry,) = cluster.nodes["c"].trash
+    assert f"or give it up: `covey trash rm {entry.id}`" in cluster.problem("data-left")
+
+
 def test_a_node_of_the_last_release_keeps_such_a_standby_until_it_is_upgraded(cluster: TrashCluster) -> None:
     cluster.describe(cluster.keeper, feature_level=7)
     cluster.turn("c", NodeState.DOWN)
