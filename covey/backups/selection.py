@@ -113,7 +113,7 @@ def _continues_in_another(series: SeriesEntry, others: Sequence[SeriesEntry]) ->
     source = series.source
     return not source.volume and any(
         replace(each.source, lineage=source.lineage) == source
-        and set(each.source.lineage.split("+")) < set(source.lineage.split("+"))
+        and set(each.source.lineages) < set(source.lineages)
         and each.backups[-1].at_ns > series.backups[-1].at_ns
         for each in others
     )

@@ -296,7 +296,7 @@ class KnownCopies:
                     break
 
     def _backup(self, name: str, series: BackupSeries, current: Sequence[VolumeLocation]) -> KnownCopy:
-        lineages = series.source.lineage.split("+")
+        lineages = series.source.lineages
         owners = [each for each in current if each.lineage and each.lineage in lineages]
         replaced = [
             e for e in owners or current[:1] if e.claims and not (e.lost or self._node_obstacle(e.node_id))
@@ -392,7 +392,7 @@ class KnownCopies:
         elif series.volumes:
             yield from series.volumes
         else:  # managers below feature level 8 have stored these dumps
-            yield from filter(None, map(self._by_lineage.get, series.source.lineage.split("+")))
+            yield from filter(None, map(self._by_lineage.get, series.source.lineages))
 
     @cached_property
     def _by_lineage(self) -> Mapping[str, str]:

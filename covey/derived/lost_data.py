@@ -88,12 +88,11 @@ def loss_of(view: StoredObjects, node: Node, slot: int, copies: Sequence[VolumeL
     series = [
         each
         for each in (view.all(BackupSeries) if lineages else ())
-        if not lineages.isdisjoint(each.source.lineage.split("+"))
-        and (each.address in addresses or not each.has_ended)
+        if not lineages.isdisjoint(each.source.lineages) and (each.address in addresses or not each.has_ended)
     ]
     newest = dict[str, int]()  # by lineage
     for each in series:
-        for lineage in lineages.intersection(each.source.lineage.split("+")):
+        for lineage in lineages.intersection(each.source.lineages):
             newest[lineage] = max(newest.get(lineage, 0), 0 if each.is_partial else best_backup_ns(each))
     return LostData(
         slot,

@@ -183,7 +183,7 @@ def series_by_copy(
     """
     by_copy = defaultdict[tuple[str, str], list[BackupSeries]](list)
     for series in all_series:
-        for lineage in filter(None, series.source.lineage.split("+")):
+        for lineage in filter(None, series.source.lineages):
             if not (series.has_ended and series.is_partial):
                 by_copy["" if series.has_ended else series.node_id, lineage].append(series)
     found = (

@@ -7,7 +7,7 @@ from .objects import BackupSeries
 
 def series_with(all_series: Iterable[BackupSeries], lineage: str) -> list[BackupSeries]:
     """Select the series that save the data of a lineage."""
-    return [each for each in all_series if lineage and lineage in each.source.lineage.split("+")]
+    return [each for each in all_series if lineage and lineage in each.source.lineages]
 
 
 def is_replaced(series: BackupSeries) -> bool:

@@ -99,7 +99,7 @@ def without_earlier_series(
 
     def is_awaited(series: SeriesEntry) -> bool:
         source = series.source
-        return all((source.service, source.place, each) in awaited for each in source.lineage.split("+"))
+        return all((source.service, source.place, each) in awaited for each in source.lineages)
 
     def is_earlier(series: SeriesEntry) -> bool:
         """Tell whether the awaited series of the same volume or dump has a later backup than `series`.

@@ -145,7 +145,7 @@ def plan_restore(
     if dump is not None:
         _check_dump(view, there, node, has_volumes=bool(dumped), force=force)
         # The volumes get the lineages that the dump was made with, so that its series goes on.
-        lineages = source.lineage.split("+")
+        lineages = source.lineages
         marks = dict(zip(dumped, lineages, strict=True)) if len(lineages) == len(dumped) and not into else {}
         emptied = sorted({*dumped, *absent} - set(found))
         volumes += [RestoredVolume(n, None, marks.get(n, ""), mounts[n], n in dumped) for n in emptied]

@@ -135,7 +135,7 @@ def _heir(view: View, source: BackupSource) -> tuple[Service, int] | None:
 
     Of several, a dump goes to a database, and else the one with the same number is first.
     """
-    name, lineages = series_name(get_cluster(view).id, source), source.lineage.split("+")
+    name, lineages = series_name(get_cluster(view).id, source), source.lineages
     known = view.get(BackupSeries, name) or BackupSeries()
     copies = [each for volume in known.volumes or [source.volume] for each in current_copies(view, volume)]
     copies = [each for each in copies if each.lineage and each.lineage in lineages] or copies

@@ -479,7 +479,7 @@ class _Planner:
         is_listed = any(each.backups for each in filter(None, map(self._series.get, slot.loss.series)))
         if is_listed and not slot.waiting and (ways := self._other_copies(slot, lacking)):
             text = f"its backup belongs to another service; {ways}"
-            return replace(step, skipped=text, is_note=slot.loss.is_accepted)
+            return replace(step, skipped=text, is_note=self._is_unwanted(slot))
         if slot.loss.backup_at_ns and not slot.waiting:
             text = (
                 f"the destination lacks its backup of {moment_text(slot.loss.backup_at_ns)}; check `covey backup "

@@ -60,7 +60,7 @@ def newest_series(view: View, series: Sequence[SeriesEntry]) -> list[SeriesEntry
     parts = [each for each in series if each.backups and each.backups[-1].partial]
     for each in sorted((e for e in series if e not in parts), key=lambda e: -newest_ns(e)):
         chosen, covered = groups.setdefault((each.source.service, each.source.place), ([], set()))
-        if covered.isdisjoint(lineages := each.source.lineage.split("+")):
+        if covered.isdisjoint(lineages := each.source.lineages):
             chosen.append(each)
             covered.update(lineages)
     if not groups:

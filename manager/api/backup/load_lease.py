@@ -3,6 +3,7 @@
 # shell: renews the lease while the load runs
 
 import asyncio
+import logging
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -10,11 +11,13 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from covey.errors import Refused
+from covey.errors import Refused, Unavailable
 from covey.io.waiting import cancel_and_wait
 from covey.model.objects import Service
 from manager.store.draft import Draft
 from manager.store.store import Store
+
+log = logging.getLogger(__name__)
 
 _RENEWAL_S, _LEASE_NS = 15.0, 45 * 10**9
 
@@ -29,7 +32,10 @@ async def loading_dump(store: Store, service_id: str) -> AsyncIterator[None]:
     async def keep() -> None:
         while True:
             await asyncio.sleep(_RENEWAL_S)
-            await renew()
+            try:
+                await renew()
+            except Unavailable as error:
+                log.warning("cannot record that a dump is still being loaded: %s", error)
 
     await renew()
     renewing = asyncio.create_task(keep())
