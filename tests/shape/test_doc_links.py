@@ -12,6 +12,7 @@ Paths in code blocks are checked, too, if they begin with a folder of the reposi
 
 import re
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -32,6 +33,7 @@ def pages() -> list[Path]:
     return [ROOT / name for name in repository.files() if name.endswith(".md")]
 
 
+@cache
 def anchors(page: Path) -> set[str]:
     """The headings of a page, as links write them."""
     headings = re.findall(r"^#+ +(.+)$", FENCED.sub("", page.read_text()), re.MULTILINE)
@@ -61,9 +63,19 @@ def test_every_page_is_in_the_index() -> None:
     assert inside <= named | {index}, "list the page in docs/index.md"
 
 
+@cache
+def top_folders() -> set[str]:
+    return {name.split("/")[0] for name in repository.files() if "/" in name}
+
+
+@cache
+def matches(folder: Path, pattern: str) -> list[Path]:
+    return list(folder.glob(pattern.rstrip("/")))
+
+
 def spoken_of(text: str) -> Iterator[tuple[str, str]]:
     """The paths that a page names, in order, each with the name in the file that is asked for, or ""."""
-    tops = {name.split("/")[0] for name in repository.files() if "/" in name}
+    tops = top_folders()
     for block in FENCED.findall(text):
         yield from ((word, "") for word in WORD.findall(block) if word.split("/")[0] in tops)
     for quoted in QUOTED.findall(FENCED.sub("", text)):
@@ -77,10 +89,10 @@ def spoken_of(text: str) -> Iterator[tuple[str, str]]:
 def missing(text: str) -> Iterator[str]:
     """The paths of a page that do not exist, and the names that are not in their file."""
     spoken = list(spoken_of(text))
-    from_root = [found for path, _ in spoken for found in sorted(ROOT.glob(path.rstrip("/")))]
+    from_root = [found for path, _ in spoken for found in matches(ROOT, path)]
     folders = {found if found.is_dir() else found.parent for found in from_root}
     for path, name in spoken:
-        found = [each for folder in (ROOT, *folders) for each in folder.glob(path.rstrip("/"))]
+        found = [each for folder in (ROOT, *folders) for each in matches(folder, path)]
         if not found or (path.endswith("/") and not any(each.is_dir() for each in found)):
             yield path
         elif name and not any(

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support import repository
+from tests.support.syntax import calls, parse, walk
 
 PRODUCT = re.compile(r"(covey(?!/v1/)|manager|agent|node|gateway|devcluster)/.*\.py")
 ALLOWED = {
@@ -47,19 +48,20 @@ _SEARCHES = {
 }
 _PATTERNS = {"search", "match", "fullmatch", "findall"}
 _SAME_TEXT = {"lower", "upper", "casefold", "strip", "details"}
+_READERS = (ast.Compare, ast.Call, ast.Match)  # the nodes of `reads_wording`, which is slow
 
 
 class _Scope:
     """A function, with the names of its exceptions and texts."""
 
     def __init__(self, function: ast.AST) -> None:
-        self.nodes = list(ast.walk(function))
+        self.nodes = walk(function)
         self.caught = {node.name for node in self.nodes if isinstance(node, ast.ExceptHandler)}
         self.texts = set[str]()
         self.words = {  # what a loop takes from a list of phrases
             ast.unparse(node.target)
             for node in self.nodes
-            if isinstance(node, ast.comprehension | ast.For) and _is_fixed(node.iter)
+            if isinstance(node, (ast.comprehension, ast.For)) and _is_fixed(node.iter)
         }
         for node in self.nodes:
             if isinstance(node, ast.Assign) and self.is_text(node.value):
@@ -123,22 +125,20 @@ def _is_fixed(node: ast.expr) -> bool:
 
 def decisions_by_text(source: str) -> list[int]:
     """Return the lines that depend on the wording of a text."""
-    functions = (
-        n for n in ast.walk(ast.parse(source)) if isinstance(n, ast.FunctionDef | ast.AsyncFunctionDef)
-    )
+    functions = (n for n in walk(parse(source)) if isinstance(n, (ast.FunctionDef, ast.AsyncFunctionDef)))
     found = {
         (node.subject if isinstance(node, ast.Match) else node).lineno
         for scope in map(_Scope, functions)
         for node in scope.nodes
-        if isinstance(node, ast.expr | ast.Match) and scope.reads_wording(node)
+        if isinstance(node, _READERS) and scope.reads_wording(node)
     }
     return sorted(found)
 
 
 def stale_reasons(source: str) -> Iterator[int]:
     """Yield the lines that replace the `err` of a status, or the `message` of a node's, but not its reason."""
-    for node in ast.walk(ast.parse(source)):
-        if isinstance(node, ast.Call) and ast.unparse(node.func) == "replace" and node.args:
+    for node in calls(source):
+        if isinstance(node.func, ast.Name) and node.func.id == "replace" and node.args:
             names = {each.arg for each in node.keywords}
             of_node = "message" in names and ast.unparse(node.args[0]).endswith("node.status")
             if ("err" in names or of_node) and "reason" not in names:

@@ -42,7 +42,7 @@ def test_no_test_has_a_polling_loop_of_its_own() -> None:
         f"{name}:{line}"
         for name in repository.files()
         if re.fullmatch(r"tests/(?!bench/).*\.py", name)
-        if "sleep(" in (source := (repository.ROOT / name).read_text())
+        if "sleep(" in (source := (repository.ROOT / name).read_text()) and "while" in source
         for line in polling_loops(source)
     ]
     assert not found, "use wait_until or wait_until_async"

@@ -6,6 +6,7 @@ import re
 import pytest
 
 from tests.support import repository
+from tests.support.syntax import parse, walk
 
 SOURCE = re.compile(r"(agent|covey|devcluster|gateway|manager|node)/.*\.py")
 HOME = "covey/model/quantity.py"
@@ -17,13 +18,18 @@ EXCEPTIONS = {
     "covey/docker_json/node_containers.py": "Docker's API has the words of Docker",
     "covey/model/log_drivers.py": "it checks options that have no effect; older agents refuse any other form",
 }
+_KINDS = (
+    ast.FunctionDef,
+    ast.Dict,
+    ast.Tuple,
+    ast.Constant,
+    ast.IfExp,
+)  # those of `_is_own_way`, which is slow
 
 
 def _words(node: ast.AST) -> list[str]:
     return [
-        each.value
-        for each in ast.walk(node)
-        if isinstance(each, ast.Constant) and isinstance(each.value, str)
+        each.value for each in walk(node) if isinstance(each, ast.Constant) and isinstance(each.value, str)
     ]
 
 
@@ -32,7 +38,7 @@ def _is_own_way(node: ast.AST) -> bool:
         case ast.FunctionDef(name=name):
             return bool(NAME.fullmatch(name))
         case ast.Dict() | ast.Tuple():
-            return any(units <= set(_words(node)) for units in UNITS)
+            return any(map(set(_words(node)).issuperset, UNITS))
         case ast.Constant(value=str(text)):
             return bool(UNITS_IN_A_PATTERN.search(text))
         case ast.IfExp(test=ast.Compare(comparators=[ast.Constant(value=1)])):
@@ -45,7 +51,7 @@ def _is_own_way(node: ast.AST) -> bool:
 
 def own_ways(source: str) -> list[int]:
     """The lines with a parser or formatter, a table or pattern of units, or a choice between a noun and its plural."""
-    return [node.lineno for node in ast.walk(ast.parse(source)) if _is_own_way(node)]
+    return [node.lineno for node in walk(parse(source)) if isinstance(node, _KINDS) and _is_own_way(node)]
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support import repository
+from tests.support.syntax import parse, walk
 
 HOMES = ("covey/io/waiting.py", "covey/statemachine/backoff.py", "covey/client/change_feed.py")
 EXCEPTIONS = {
@@ -35,7 +36,7 @@ REPLACED = re.compile(
 
 def has_deadline(loop: ast.While) -> bool:
     """Whether a loop ends by the clock, or by a variable that it sets from the clock."""
-    nodes = list(ast.walk(loop))
+    nodes = walk(loop)
     timed = {
         ast.unparse(node.targets[0])
         for node in nodes
@@ -46,7 +47,7 @@ def has_deadline(loop: ast.While) -> bool:
         loop.test,
         *(node.test for node in nodes if isinstance(node, ast.If) and isinstance(node.body[-1], ends)),
     ]
-    compared = [node for test in tests for node in ast.walk(test) if isinstance(node, ast.Compare)]
+    compared = [node for test in tests for node in walk(test) if isinstance(node, ast.Compare)]
     return any(CLOCK.search(ast.unparse(each)) or ast.unparse(each.left) in timed for each in compared)
 
 
@@ -61,7 +62,7 @@ def own_ways(module: ast.Module) -> Iterator[str]:
         yield "Broadcast"
     if DOUBLES.search(text) or (("<<" in text or "2 **" in text) and GROWS.search(text)):
         yield "Backoff"
-    for node in ast.walk(module):
+    for node in walk(module):
         if isinstance(node, ast.With) and SUPPRESSED.fullmatch(ast.unparse(node)):
             yield "within"
         if isinstance(node, ast.While):
@@ -99,7 +100,7 @@ def own_ways(module: ast.Module) -> Iterator[str]:
     ],
 )
 def test_a_planted_way_is_found(source: str, ways: list[str]) -> None:
-    assert list(own_ways(ast.parse(source))) == ways
+    assert list(own_ways(parse(source))) == ways
 
 
 def test_the_source_has_no_way_of_its_own() -> None:
@@ -108,7 +109,7 @@ def test_the_source_has_no_way_of_its_own() -> None:
         for name in repository.files()
         if re.fullmatch(r"(?!tests/|docs/|covey/v1/).*\.py", name) and name not in HOMES
         if WORTH_PARSING.search(source := (repository.ROOT / name).read_text())
-        for way in own_ways(ast.parse(source))
+        for way in own_ways(parse(source))
     }
     assert not sorted(found - set(EXCEPTIONS)), "see 'How to wait' in docs/contributing/index.md"
     assert not set(EXCEPTIONS) - found, "take it out of EXCEPTIONS"

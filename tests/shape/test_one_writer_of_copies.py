@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from covey.model.objects import VolumeLocation
+from tests.support.syntax import calls, last_name
 
 ROOT = Path(__file__).parents[2]
 THE_WRITER = ROOT / "manager/volumes/copies.py"
@@ -29,8 +30,10 @@ ALLOWED = {
 
 def changed_by(source: str) -> Iterator[str]:
     """Yield the first argument of each call that sets a field with the name of one of a copy, or deletes a copy."""
-    for call in (each for each in ast.walk(ast.parse(source)) if isinstance(each, ast.Call)):
-        name, first = ast.unparse(call.func).rpartition(".")[2], [*map(ast.unparse, call.args), ""][0]
+    for call in calls(source):
+        if (name := last_name(call.func)) not in ("replace", "VolumeLocation", "delete"):
+            continue
+        first = ast.unparse(call.args[0]) if call.args else ""
         sets_field = any(each.arg in FIELDS for each in call.keywords)
         if (name in ("replace", "VolumeLocation") and sets_field) or (name, first) == (
             "delete",

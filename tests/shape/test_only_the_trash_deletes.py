@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.syntax import calls, last_name
+
 ROOT = Path(__file__).parents[2]
 THE_TRASH = "agent/volumes/io/trash.py"
 DELETES = {"remove_tree", "clean_up", "remove_or_move", "delete_hidden", "hide"}
@@ -42,8 +44,11 @@ ALLOWED = {
 
 def deleted_by(source: str) -> Iterator[str]:
     """Yield the first argument of each deletion, also if that is passed to `to_thread` or `partial`."""
-    for call in (each for each in ast.walk(ast.parse(source)) if isinstance(each, ast.Call)):
-        words = [ast.unparse(each) for each in (call.func, *call.args)]
+    for call in calls(source):
+        parts = (call.func, *call.args)
+        if {"work_on_files", *DELETES}.isdisjoint(map(last_name, parts)):
+            continue
+        words = [ast.unparse(each) for each in parts]
         for at, word in enumerate(words[:-1]):
             is_work = word in ("'delete'", "'tidy'") and words[at - 1] == "work_on_files"
             if is_work or word.rpartition(".")[2] in DELETES:

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.support import repository
+from tests.support.syntax import parse, walk
 
 ROOT = Path(__file__).parents[2]
 TOPS = ("covey", "manager", "agent", "gateway", "node", "devcluster")
@@ -63,7 +64,7 @@ def sources() -> tuple[Path, ...]:
 
 @cache
 def tree(path: Path) -> ast.Module:
-    return ast.parse(path.read_text(), filename=str(path))
+    return parse(path.read_text())
 
 
 def name_of(path: Path) -> str:
@@ -106,8 +107,8 @@ def test_functions_fit_a_screen() -> None:
     long = {
         f"{name_of(path)}:{node.name}"
         for path in sources()
-        for node in ast.walk(tree(path))
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+        for node in walk(tree(path))
+        if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef))
         and (node.end_lineno or 0) - node.lineno >= LONGEST_FUNCTION_LINES
     }
     allowed = set(EXCEPTIONS["functions"])
@@ -119,27 +120,28 @@ def awaits(module: ast.Module) -> Iterator[str]:
     """Where code waits; what interfaces declare does not."""
     interfaces = (
         node
-        for node in ast.walk(module)
+        for node in walk(module)
         if isinstance(node, ast.ClassDef) and any("Protocol" in ast.unparse(base) for base in node.bases)
     )
-    declared = {id(node) for interface in interfaces for node in ast.walk(interface)}
-    for node in ast.walk(module):
-        waits = isinstance(node, ast.AsyncFunctionDef | ast.Await | ast.AsyncFor | ast.AsyncWith)
+    declared = {id(node) for interface in interfaces for node in walk(interface)}
+    for node in walk(module):
+        waits = isinstance(node, (ast.AsyncFunctionDef, ast.Await, ast.AsyncFor, ast.AsyncWith))
         if waits and id(node) not in declared:
             yield f"{node.lineno}: waits"
 
 
 def banned_calls(module: ast.Module) -> Iterator[str]:
     """Calls that bring in a clock or dice. A parameter that happens to be named `random` is no such thing."""
-    nodes = list(ast.walk(module))
-    imports = [node for node in nodes if isinstance(node, ast.Import | ast.ImportFrom)]
+    nodes = walk(module)
+    imports = [node for node in nodes if isinstance(node, (ast.Import, ast.ImportFrom))]
     imported = {alias.asname or alias.name.partition(".")[0] for node in imports for alias in node.names}
     for node in imports:
         if isinstance(node, ast.ImportFrom) and node.module in BANNED_CALLS:
-            names = [alias.name for alias in node.names if alias.name in BANNED_CALLS[node.module]]
-            yield from (f"{node.lineno}: from {node.module} import {name}" for name in names)
+            banned = [alias.name for alias in node.names if alias.name in BANNED_CALLS[node.module]]
+            yield from (f"{node.lineno}: from {node.module} import {name}" for name in banned)
+    names = set().union(*BANNED_CALLS.values())
     for node in nodes:
-        if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in names:
             path = ast.unparse(node.func.value).split(".")
             if path[0] in imported and node.func.attr in BANNED_CALLS.get(path[-1], ()):
                 yield f"{node.lineno}: {ast.unparse(node.func)}()"
@@ -202,8 +204,9 @@ def defined_types(module: ast.Module) -> Iterator[str]:
         if isinstance(node, ast.ClassDef):
             yield node.name
         elif isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Name):
-            name, value = node.targets[0].id, ast.unparse(node.value)
-            if name[0].isupper() and not name.isupper() and not value.startswith(("TypeVar(", "ParamSpec(")):
+            name = node.targets[0].id
+            is_type = name[0].isupper() and not name.isupper()
+            if is_type and not ast.unparse(node.value).startswith(("TypeVar(", "ParamSpec(")):
                 yield name
 
 
