@@ -1,4 +1,4 @@
-"""What every run of the tests shares: the rules for skips and crashes, the mark `campaign`, and removing leftovers."""
+"""What every run of the tests shares: the rules for skips and crashes, which run has a test, and removing leftovers."""
 
 import gc
 import os
@@ -11,7 +11,7 @@ import pytest
 from hypothesis import settings
 
 from tests.support.clusters import crashes
-from tests.support.runs import campaign, leftovers, skips
+from tests.support.runs import campaign, leftovers, main_features, skips
 
 # With Python's 700, a test that keeps many objects, such as syntax trees, spends half its time collecting garbage.
 _OBJECTS_BETWEEN_COLLECTIONS = 50_000
@@ -56,6 +56,11 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.freeze()
         gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
         gc.enable()
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if main_features.is_extended(item.nodeid):
+        item.add_marker("extended")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

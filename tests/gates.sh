@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs the gates (linters and type checkers) side by side, and fails if one of them does.
+# Runs the gates (linters and type checkers) side by side, and fails if one of them does. They have the priority of the
+# tests: with a lower one, a type checker would be left for the end, on one core.
 #
 #   tests/gates.sh               the gates alone
 #   tests/gates.sh COMMAND...    in the background of a command, which must succeed too; their output follows its own
@@ -11,7 +12,7 @@ trap 'jobs -pr | xargs -r kill; rm -rf "$logs"' EXIT
 
 pids=()
 for gate in "${gates[@]}"; do
-    nice .venv/bin/$gate >"$logs/$gate" 2>&1 &
+    .venv/bin/$gate >"$logs/$gate" 2>&1 &
     pids+=($!)
 done
 

@@ -33,4 +33,4 @@ def test_each_release_has_left_stored_files() -> None:
         "a release cannot name its own commit; the next one does"
     )
     assert sorted(commits) == sorted(path.name for path in (ROOT / "tests/compat/stored").iterdir())
-    assert LATEST.startswith(commits[0]), "`make test` upgrades from the newest release"
+    assert LATEST.startswith(commits[0]), "`make extended` upgrades from the newest release"

@@ -11,7 +11,7 @@ from tests.support.runs.campaign import in_campaign
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
 
-# These take long, and `make test` has other end-to-end tests of what they say.
+# These take long, and CI has other end-to-end tests of what they say.
 SLOW = (
     "use-secrets-and-configs.md",
     "publish-a-port.md",

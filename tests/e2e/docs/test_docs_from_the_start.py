@@ -14,7 +14,7 @@ from tests.support.runs.campaign import in_campaign
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
-# Only the campaign runs these pages. `make test` has short cases of most of their features: `test_managers.py`,
+# Only the campaign runs these pages. CI has short cases of most of their features: `test_managers.py`,
 # `test_managers_lost.py`, `test_faults.py`, `test_templates_and_resources.py` and `test_awaited_backups.py`.
 SLOW = (
     "first-cluster.md",

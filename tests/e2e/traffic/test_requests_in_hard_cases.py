@@ -1,6 +1,6 @@
 """Requests during updates in hard cases: servers that do not stop gracefully, no tasks left, daemons that die.
 
-`docs/explanation/updates-and-drains.md` says what is promised in each case. `make test` runs one of them.
+`docs/explanation/updates-and-drains.md` says what is promised in each case.
 """
 
 import time

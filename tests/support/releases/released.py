@@ -38,7 +38,7 @@ EACH_RELEASE = [
     pytest.param(commit, id=commit[:7], marks=() if commit == LATEST else pytest.mark.campaign)
     for commit in LEVELS
 ]
-"""Cases of a test: the latest release in `make test`, the others in `make campaign`."""
+"""Cases of a test: the latest release in `make extended`, the others in `make campaign`."""
 _PACKAGES = ("covey", "manager", "agent", "gateway", "node")  # compiled once, as `make setup` does
 
 

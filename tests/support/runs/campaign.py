@@ -1,4 +1,4 @@
-"""What the long runs do beyond `make test`: the tests with the mark `campaign`, longer forms, and new seeds."""
+"""What the long runs do beyond CI: the tests with the mark `campaign`, longer forms, and new seeds."""
 
 import os
 import time

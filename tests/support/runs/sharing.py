@@ -1,12 +1,12 @@
 """How several processes share the tests: a plugin of pytest, for `-p tests.support.runs.sharing -n 4`.
 
-End-to-end tests mostly wait, and most others compute. So half of the processes start with end-to-end tests, and the other
-half with the rest; a process that has none of its kind left helps the others. Each takes the longest file first, so that
-no long one is left for the end. A file stays together, since its tests may share fixtures. Each process that needs the
-fixture `dev` has a cluster of its own.
+End-to-end tests mostly wait, and most others compute. So every other process starts with end-to-end tests, and the
+others with the rest; a process that has none of its kind left helps the others. Each takes the longest file first, so
+that no long one is left for the end. A file stays together, since its tests may share fixtures. Each process that needs
+the fixture `dev` has a cluster of its own.
 
 `seconds.json` has the times of the longer files. It only decides order and batches, so an old figure only costs
-time. With `COVEY_SAVE_SECONDS=1`, `make test` and `make everything` each rewrite their half.
+time. With `COVEY_SAVE_SECONDS=1`, a run rewrites the times of its files.
 """
 
 import json
@@ -24,20 +24,21 @@ pytest_plugins = ["tests.support.runs.failures_at_once"]
 E2E = "tests/e2e/"
 # These never wait for real time, so they can leave the processors to tests with elections and heartbeats.
 CPU_BOUND = ("tests/properties/", "tests/scenarios/", "tests/sim/")
-_NICE = 10
+_NICE = 5
 _SECONDS = Path(__file__).with_name("seconds.json")
 _SECONDS_RECORDED_MIN = 20
 _SLOWEST_SHOWN = 10
 
 
 def recorded() -> dict[str, dict[str, int]]:
-    """The seconds of files, for `test` and for `campaign`."""
+    """The seconds of files, for `test` (with `extended`) and for `campaign`."""
     return json.loads(_SECONDS.read_text())
 
 
 def save_seconds(run: str, seconds: Mapping[str, float]) -> None:
     if os.environ.get("COVEY_SAVE_SECONDS"):
-        longer = {file: round(took_s) for file, took_s in seconds.items() if took_s >= _SECONDS_RECORDED_MIN}
+        known = {**recorded()[run], **seconds}
+        longer = {file: round(took_s) for file, took_s in known.items() if took_s >= _SECONDS_RECORDED_MIN}
         _SECONDS.write_text(json.dumps(recorded() | {run: longer}, indent=2, sort_keys=True) + "\n")
 
 
