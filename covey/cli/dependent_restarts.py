@@ -16,7 +16,7 @@ from covey.io.waiting import Poll
 from covey.model.names import listed
 from covey.model.objects import DataRewind, Dependent
 from covey.model.rewinds import RewindStatus
-from covey.wording.rewinds import due_text, left_alone_text, plan_lines, to_restart
+from covey.wording.rewinds import due_text, left_alone_text, mere_neighbours, plan_lines, restarting_text
 
 from .app import SomeFailedError, print_error, print_notes, print_warnings, run
 
@@ -132,14 +132,9 @@ class DependentRestarts:
             ended = [e for e in found if not e.rewind.slots and e.rewind.count > self._counts[e.service]]
             outcomes = {each.service: each.rewind.dependents for each in ended}
             restarted = {e: None for some in outcomes.values() for e in some if not e.obstacle}
-            if restarted:
-                causes = [name for name, some in outcomes.items() if to_restart(some)]
-                print_notes(
-                    [f"restarting {', '.join(to_restart(restarted))}, for the older data of {listed(causes)}"]
-                )
+            print_notes(filter(None, [restarting_text(outcomes)]))
             are_up = [await _comes_up(cluster, each) for each in restarted if self._waits]
-            neighbours = {name for each in ended for name in each.neighbours}
-            print_notes(filter(None, [left_alone_text(outcomes, neighbours)]))
+            print_notes(filter(None, [left_alone_text(outcomes, mere_neighbours(ended))]))
             return all(are_up) and not late
 
     async def _until_served(self, client: RewindClient) -> list[RewindStatus]:

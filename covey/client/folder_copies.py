@@ -9,8 +9,9 @@ from typing import NamedTuple
 from covey.derived.copied_folder import folder_text, parse_folder
 from covey.errors import FailedPrecondition, NotFound
 from covey.feature_level import FOLDER_COPIES, SUBFOLDER_COPIES
+from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Storage, Task
+from covey.model.objects import MissingData, Node, Storage, Task
 from covey.model.specs import Mount
 from covey.model.storage import storage_of
 from covey.model.volume_doubts import copies_to_follow
@@ -30,11 +31,16 @@ class FolderCopy(NamedTuple):
 
 
 class _Writer(NamedTuple):
-    """A service that has the folder writable at `target`, with the newest task of each slot."""
+    """A service that has the folder writable at `target`, with the newest task of each slot.
+
+    `mounted` is the volume that it has at exactly that path, and `awaited` the data that its tasks wait for.
+    """
 
     service: str
     target: str
     tasks: Sequence[Task]
+    mounted: str = ""
+    awaited: Sequence[MissingData] = ()
 
 
 async def copy_folder(cluster: ClusterClient, path: str, name: str, node: Node | None = None) -> FolderCopy:
@@ -51,7 +57,12 @@ async def copy_folder(cluster: ClusterClient, path: str, name: str, node: Node |
         node = await _node_of_volume(cluster, nodes, source.volume)
     node = node or _only_node(nodes, writers, folder)
     require_nodes(feature, node)
-    others = await _check_other_copies(cluster, nodes, node, folder, name)
+    awaited = {
+        one.node_id for each in writers if each.mounted == name for one in each.awaited
+    }  # a note names them
+    others = await _check_other_copies(
+        cluster, [each for each in nodes if each.id not in awaited], node, folder, name
+    )
     elsewhere = (
         each.service
         for each in writers
@@ -70,13 +81,25 @@ async def copy_folder(cluster: ClusterClient, path: str, name: str, node: Node |
             f"the managers do not know the copy as current yet ({why}), so the switch may count as a risk"
         )
     notes = [f"volume {name} on node {node_name(node)} has the files of {folder}, which is unchanged"]
-    notes += (
-        f"before {each.service} starts again, mount the volume at {each.target} instead: in its stack file, or by "
-        f"covey service update --mount-add {shlex.quote(f'source={name},target={each.target}')} {each.service}; "
-        f"then: covey service start {each.service}"
-        for each in writers
-    )
+    notes += (_next_step(each, name) for each in writers)
     return FolderCopy(notes, warnings)
+
+
+def _next_step(writer: _Writer, name: str) -> str:
+    service, target = writer.service, writer.target
+    if writer.mounted != name:
+        return (
+            f"before {service} starts again, mount the volume at {target} instead: in its stack file, or by "
+            f"covey service update --mount-add {shlex.quote(f'source={name},target={target}')} {service}; "
+            f"then: covey service start {service}"
+        )
+    if not writer.awaited:
+        return f"{service} mounts the volume at {target} already; if it is stopped: covey service start {service}"
+    nodes = listed(sorted({each.node_name for each in writer.awaited}))
+    return (
+        f"{service} still waits for its data on node {nodes}; once its other volumes are restored, go on with this "
+        f"copy: covey service start --empty {service}"
+    )
 
 
 async def _node_of_volume(cluster: ClusterClient, nodes: Sequence[Node], name: str) -> Node:
@@ -104,13 +127,22 @@ def _target(mount: Mount, folder: Storage) -> str:
 async def _find_writers(cluster: ClusterClient, folder: Storage) -> list[_Writer]:
     found = list[_Writer]()
     for detail in await cluster.services():
-        for mount in detail.revision.spec.task.container.mounts:
+        mounts = detail.revision.spec.task.container.mounts
+        sources = {posixpath.normpath(each.target): each.source for each in mounts}
+        for mount in mounts:
             target = _target(mount, folder)
             if target and (folder.volume or target == posixpath.normpath(mount.target)):
-                placed = (each for each in await cluster.tasks(service_id=detail.service.id) if each.node_id)
-                in_order = sorted(placed, key=lambda each: each.meta.created_at_ns)
+                tasks = await cluster.tasks(service_id=detail.service.id)
+                in_order = sorted(
+                    (each for each in tasks if each.node_id), key=lambda each: each.meta.created_at_ns
+                )
                 newest = {each.slot or each.node_id: each for each in in_order}
-                found.append(_Writer(detail.service.name, target, list(newest.values())))
+                awaited = list(filter(None, map(awaited_data, tasks)))
+                found.append(
+                    _Writer(
+                        detail.service.name, target, list(newest.values()), sources.get(target, ""), awaited
+                    )
+                )
     return found
 
 

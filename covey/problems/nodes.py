@@ -27,6 +27,7 @@ from covey.model.states import Availability, NodeState
 from covey.wording.nodes import JOIN_AGAIN, end_reboot_command, expired_causes
 
 from .facts import ProblemFacts, down_key
+from .service_data import leavers
 
 _START_AGAIN = "check that coveyd runs there and can reach the managers: starting it again loses nothing. "
 _JOIN_AGAIN = "its volumes are still on its disk, so joining it again loses nothing. "
@@ -69,11 +70,17 @@ def _if_lost(facts: ProblemFacts, node: Node, word: str) -> str:
             continue
         is_replaceable = is_member(stable_revision(facts.view, service).spec)
         backups[service.name] = _best_copy(facts, copies, is_replaceable=is_replaceable)
+    names = sorted({service.name for service, copy in leavers(facts) if copy.node_id == node.id})
+    left = (
+        f"It still has the data that {listed(names)} started without, which its removal gives up. "
+        if names
+        else ""
+    )
     if not backups:
-        return f"If it is lost for good, `covey node rm {word}` removes it"
+        return f"{left}If it is lost for good, `covey node rm {word}` removes it"
     return (
-        f"It has the data of {listed([f'{name} ({text})' for name, text in backups.items()])}. If it is lost for good, "
-        f"run `{recover_command(facts.view, node.id)}`, and only then `covey node rm {word}`"
+        f"{left}It has the data of {listed([f'{name} ({text})' for name, text in backups.items()])}. "
+        f"If it is lost for good, run `{recover_command(facts.view, node.id)}`, and only then `covey node rm {word}`"
     )
 
 

@@ -98,32 +98,38 @@ def _scaled_down(
     )
 
 
-def left_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the services that went on without a copy that still exists, other than by a restore."""
+def leavers(facts: ProblemFacts) -> Iterator[tuple[Service, VolumeLocation]]:
+    """Yield each service that went on without a copy that still exists, other than by a restore, with that copy."""
     left = [each for each in facts.view.all(VolumeLocation) if each.left_by and not each.restored_on]
     services = (
         {each.name: each for each in facts.view.all(Service) if not each.pending_delete} if left else {}
     )
     for copy in left:
         for service in filter(None, map(services.get, copy.left_by)):
-            if current_revision(facts.view, service).spec.task.placement.volume_sharing == SEPARATE:
-                continue
-            names = NodeNames(facts.nodes)
-            node = names.typed(copy.node_id)
-            volumes = sorted(e.name for e in left if e.node_id == copy.node_id and service.name in e.left_by)
-            yield ClusterProblem(
-                f"data-left:{service.name}",
-                ProblemKind.DATA_LEFT,
-                ProblemSeverity.WARNING,
-                f"{service.name}: started without its data",
-                f"{service.name} has left its earlier data in volume {listed(volumes)} on node "
-                + names.shown(copy.node_id)
-                + better_left(facts.copies, copy.name, copy.node_id),
-                f"to switch back: `covey volume use {copy.name} --node {node}`; to give it up: `covey volume rm "
-                f"--force --node {node} {' '.join(volumes)}`",
-                caused_by=facts.outage_of([copy.node_id]),
-                service=service.name,
-            )
+            if current_revision(facts.view, service).spec.task.placement.volume_sharing != SEPARATE:
+                yield service, copy
+
+
+def left_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Report the `leavers`."""
+    left = list(leavers(facts))
+    for service, copy in left:
+        names = NodeNames(facts.nodes)
+        node = names.typed(copy.node_id)
+        volumes = sorted(e.name for s, e in left if (s.id, e.node_id) == (service.id, copy.node_id))
+        yield ClusterProblem(
+            f"data-left:{service.name}",
+            ProblemKind.DATA_LEFT,
+            ProblemSeverity.WARNING,
+            f"{service.name}: started without its data",
+            f"{service.name} has left its earlier data in volume {listed(volumes)} on node "
+            + names.shown(copy.node_id)
+            + better_left(facts.copies, copy.name, copy.node_id),
+            f"to switch back: `covey volume use {copy.name} --node {node}`; to give it up: `covey volume rm "
+            f"--force --node {node} {' '.join(volumes)}`",
+            caused_by=facts.outage_of([copy.node_id]),
+            service=service.name,
+        )
 
 
 def left_backups(facts: ProblemFacts) -> Iterator[ClusterProblem]:

@@ -352,11 +352,12 @@ class ServiceCheck:
         return self._problem(kind, "unhealthy", cause, min(task.meta.updated_at_ns for task in kept), kept[0])
 
     def _restarting(self) -> ClusterProblem | None:
-        """Find a slot whose tasks fail again and again, though each runs for a while. Reboots do not count."""
+        """Find a slot whose tasks fail again and again, though each runs for a while. Lost hosts do not count."""
         after_ns = self._facts.now_ns - limits.problem_restarts_window_s * _SECOND_NS
         slots = defaultdict[SlotKey, list[Task]](list)
         for task in self._tasks:
-            has_failed = task.status.state in FAILED_STATES and task.status.reason != TaskReason.LOST
+            is_lost = task.status.state is TaskState.ORPHANED or task.status.reason == TaskReason.LOST
+            has_failed = task.status.state in FAILED_STATES and not is_lost
             if has_failed and not task.quick_ends and task.status.at_ns > after_ns:
                 own = self._facts.view.get(Revision, task.revision_id)
                 is_current = own is not None and own.restart_generation == self.stable.restart_generation

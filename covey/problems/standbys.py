@@ -68,6 +68,13 @@ def _remedy(facts: ProblemFacts, copy: VolumeLocation) -> str:
     return "`covey volume ls` shows its state"
 
 
+def _is_restoring(facts: ProblemFacts, service: str) -> bool:
+    """The restore of one volume holds back the standbys of all. A restore that has failed has its own problem."""
+    copies = facts.view.all(VolumeLocation)
+    unfinished = (each for each in copies if each.awaits_dump or each.unfinished_restore is not None)
+    return any(claim.service == service for each in unfinished for claim in each.claims)
+
+
 def _problem(facts: ProblemFacts, service: str, copies: list[VolumeLocation]) -> ClusterProblem:
     worst = min(copies, key=lambda each: (each.standby.equal_at_ns if each.standby else 0, each.name))
     state = worst.standby
@@ -94,14 +101,11 @@ def _problem(facts: ProblemFacts, service: str, copies: list[VolumeLocation]) ->
     else:
         kind, title = ProblemKind.STANDBY_LATE, f"The standby of service {service} is late"
         cause = f"a switch to node {node} would lose the recent writes to {volumes}"
-    source = facts.view.get(VolumeLocation, location_id(state.source_node_id, worst.name))
-    is_restoring = source is not None and (source.awaits_dump or source.unfinished_restore is not None)
+    is_held = worst.node_id and kind != ProblemKind.STANDBY_NO_ROOM and _is_restoring(facts, service)
     return ClusterProblem(
         f"standby:{service}",
         kind,
-        ProblemSeverity.ADVICE
-        if is_restoring
-        else ProblemSeverity.WARNING,  # a failed one has its own problem
+        ProblemSeverity.ADVICE if is_held else ProblemSeverity.WARNING,
         title,
         cause,
         remedy,

@@ -1,6 +1,6 @@
 """Formats series of backups, and how they stand. Pure."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from covey.backups.dumped_files import saved_mounts
 from covey.backups.retention import protections
@@ -101,14 +101,28 @@ def last_backup_text(series: BackupSeries | None, now_ns: int) -> str:
     return f"{text} ({', '.join(notes)})" if notes else text
 
 
-def earlier_backup_notes(names: Iterable[str], all_series: Iterable[BackupSeries]) -> list[str]:
-    """Of these volumes, whose present data has no backup yet, name those whose earlier data has one."""
-    kept = (each for each in all_series if each.has_ended and each.good_id and not each.is_removed)
-    saved = {name for each in kept for name in (each.source.volume, *each.volumes)}
+def earlier_backup_notes(
+    names: Iterable[str], all_series: Iterable[BackupSeries], restored: Collection[str] = ()
+) -> list[str]:
+    """Of these volumes, whose present data has no backup yet, name those whose earlier data has one.
+
+    The backups of a removed volume count only if it was `restored`, as from the trash.
+    """
+    kept = (each for each in all_series if each.has_ended and each.good_id)
+    saved = {
+        name for e in kept for name in (e.source.volume, *e.volumes) if not e.is_removed or name in restored
+    }
     return [
         f"only earlier data of volume {name} has a backup; see `covey volume inspect {name}`"
         for name in sorted(saved.intersection(names))
     ]
+
+
+def omission_warnings(entries: Iterable[SeriesEntry], live: Iterable[BackupSeries] | None) -> list[str]:
+    """Say what the last backups leave out. With `live`, only for those series: nothing can change one that has ended."""
+    names = None if live is None else {each.id for each in live}
+    shown = (each for each in entries if names is None or each.name in names)
+    return [f"{each.name}: {text}" for each in shown for last in each.backups[-1:] for text in last.warnings]
 
 
 def first_backup_notes(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:

@@ -87,10 +87,12 @@ def switch_warnings(plan: RecoveryPlan) -> list[str]:
         "if you can"
     )
     moments = "the standbys of one task are from one moment, but those of separate services may be from different ones"
+    services = {slot.rpartition(".")[0] for each in switches for slot in each.slots}
+    volumes = {name for each in switches for name in each.move.volumes}
     return [
         *(text for each in switches for text in each.warnings),
         *[cut_off] * bool(plan.down_at_ns),
-        *[moments] * (sum(len(each.slots) for each in switches) > 1),
+        *[moments] * (len(volumes) > 1 and (len(services) > 1 or len(switches) > 1)),
     ]
 
 

@@ -39,6 +39,19 @@ def _restart_text(service: str, names: Sequence[str], *, spared: bool) -> str:
     return f"Once {service} serves, {', '.join(names)} {verb} restarted"
 
 
+def restarting_text(outcomes: Mapping[str, Sequence[Dependent]]) -> str:
+    """Name the services that are restarted, and only the rewound ones that they depend on; empty if there are none."""
+    causes = {name: found for name, some in outcomes.items() if (found := to_restart(some))}
+    names = dict.fromkeys(each for some in causes.values() for each in some)
+    return f"restarting {', '.join(names)}, for the older data of {listed(list(causes))}" if names else ""
+
+
+def mere_neighbours(statuses: Sequence[RewindStatus]) -> set[str]:
+    """Name the other services of the stacks that depend on none of these."""
+    related = {one.service for each in statuses for one in each.planned}
+    return {name for each in statuses for name in each.neighbours} - related
+
+
 def left_alone_text(outcomes: Mapping[str, Sequence[Dependent]], neighbours: Collection[str]) -> str:
     """Name the services that were not restarted, with the commands. `outcomes` are by the service that was rewound."""
     dependents = [each for some in outcomes.values() for each in some]

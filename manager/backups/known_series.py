@@ -86,6 +86,17 @@ def with_losses(
     return list(found.values())
 
 
+def as_listed(live: Sequence[BackupSeries], listed: Sequence[SeriesEntry]) -> list[SeriesEntry]:
+    """Return series for `covey backup ls`: `with_losses`, but a repository that is only being set up is no loss."""
+    first = {each.id for each in live if each.ends_by_ns and not each.good_id}
+    return [
+        replace(each, unreadable="")
+        if each.name in first and not (each.backups or each.damaged_repositories)
+        else each
+        for each in with_losses(live, listed, ())
+    ]
+
+
 def without_earlier_series(
     view: View, listed: Sequence[SeriesEntry], names: Sequence[str]
 ) -> list[SeriesEntry]:

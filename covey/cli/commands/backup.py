@@ -23,7 +23,7 @@ from covey.io.waiting import Poll
 from covey.model.backups import IMAGES, STATE, SeriesEntry, slot_name, source_text
 from covey.model.objects import BackupSeries, Cluster
 from covey.model.quantity import counted
-from covey.wording.backups import backups_table, series_table
+from covey.wording.backups import backups_table, omission_warnings, series_table
 
 RUN_POLL_S = 0.25
 RUN_TURN_S = 7 * 3_600.0  # without any change of the series; longer than another attempt takes by default
@@ -147,9 +147,7 @@ def list_(host: Host, names: tuple[str, ...], form: str, destination: Destinatio
         for each in listed
         if each.unreadable
     )
-    print_warnings(
-        f"{each.name}: {text}" for each in listed for last in each.backups[-1:] for text in last.warnings
-    )
+    print_warnings(omission_warnings(listed, None if names else written))
     if form == "json":
         echo(json_array(listed))
         return

@@ -37,7 +37,13 @@ from manager.backups.destination import (
     secret_data,
     set_destination,
 )
-from manager.backups.known_series import live_series, naming_other_copies, with_losses, without_earlier_series
+from manager.backups.known_series import (
+    as_listed,
+    live_series,
+    naming_other_copies,
+    with_losses,
+    without_earlier_series,
+)
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
 from manager.control.files.changes import check_unused, update_file
@@ -203,7 +209,7 @@ class SeriesServer:
     async def _list(
         self, request: pb.ListBackupsRequest, caller: Caller
     ) -> AsyncIterator[pb.ListBackupsResponse]:
-        for series in with_losses(live_series(self._store), await self._access.listed(request.names), ()):
+        for series in as_listed(live_series(self._store), await self._access.listed(request.names)):
             yield pb.ListBackupsResponse(series=to_message(series, pb.SeriesEntry))
 
     async def _run(self, request: pb.RunBackupsRequest, caller: Caller) -> pb.RunBackupsResponse:

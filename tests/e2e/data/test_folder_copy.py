@@ -79,6 +79,7 @@ def test_a_folder_of_a_volume_gets_its_own(dev: DevCluster, quick_commands) -> N
     said = warnings(dev, "volume", "copy-folder", "chat:/my media", "media")
     assert "warning" not in said.lower()
     assert "will have" not in warnings(dev, *command_in(said, "service update"))
+    assert "chat mounts the volume at /data/my media already" in warnings(dev, *copy)
     dev.covey("service", "start", "chat")
     dev.until("a third row", lambda: has_rows(3))
     assert "chat" not in dev.covey("cluster", "status")

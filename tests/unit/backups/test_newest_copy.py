@@ -4,15 +4,18 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
+from covey.client.folder_copies import _next_step, _Writer
 from covey.derived.known_copies import KnownCopies
 from covey.derived.recovery_plan import RecoveryStep
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.backups import Backup, SeriesEntry, series_by_copy
+from covey.model.missing_data import awaited_data
 from covey.model.objects import BackupSeries, Node, SpareCopy
 from covey.model.states import NodeState
 from covey.parse.backup import backup_policy
-from covey.wording.backups import earlier_backup_notes, first_backup_notes
-from manager.backups.known_series import naming_other_copies
+from covey.wording.backups import earlier_backup_notes, first_backup_notes, omission_warnings
+from covey.wording.node_recovery import switch_warnings
+from manager.backups.known_series import as_listed, naming_other_copies
 from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.users import Room
 from manager.volumes import copies
@@ -260,6 +263,10 @@ def test_a_volume_that_was_split_off_is_said_to_lack_a_backup_and_is_found_in_it
     assert (
         "covey volume copy-folder --node NODE storage:/data/media media" in cluster.recover().steps[0].skipped
     )
+    awaited = list(filter(None, map(awaited_data, cluster.waiting(wiki))))
+    note = _next_step(_Writer("wiki", media.target, (), "media", awaited), "media")
+    assert note.startswith("wiki still waits for its data on node c;")
+    assert note.endswith("covey service start --empty wiki")
 
 
 def test_the_recovery_of_a_later_copy_does_not_settle_one_that_the_slot_has_left(
@@ -283,11 +290,12 @@ def test_the_volumes_of_removed_services_can_be_given_a_node(cluster: RenamingCl
     assert Room(cluster.tables).choose([], nodes) == nodes[0]
 
 
-def test_a_standby_that_a_restore_holds_back_is_only_advice(cluster: RenamingCluster) -> None:
-    cluster.covered("db", mount("data"))
+@pytest.mark.parametrize("restored", ["data", "files"])
+def test_a_standby_that_a_restore_holds_back_is_only_advice(cluster: RenamingCluster, restored: str) -> None:
+    cluster.covered("db", mount("data"), mount("files"))
     cluster.send(is_late=True)
     for awaits_dump, severity in ((False, "warning"), (True, "advice")):
-        source = replace(cluster.location("c", "data"), awaits_dump=awaits_dump)
+        source = replace(cluster.location("c", restored), awaits_dump=awaits_dump)
         cluster.write(lambda draft, source=source: draft.put(source))
         assert [each.severity for each in problems_of(cluster) if each.kind == "standby-late"] == [severity]
 
@@ -478,3 +486,48 @@ def test_a_slot_that_was_scaled_away_raises_no_alarm_about_its_outdated_copy(
     cluster.carry_out()
     assert (cluster.location("c").superseded, cluster.remove_c()) == (True, [])
     assert not problems_of(cluster)
+
+
+# --- messages ---
+
+
+def test_the_backups_of_a_removed_volume_are_named_once_it_is_restored(cluster: RenamingCluster) -> None:
+    cluster.add("old", mount("data"))
+    cluster.save()
+    removed = [replace(each, has_ended=True, is_removed=True) for each in cluster.series()]
+    assert earlier_backup_notes(["data"], removed) == []
+    assert "earlier data of volume data has a backup" in earlier_backup_notes(["data"], removed, {"data"})[0]
+
+
+def test_a_repository_is_not_missing_while_the_first_backup_sets_it_up() -> None:
+    idle = BackupSeries("web.1.data")
+    running, entry = replace(idle, ends_by_ns=1), SeriesEntry(idle.id, idle.source, unreadable="missing")
+    known = (running, replace(idle, ends_by_ns=0), replace(running, good_id="0123abcd"))
+    assert [as_listed([each], [entry])[0].unreadable for each in known] == ["", "missing", "missing"]
+
+
+def test_the_overview_does_not_warn_of_what_an_ended_series_left_out() -> None:
+    entries = [SeriesEntry(name, backups=(Backup(warnings=("no views",)),)) for name in ("old", "new")]
+    assert omission_warnings(entries, [BackupSeries("new")]) == ["new: no views"]
+    assert omission_warnings(entries, None) == ["old: no views", "new: no views"]
+
+
+@pytest.mark.parametrize(("volume", "warns"), [("data", False), ("other", True)])
+def test_services_that_share_their_only_volume_are_of_one_moment(
+    cluster: RenamingCluster, volume: str, warns: bool
+) -> None:
+    cluster.covered("web", mount("data"))
+    cluster.covered("worker", mount(volume))
+    cluster.lose()
+    assert ("separate services" in " ".join(switch_warnings(cluster.recover()))) == warns
+
+
+def test_a_lost_node_says_that_it_has_the_data_that_a_service_went_on_without(
+    cluster: RenamingCluster,
+) -> None:
+    web = cluster.add("web", mount("data"), saved=False)
+    cluster.lose_c()
+    assert "started without" not in cluster.problem("node-down:c")
+    cluster.write(lambda draft: start_empty(draft, web, None))
+    cluster.run(8)
+    assert "the data that web started without, which its removal gives up" in cluster.problem("node-down:c")

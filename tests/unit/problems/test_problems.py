@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
 from msgspec.structs import replace
 
 from covey import limits
@@ -129,13 +130,14 @@ def test_failures_after_longer_runs_are_a_problem_once_they_repeat() -> None:
     assert not problems_of(cluster)
 
 
-def test_tasks_that_were_lost_with_their_host_are_no_restarts() -> None:
+@pytest.mark.parametrize(("state", "reason"), [(TaskState.FAILED, TaskReason.LOST), (TaskState.ORPHANED, "")])
+def test_tasks_that_were_lost_with_their_host_are_no_restarts(state: TaskState, reason: str) -> None:
     cluster = DataCluster()
     web = create(cluster, "web", "restart-delay=1s")
     for _ in range(limits.problem_restarts):
         cluster.run(30, 500)
         (task,) = cluster.running(web)
-        lost = replace(task.status, state=TaskState.FAILED, reason=TaskReason.LOST, at_ns=cluster.now_ns())
+        lost = replace(task.status, state=state, reason=reason, at_ns=cluster.now_ns())
         cluster.write(lambda draft, task=task, lost=lost: draft.put(replace(task, status=lost)))
     cluster.run(30, 500)
     assert not problems_of(cluster)

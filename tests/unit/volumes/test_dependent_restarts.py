@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.model.history import rollback_target
-from covey.model.objects import Revision
+from covey.model.objects import DataRewind, Dependent, Revision
 from covey.model.rewinds import RewindStatus
 from covey.model.specs import Dependency, Mount
 from covey.model.stacks import NAMESPACE_LABEL
@@ -18,7 +18,7 @@ from covey.model.states import (
     TaskState,
     UpdateState,
 )
-from covey.wording.rewinds import left_alone_text, plan_lines
+from covey.wording.rewinds import left_alone_text, mere_neighbours, plan_lines, restarting_text
 from manager.control.services.changes import start_service
 from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.rewinds import list_rewinds, spare_dependents
@@ -289,3 +289,16 @@ def test_a_dependent_that_starts_after_the_restarts_is_not_named(shop: Shop) -> 
     status = shop.status()
     assert (len(shop.ids(web)), status.rewind.count) == (1, 1)
     assert left_alone_text({"db": status.rewind.dependents}, status.neighbours) == ""
+
+
+def test_of_several_rewinds_only_those_with_dependents_are_the_reason_for_a_restart() -> None:
+    web, job = Dependent(service="web"), Dependent(service="migrate", obstacle="a job")
+    outcomes = {"db": [web, job], "wiki": [], "queue": [job], "cache": [web]}
+    assert restarting_text(outcomes) == "restarting web, for the older data of db, cache"
+    assert restarting_text({"queue": [job]}) == ""
+
+
+def test_the_dependent_of_one_rewound_service_is_no_mere_neighbour_of_another() -> None:
+    db = RewindStatus("db", DataRewind(), (Dependent(service="web"),), ("proxy",))
+    files = RewindStatus("files", DataRewind(), (), ("proxy", "web"))
+    assert mere_neighbours([db, files]) == {"proxy"}

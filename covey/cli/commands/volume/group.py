@@ -218,7 +218,8 @@ def ls(
         else:
             echo(show.table(shown, time.time_ns(), sizes=sizes, whole=no_trunc, backups=backups))
             unsaved = (e.name for e in shown if saved_at.get(location_id(e.node_id, e.name)) == 0)
-            print_notes(earlier_backup_notes(unsaved, series))
+            restored = {each.name for each in found.locations or () if each.restored_ns}
+            print_notes(earlier_backup_notes(unsaved, series, restored))
             print_warnings([*found.doubts({each.name for each in shown}), *show.standby_warnings(shown)])
         _warn(found.answers)
 
