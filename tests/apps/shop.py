@@ -68,6 +68,13 @@ LATE_CRASH = _before(  # gunicorn ends when a worker exits with 3
     "import os, threading; threading.Timer(5, lambda: (print('licence expired'), os._exit(3))).start(); ",
     "licence expired",
 )
+SLOW_CRASH = _before(
+    "crash every 12 seconds",
+    "wsgi",
+    "application =",
+    "import os, threading; threading.Timer(12, lambda: (print('pool exhausted'), os._exit(3))).start()\n",
+    "pool exhausted",
+)
 BROKEN_PAGE = Mistake(
     "healthy, but orders fail", "app/shop/urls.py", '["item"]', '["sku"]', "KeyError: 'sku'"
 )
