@@ -142,7 +142,7 @@ async def act_on_service(visit: Visit) -> SeeOther:
     client = visit.client()
     detail = await client.get_service(visit.match["name"])
     action = _service_action(visit, client, detail)
-    done = await _act(visit, detail.service.meta.version, action.fields, action.act)
+    done = await act_if_unchanged(visit, detail.service.meta.version, action.fields, action.act)
     return SeeOther(url("services", detail.service.name) if done else visit.here(**action.fields, changed=1))
 
 
@@ -181,11 +181,13 @@ async def act_on_node(visit: Visit) -> SeeOther:
     client = visit.client()
     node = await client.get_node(visit.match["node"])
     version = node.meta.version
-    done = await _act(visit, version, {}, partial(client.update_node, node.id, version, _wanted(visit, node)))
+    done = await act_if_unchanged(
+        visit, version, {}, partial(client.update_node, node.id, version, _wanted(visit, node))
+    )
     return SeeOther(url("nodes", node.id) if done else visit.here(changed=1))
 
 
-async def _act(
+async def act_if_unchanged(
     visit: Visit, version: int, fields: Mapping[str, int], act: Callable[[], Awaitable[object]]
 ) -> bool:
     """Act if the form is for this version, which the manager checks again; tells whether it was."""

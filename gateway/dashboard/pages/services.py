@@ -136,10 +136,11 @@ async def _history(visit: Visit, name: str) -> tuple[list[ShownRelease], str]:
             found = await visit.client().stack_history(name)
     except (CoveyError, TimeoutError) as error:
         return [], str(error) or "no manager has answered in time"
-    return [_shown_release(each) for each in reversed(found)], ""
+    return [shown_release(each) for each in reversed(found)], ""
 
 
-def _shown_release(release: Release) -> ShownRelease:
+def shown_release(release: Release) -> ShownRelease:
+    """Describe an entry of a history."""
     return ShownRelease(
         release,
         releases.number_text(release),

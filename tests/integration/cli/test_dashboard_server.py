@@ -12,6 +12,7 @@ import aiohttp
 
 from covey.cli.app import run_command
 from covey.feature_level import FEATURE_LEVEL
+from tests.integration.cli.test_cli_stacks import _upgrade
 from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.monitoring.dashboard import Dashboard, run_dashboard
 from tests.support.waiting import TIMEOUT_S, wait_until
@@ -83,6 +84,41 @@ def test_plans_name_what_they_do_and_events_tell_of_it() -> None:
         assert confirm(dashboard, "services/web/start").count(">create<") == 2
         until_shown(dashboard, "services/web", "2 of 2 up to date")
         assert ">create<" in until_shown(dashboard, "events?type=service&q=job", 'href="services/job"')
+
+
+def test_a_release_is_opened_and_its_stack_rolled_back(tmp_path: Path) -> None:
+    with (
+        TemporaryDirectory() as folder,
+        FakeCluster(Path(folder)) as cluster,
+        run_dashboard(cluster.host) as dashboard,
+        run_dashboard(cluster.host, "--read-only") as viewer,
+    ):
+        cluster.change(_upgrade)
+        for tag in "12":
+            (file := tmp_path / "s.yml").write_text(
+                f"services: {{web: {{image: 'web:{tag}'}}, db: {{image: db}}}}"
+            )
+            assert run_command(["--host", cluster.host, "stack", "deploy", "-d", "-c", str(file), "s"]) == 0
+        for each in (dashboard, viewer):
+            pages = until_shown(each, "stacks/s", 'href="stacks/s/releases/2"')
+            pages += until_shown(each, "stacks/s/releases/2", "<del>web:1</del><ins>web:2</ins>")
+            assert pages.count('id="rollback"') == (2 if each is dashboard else 0)
+        paths = ("releases/3", "releases/x", "rollback?to=9")
+        assert [dashboard.request(f"stacks/s/{each}")[0] for each in paths] == [404] * 3
+        origin, stale = {"Origin": dashboard.origin}, b"to=1&last=2&version=3"
+        assert viewer.request("stacks/s/rollback", stale, {"Origin": viewer.origin})[0] == 403
+
+        assert 'name="version" value="3"' in dashboard.request("stacks/s/rollback?to=1")[1]
+        assert (
+            run_command(["--host", cluster.host, "service", "update", "-d", "--image", "web:3", "s_web"]) == 0
+        )
+        assert "Nothing was done" in dashboard.request("stacks/s/rollback", stale, origin)[1]
+        plan = confirm(dashboard, "stacks/s/rollback?to=1")
+        assert all(
+            each in plan for each in ("undoes that too", "<del>web:3</del><ins>web:1</ins>", "--to 1 s<")
+        )
+        until_shown(dashboard, "stacks/s/releases/3", "rollback to release 1")
+        assert 'id="confirm"' not in dashboard.request("stacks/s/rollback")[1]
 
 
 def test_a_browser_that_leaves_at_once_is_no_error() -> None:
