@@ -3,14 +3,13 @@
 from covey.model.objects import Revision, Service
 from covey.model.stacks import stack_of
 
+_GO_BACK = "go back with `covey stack rollback "
+
 
 def paused_stack(service: Service, current: Revision) -> str:
-    """Return the stack whose rollback undoes the paused update of a service; empty if there is none.
-
-    An update that waits for a failed dependency has advice of its own.
-    """
+    """Return the stack whose rollback undoes the paused update of a service; empty if there is none."""
     status, record = service.update_status, service.last_deploy
-    if not status.state.paused or status.state.rollback or status.is_restart or service.hold:
+    if not status.state.paused or status.state.rollback or status.is_restart:
         return ""
     if not (current.deploy and record and record.revision_before) or record.rolled_back:
         return ""
@@ -25,4 +24,9 @@ def without_remedies(message: str, service: str) -> str:
 
 def stack_remedy(stack: str) -> str:
     """Say what to do about a failed release."""
-    return f"go back with `covey stack rollback {stack}`, or deploy a fix"
+    return f"{_GO_BACK}{stack}`, or deploy a fix"
+
+
+def is_stack_remedy(advice: str) -> bool:
+    """Tell whether advice begins with a `stack_remedy`."""
+    return advice.startswith(_GO_BACK)

@@ -5,6 +5,7 @@
 * `backups`, `managers`, `nodes`, `services`, `service_data`, `routes`, `stored_data`, `copies`, `standbys`, `pause`,
   `notifications`: the finders.
   `manager_facts` is what a manager knows of the others, and `failures` says which failed tasks still count.
+* `releases`: the one piece of advice for the problems of a failed release, and which of them its rollback ends.
 
 A new kind of problem needs a name in `covey.model.problem`, a function from `ProblemFacts` to problems, a line in
 `listing.FINDERS`, and a row in docs/reference/problems.md.

@@ -22,6 +22,7 @@ from . import (
     stored_data,
 )
 from .facts import Finder, ProblemFacts
+from .releases import with_stack_remedies
 
 ADVICE_FINDERS: tuple[Finder, ...] = (
     managers.of_managers,
@@ -82,7 +83,7 @@ def find_problems(facts: ProblemFacts, finders: Iterable[Finder] = FINDERS) -> l
         found[problem.key] = replace(found[problem.key], caused_by=cause.key if cause else "")
         if cause and _SEVERITIES[problem.severity] < _SEVERITIES[cause.severity]:
             found[cause.key] = replace(cause, severity=problem.severity)
-    return sorted(
+    ordered = sorted(
         found.values(),
         key=lambda each: (
             bool(each.caused_by),
@@ -92,6 +93,7 @@ def find_problems(facts: ProblemFacts, finders: Iterable[Finder] = FINDERS) -> l
             each.key,
         ),
     )
+    return list(with_stack_remedies(facts, ordered))
 
 
 def _first_cause(problem: ClusterProblem, found: Mapping[str, ClusterProblem]) -> ClusterProblem | None:

@@ -10,7 +10,7 @@ from covey import limits
 from covey.derived.copy_advice import better_left
 from covey.derived.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
 from covey.derived.lost_data import is_given_up
-from covey.derived.paused_releases import paused_stack, stack_remedy, without_remedies
+from covey.derived.paused_releases import paused_stack, without_remedies
 from covey.derived.serving import serves
 from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
@@ -25,12 +25,14 @@ from covey.model.reasons import TaskReason
 from covey.model.released_texts import task_reason
 from covey.model.schedules import explained_run_text
 from covey.model.sidecars import left_network_text
+from covey.model.stacks import stack_of
 from covey.model.states import RestartCondition, RunState, TaskState
 from covey.model.volume_doubts import NodeNames
 from covey.model.volumes import is_folder
 
 from .facts import ProblemFacts
 from .failures import FAILED_STATES, current_failures, in_order, is_stable, is_still_wanted
+from .releases import is_job_of_undone_release
 
 _RUNNING = TaskState.RUNNING  # enum lookups are slow
 _SECOND_NS = 1_000_000_000
@@ -57,8 +59,10 @@ def of_services(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         if found := check.shared_files():
             yield found
         if check.is_wanted and check.stable.spec.one_off is None:
-            rollbacks = check.rolled_back(), check.skipped_rollback()
-            yield from filter(None, (check.of_tasks(), *rollbacks, check.left_data(), check.out_of_memory()))
+            rollbacks, of_tasks = (check.rolled_back(), check.skipped_rollback()), check.of_tasks()
+            if of_tasks and check.failures and is_job_of_undone_release(facts, service):
+                of_tasks = None
+            yield from filter(None, (of_tasks, *rollbacks, check.left_data(), check.out_of_memory()))
 
 
 class ServiceCheck:
@@ -103,15 +107,18 @@ class ServiceCheck:
             undone is not None and undone.spec.backup is not None and current.spec.backup is None
         )
         left = left_network_text(current.spec, undone.spec if undone else None)
+        stack = stack_of(current.spec.labels)
         return ClusterProblem(
             f"rolled-back:{self._name}",
             ProblemKind.ROLLED_BACK,
             ProblemSeverity.WARNING,
             f"{self._name}: update rolled back",
-            f"an update failed, so {self._name} went back to revision {current.restores}"
+            f"an update failed, so {self._name} went back to "
+            + ("its earlier version" if stack else f"revision {current.restores}")
             + (", which makes no backups" if has_lost_backups else "")
             + (left and f"; {left}"),
-            f"`covey service history {self._name}` shows what the update changed",
+            f"`covey service history {self._name}` shows what the update changed; this warning ends with the next "
+            f"update, with `covey service restart {self._name}`, or after a day",
             began_at_ns=status.started_at_ns,
             service=self._name,
         )
@@ -246,8 +253,10 @@ class ServiceCheck:
         )
         if not self._service.hold and self._runs_once():  # a rollback would run an old migration again
             return replace(found, severity=ProblemSeverity.WARNING)
-        if stack := paused_stack(self._service, self._facts.revision(self._service.revision_id)):
-            return replace(found, remedy=stack_remedy(stack), detail=without_remedies(status.message, name))
+        if paused_stack(
+            self._service, self._facts.revision(self._service.revision_id)
+        ):  # see `with_stack_remedies`
+            return replace(found, detail=without_remedies(status.message, name))
         back = (
             ""
             if status.state.rollback or status.is_restart

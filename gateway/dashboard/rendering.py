@@ -13,7 +13,7 @@ from covey.wording import tasks, text
 from .log_lines import visible
 from .page import stack_url, url
 from .pages.node_loads import has_logs
-from .pages.problems import useful_advice
+from .pages.problems import card_advice, useful_advice
 
 _UNBROKEN_CHARS = 13
 
@@ -50,6 +50,7 @@ def _name_parts(name: str) -> list[str]:
 _ENVIRONMENT.globals.update(url=url, stack_url=stack_url)
 _ENVIRONMENT.filters.update(
     age=age,
+    card_advice=card_advice,
     without_remedies=without_remedies,
     ago=text.ago,
     code_spans=_code_spans,

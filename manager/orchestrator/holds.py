@@ -226,7 +226,9 @@ def _status(plan: PlanContext, service: Service, left: Sequence[ChangedDependenc
 
 
 def _paused_message(service: Service, dependency: Dependency, why: str) -> str:
-    return (
-        f"{waits_for([dependency])}, but {why}; deploy the stack again to retry, or continue "
-        f"without waiting: `covey service update {service.name}`"
-    )
+    """Where an earlier version serves, the advice is for the whole stack, and is given once, by whoever shows this."""
+    message = f"{waits_for([dependency])}, but {why}"
+    if service.hold and service.hold.serving_revision_id:
+        return message
+    go_on = f"continue without waiting: `covey service update {service.name}`"
+    return f"{message}; deploy the stack again to retry, or {go_on}"

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 
+from covey.derived.paused_releases import is_stack_remedy
 from covey.feature_level import PROBLEMS
 from covey.model.names import node_name
 from covey.model.problem import ClusterProblem, ProblemSeverity
@@ -51,6 +52,12 @@ def cluster_name(visit: Visit) -> str:
     return " ".join(
         [*([node_name(manager)] if manager else []), *(f"({id[:4]})" for id in visit.tables.cluster)]
     )
+
+
+def card_advice(problem: ClusterProblem, explained: Sequence[str]) -> list[str]:
+    """Prefer the advice of a service's explanation. But which problem advises the rollback of a stack is in the list."""
+    own = [each for each in explained if not is_stack_remedy(each)][:2]
+    return [problem.remedy.partition("; ")[0]] if is_stack_remedy(problem.remedy) else own or [problem.remedy]
 
 
 def useful_advice(sentences: Iterable[str], service: str, said: str = "") -> list[str]:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from covey.client.views import ServiceDetail
+from covey.derived.paused_releases import paused_stack
 from covey.errors import NotFound
 from covey.model.history import rollback_target
 from covey.model.names import node_name
@@ -69,6 +70,11 @@ class ServiceView:
     def name(self) -> str:
         """The name of the service."""
         return self.detail.service.name
+
+    @property
+    def is_in_failed_release(self) -> bool:
+        """Whether the rollback of its stack undoes its paused update."""
+        return bool(paused_stack(self.detail.service, self.detail.revision))
 
     @property
     def stack(self) -> str:

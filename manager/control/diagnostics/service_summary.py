@@ -77,12 +77,13 @@ def advice(
             f"`covey service why {each.service}` shows why it is not ready; `covey service "
             f"update --depends-on-rm {each.service} {name}` starts {name} without it"
         )
-    if service.hold:
+    if stack := paused_stack(service, revision):
+        found.insert(0, f"{stack_remedy(stack)}; `covey stack history {stack}` shows what changed")
+        found += (f"`covey service why {each.service}` shows its state" for each in held_for(service))
+    elif service.hold:
         found += _hold_advice(service)
     elif service.update_status.state.paused and service.update_status.is_restart:
         found.append(f"`covey service update {name}` continues the restart")
-    elif stack := paused_stack(service, revision):
-        found.append(f"{stack_remedy(stack)}; `covey stack history {stack}` shows what changed")
     elif service.update_status.state.paused:
         found.append(
             f"`covey service update {name}` continues the rollout, `covey service rollback {name}` rolls it back, "

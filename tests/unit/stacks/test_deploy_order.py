@@ -270,7 +270,7 @@ def test_the_command_waits_and_then_fails_with_the_reason_but_a_scale_succeeds()
     world.plan()
     failure = assessed(world, ConvergeGoal.UPDATE).failure
     assert "task migrate.0 failed (exit code 3; `covey service logs migrate`" in failure
-    assert failure.endswith("`covey service update app`")
+    assert failure.endswith("`covey service logs migrate` shows its output)")
     assert assessed(world, ConvergeGoal.TASKS, revision_before=2).failure == failure, "the same file again"
     assert assessed(world, ConvergeGoal.TASKS).converged
     why = explain(world.tables, "app")
