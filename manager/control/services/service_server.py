@@ -13,7 +13,7 @@ from covey.errors import FailedPrecondition, NotFound, Unavailable
 from covey.feature_level import FEATURE_LEVEL
 from covey.io.waiting import give_way
 from covey.model import difference
-from covey.model.objects import Network, Revision, Service, Task
+from covey.model.objects import Network, Node, Revision, Service, Task
 from covey.model.specs import ServiceSpec
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
@@ -32,6 +32,7 @@ from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.lookup import find_service
 from manager.store.store import Store
+from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged
 from manager.volumes.unfinished_restores import check_no_unfinished_restore
@@ -375,7 +376,7 @@ class ServiceServer:
                 short_s = (time.monotonic() - since_s) * WATCH_ONE_OFF_SHARE
                 await asyncio.sleep(min(pause_s, short_s) if is_one_off else pause_s)
                 changes = [change for commit in commits for change in commit.changes]
-                touched = any(_concerns(change.before or change.after, service.id) for change in changes)
+                touched = any(_concerns(change, service.id) for change in changes)
         finally:
             watch.close()
 
@@ -404,9 +405,11 @@ class ServiceServer:
         return response
 
 
-def _concerns(item: object, service_id: str) -> bool:
-    """Tell whether an object is the service, or one of its tasks."""
-    match item:
+def _concerns(change: Change, service_id: str) -> bool:
+    """Tell whether a change is of the service, of one of its tasks, or of the nodes for whose tasks nobody waits."""
+    match change.before or change.after:
+        case Node(status=status):
+            return not isinstance(change.after, Node) or change.after.status.state is not status.state
         case Service(id=id) if id == service_id:
             return True
         case Task(service_id=id) if id == service_id:

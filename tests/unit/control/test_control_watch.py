@@ -83,3 +83,31 @@ def test_the_watch_of_a_removed_service_ends_when_its_last_node_goes_down() -> N
         await store.close()
 
     asyncio.run(run())
+
+
+def test_the_watch_of_a_stopped_service_tells_when_the_node_of_its_task_goes_down() -> None:
+    async def run() -> None:
+        store = await Store.start(FakeLog())
+
+        def fill(draft: Draft) -> None:
+            draft.put(Cluster(id="c"))
+            draft.put(Node(id="n", status=NodeStatus(NodeState.READY)))
+            draft.put(Revision(id="r", service_id="s"))
+            draft.put(Service(id="s", name="web", revision_id="r", stopped=True))
+            running = TaskStatus(TaskState.RUNNING)
+            draft.put(Task(id="t", service_id="s", revision_id="r", node_id="n", status=running))
+
+        def lose(draft: Draft) -> None:
+            (node,) = draft.all(Node)
+            draft.put(replace(node, status=NodeStatus(NodeState.DOWN)))
+
+        await store.update(fill)
+        request = control_pb2.WatchServiceRequest(service_id="s")
+        watching = ServiceServer(store, Random(1), _nobody, "")._watch_service(request, Caller(Role.LOCAL))
+        async with asyncio.timeout(60):
+            assert not (await anext(watching)).down_nodes
+            await store.update(lose)
+            assert list((await anext(watching)).down_nodes) == ["n"]
+        await store.close()
+
+    asyncio.run(run())
