@@ -10,9 +10,9 @@ from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, Refused
 from covey.model.error_limits import judged_revisions
 from covey.model.history import AUTOMATIC
-from covey.model.objects import ErrorWatch, Release, Revision, Service, SkippedRollback
+from covey.model.objects import ErrorWatch, Release, Revision, Service, SkippedRollback, Task
 from covey.model.stacks import stack_of
-from covey.model.states import ReleaseKind, ReleaseOutcome
+from covey.model.states import ReleaseKind, ReleaseOutcome, TaskState
 from covey.wording.releases import without_advice
 from manager.allocator.address_claims import claim_addresses
 from manager.allocator.ports import claimed_ports, services_naming
@@ -22,6 +22,8 @@ from manager.orchestrator.automatic_rollback import restore
 from manager.orchestrator.revision_files import require_used
 from manager.orchestrator.rollback_data import data_obstacle
 from manager.store.draft import Draft
+from manager.store.lookup import history_of
+from manager.store.view import BY_SERVICE
 
 from .last_deploy import released
 from .records import record_image_changes, record_rollback
@@ -112,7 +114,22 @@ def _carry_out(draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, messa
     except Refused as error:
         return RollbackPlan(notes=[f"Nothing was rolled back: {error}"])
     _write(draft, done, rng, now_ns, message)
+    done.notes += (
+        f"Job {each.service.name} runs again in its earlier version; that undoes no changes to data"
+        for each in done.services
+        if each.is_job and _has_to_run(draft, each.service.id)
+    )
     return done
+
+
+def _has_to_run(draft: Draft, service_id: str) -> bool:
+    """A job that was held keeps the tasks that it has completed before."""
+    service = draft.get(Service, service_id)
+    assert service is not None, "it was just rolled back"
+    generation, history = current_revision(draft, service).restart_generation, history_of(draft, service_id)
+    same = {each.id for each in history.values() if each.restart_generation == generation}
+    tasks = draft.find(Task, BY_SERVICE, service_id)
+    return not any(each.revision_id in same and each.status.state is TaskState.COMPLETE for each in tasks)
 
 
 def _write(draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, message: str) -> None:

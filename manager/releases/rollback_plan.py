@@ -34,6 +34,7 @@ class ServiceRollback(Struct, frozen=True):
     asked: int
     with_replicas: bool
     rotated: Mapping[str, int]
+    is_job: bool = False
 
 
 @dataclass(slots=True)
@@ -284,7 +285,9 @@ class _Member:
         rotated = _rotated_between(self.history, asked.number, released.number)
         rotated |= _newer_versions(self._current.spec, released.spec)
         with_replicas = self._was_scaled_by_deploy(asked) and self.service.trial is None
-        return ServiceRollback(self.service, self._current, target, asked.number, with_replicas, rotated)
+        return ServiceRollback(
+            self.service, self._current, target, asked.number, with_replicas, rotated, self.is_job
+        )
 
     def _ran_to_completion(self, revision: Revision) -> bool:
         """Recognize a migration that is a service without restarts. A server may have exited once, too."""

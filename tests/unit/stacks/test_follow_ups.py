@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Release, Revision, Service, StoredFile, Timeline
+from covey.model.objects import Release, Revision, Service, StoredFile, Task, Timeline
 from covey.model.specs import FileReference, Mount, ServiceSpec, StoredFileSpec
 from covey.model.stacks import NAMESPACE_LABEL, NewFile
 from covey.model.states import HealthState, MountKind, TaskState, UpdateState
@@ -80,6 +80,16 @@ def test_a_failed_release_is_undone_with_all_that_it_created(stack: Stack, new_l
     stack.run(15, step_ms=250)
     assert (stack.images, list(stack.tables.all(StoredFile))) == (before, [])
     assert (stack.release(2).follow_up, stack.release(3).restores) == (None, 1)
+
+
+def test_a_job_that_runs_again_is_named(stack: Stack) -> None:
+    stack.deploy(job="mode=replicated-job restart=none", careful=False)
+    stack.run(5)
+    stack.deploy(job="image=bad")
+    stack.run(10, step_ms=250)
+    tasks = (each for each in stack.tables.all(Task) if each.service_id == "svc-job")
+    assert sorted(stack.image_of(each.revision_id) for each in tasks) == ["bad", "web:1", "web:1"]
+    assert stack.release(3).notes[0].startswith("Job job runs again in its earlier version")
 
 
 def test_a_good_release_prunes_what_nobody_has_changed(stack: Stack) -> None:
