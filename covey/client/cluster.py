@@ -533,6 +533,7 @@ class ClusterClient:
         continues: bool = False,
         _rolls_back: bool = False,
         _prunes_later: Sequence[str] = (),
+        _warn_first: Callable[[Sequence[str]], None] | None = None,
     ) -> StackDeployment:
         """Create and update all that belongs to a stack. `prune` removes its other services; `plan` changes nothing.
 
@@ -554,8 +555,14 @@ class ClusterClient:
             rolls_back=_rolls_back,
             prunes_later=_prunes_later,
             plan=plan,
+            warns_first=_warn_first is not None,
         )
         answer = await self._change(ControlService.deploy_stack, request)
+        if _warn_first is not None and (said := list(answer.undoes)):  # nothing has been changed yet
+            _warn_first(said)
+            request.warns_first = False
+            answer = await self._change(ControlService.deploy_stack, request)
+            answer.warnings[:] = [each for each in answer.warnings if each not in said]
         answer.warnings.extend(warnings)
         return from_message(answer, StackDeployment)
 

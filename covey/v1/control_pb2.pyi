@@ -1242,7 +1242,7 @@ class WatchServiceResponse(_message.Message):
     def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., down_nodes: _Optional[_Mapping[str, str]] = ..., unplanned: _Optional[bool] = ...) -> None: ...
 
 class DeployStackRequest(_message.Message):
-    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over", "continues", "known_warnings", "rolls_back", "prunes_later", "feature_level")
+    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over", "continues", "known_warnings", "rolls_back", "prunes_later", "warns_first", "feature_level")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
@@ -1256,6 +1256,7 @@ class DeployStackRequest(_message.Message):
     KNOWN_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     ROLLS_BACK_FIELD_NUMBER: _ClassVar[int]
     PRUNES_LATER_FIELD_NUMBER: _ClassVar[int]
+    WARNS_FIRST_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     name: str
     networks: _containers.RepeatedCompositeFieldContainer[_specs_pb2.NetworkSpec]
@@ -1270,8 +1271,9 @@ class DeployStackRequest(_message.Message):
     known_warnings: _containers.RepeatedScalarFieldContainer[str]
     rolls_back: bool
     prunes_later: _containers.RepeatedScalarFieldContainer[str]
+    warns_first: bool
     feature_level: int
-    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ..., by_compose: _Optional[bool] = ..., take_over: _Optional[bool] = ..., continues: _Optional[bool] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rolls_back: _Optional[bool] = ..., prunes_later: _Optional[_Iterable[str]] = ..., feature_level: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ..., by_compose: _Optional[bool] = ..., take_over: _Optional[bool] = ..., continues: _Optional[bool] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rolls_back: _Optional[bool] = ..., prunes_later: _Optional[_Iterable[str]] = ..., warns_first: _Optional[bool] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class NewFile(_message.Message):
     __slots__ = ("spec", "data")
@@ -1304,18 +1306,20 @@ class StackStep(_message.Message):
     def __init__(self, action: _Optional[_Union[StackAction, str]] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., replaces_tasks: _Optional[bool] = ..., revision_before: _Optional[int] = ..., tasks: _Optional[_Union[PlanServiceResponse, _Mapping]] = ..., restores: _Optional[int] = ...) -> None: ...
 
 class DeployStackResponse(_message.Message):
-    __slots__ = ("steps", "warnings", "release", "notes", "risks")
+    __slots__ = ("steps", "warnings", "release", "notes", "risks", "undoes")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     RELEASE_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     RISKS_FIELD_NUMBER: _ClassVar[int]
+    UNDOES_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[StackStep]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     release: int
     notes: _containers.RepeatedScalarFieldContainer[str]
     risks: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., release: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[str]] = ...) -> None: ...
+    undoes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., release: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[str]] = ..., undoes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListReleasesRequest(_message.Message):
     __slots__ = ("name",)

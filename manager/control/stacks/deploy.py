@@ -86,6 +86,7 @@ class WantedStack(Struct, frozen=True):
     continues: bool = False
     known_warnings: frozenset[str] = frozenset()
     repeats_warnings: bool = False
+    warns_first: bool = False
 
 
 class DeployedPart(Struct, frozen=True):
@@ -104,7 +105,8 @@ class DeployedPart(Struct, frozen=True):
 class Deployment(Struct, frozen=True):
     """What deploying a stack did, and what people must know. `release` is its number; 0 if it changed nothing.
 
-    `risks` are those of the `warnings` that the check for data has found.
+    `risks` are those of the `warnings` that the check for data has found, and `undoes` those about a rollback or a
+    change by hand that it takes back.
     """
 
     parts: tuple[DeployedPart, ...]
@@ -113,6 +115,7 @@ class Deployment(Struct, frozen=True):
     notes: tuple[str, ...] = ()
     risks: tuple[str, ...] = ()
     known_warnings: frozenset[str] = frozenset()
+    undoes: tuple[str, ...] = ()
 
 
 def deploy_stack(draft: Draft, stack: WantedStack, rng: Random, now_ns: int, author: str = "") -> Deployment:
@@ -149,6 +152,7 @@ class _StackWriter:
         self._author = author
         self._warnings = list[str]()
         self._harmless = list[str]()  # warnings that are left out if the last deploy had them
+        self._undoes = list[str]()
         self._refusals = list[Refused]()
         self._unwritten = dict.fromkeys(stack.members, ServiceSpec()) | {
             each.name: each for each in stack.services
@@ -177,7 +181,7 @@ class _StackWriter:
         for renewed in self._renewed:  # services of other stacks can use them, too
             list(roll_services(self._draft, renewed, self._rng, self._author, without=mine))
             self._warnings += login_renewal_warnings(self._draft, renewed.spec)
-        self._warnings += returning_image_warnings(self._draft, self._stack.name, present.values())
+        self._undoes += returning_image_warnings(self._draft, self._stack.name, present.values())
         notes = self._warn_of_changes(before)
         digests = self._warn_of_news(known_warnings(present.values()))
         release = record_deploy(
@@ -190,8 +194,11 @@ class _StackWriter:
             continues=self._stack.continues,
             now_ns=self._now_ns,
         )
-        warnings = tuple(dict.fromkeys(self._warnings))
-        return Deployment(tuple(parts), warnings, release, tuple(notes), known_warnings=digests)
+        undoes = tuple(self._undoes)
+        warnings = tuple(dict.fromkeys([*undoes, *self._warnings]))
+        return Deployment(
+            tuple(parts), warnings, release, tuple(notes), known_warnings=digests, undoes=undoes
+        )
 
     def _warn_of_changes(self, before: dict[str, ServiceSpec]) -> list[str]:
         """Warn of what the written specs change, and return the notes. Only these have the names of all volumes."""
@@ -349,7 +356,7 @@ class _StackWriter:
         changed = list(_label_changes(present.spec.labels, spec.labels))
         if before != after:
             self._renewed.append(file)
-            self._warnings += _replacement_warnings(present, is_unsure=is_unsure)
+            self._undoes += _replacement_warnings(present, is_unsure=is_unsure)
             changed.append(FieldChange("version", str(before), str(after)))
         action = STACK_ACTION_UPDATE if file != present else STACK_ACTION_KEEP
         return DeployedPart(action, noun, file.id, spec.name, tuple(changed))

@@ -53,6 +53,14 @@ STACK_IMAGE_LOOKUPS_MAX = 64
 log = logging.getLogger(__name__)
 
 
+class _UnannouncedError(Exception):
+    """Ends the transaction of a deploy whose caller is to be warned first."""
+
+    def __init__(self, undoes: Sequence[str]) -> None:
+        super().__init__()
+        self.undoes = undoes
+
+
 class StackServer:
     """Serves the methods of `covey.v1.Control` that are about stacks. `node_id` is this manager's, for histories."""
 
@@ -92,7 +100,10 @@ class StackServer:
             )
             return _response(planned.parts, [*warnings, *planned.warnings], tasks)
         prunes_later = request.prunes_later if request.rolls_back else None
-        done = await self._commit(stack, author, prunes_later, accepted=caller.accepts_risk)
+        try:
+            done = await self._commit(stack, author, prunes_later, accepted=caller.accepts_risk)
+        except _UnannouncedError as error:
+            return pb.DeployStackResponse(undoes=error.undoes)
         parts = [part for each in done for part in each.parts]
         response = _response(parts, [*warnings, *(text for each in done for text in each.warnings)])
         response.notes.extend(text for each in done for text in each.notes)
@@ -175,6 +186,7 @@ class StackServer:
                 continues=request.continues,
                 known_warnings=frozenset(request.known_warnings),
                 repeats_warnings=request.plan,
+                warns_first=request.warns_first and not request.plan,
             )
         )
 
@@ -286,6 +298,8 @@ class StackServer:
             [e.name for e in stack.services],
         )
         risks = check_change(draft, accepted=accepted, plan=plan or is_part, named=named)
+        if stack.warns_first and done.undoes and not is_part:
+            raise _UnannouncedError(done.undoes)
         return done if is_part else replace(done, warnings=(*risks, *done.warnings), risks=tuple(risks))
 
     async def _plan_tasks(

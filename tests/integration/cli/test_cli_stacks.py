@@ -1,7 +1,7 @@
 """Tests `covey stack` with a real control API and simulated agents."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from covey.cli.app import print_warnings, run_command
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Release
 from covey.model.states import ReleaseOutcome
@@ -298,8 +299,22 @@ def test_a_mistake_in_an_anchor_is_reported_once(tmp_path: Path) -> None:
     ("deploy", "plan"), [("stack deploy -d -c {} s", "--plan"), ("compose -f {} -p s up -d", "--dry-run")]
 )
 def test_a_deploy_and_its_plan_warn_of_what_they_undo(
-    fake_cluster: FakeCluster, tmp_path: Path, deploy: str, plan: str
+    fake_cluster: FakeCluster,
+    tmp_path: Path,
+    deploy: str,
+    plan: str,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
 ) -> None:
+    releases_at_warning = list[int]()
+
+    def warn(texts: Sequence[str]) -> None:
+        if any("which was" in each for each in texts):
+            fake_cluster.change(lambda draft: releases_at_warning.append(len(list(draft.all(Release)))))
+        print_warnings(texts)
+
+    monkeypatch.setattr("covey.cli.commands.stack.deploy.print_warnings", warn)
+
     def said(digit: str, *flags: str) -> str:
         (file := tmp_path / "s.yml").write_text(
             f"services: {{a: {{image: 'a:main@sha256:{digit * 64}', secrets: [key]}}}}\n"
@@ -313,10 +328,14 @@ def test_a_deploy_and_its_plan_warn_of_what_they_undo(
     assert "rolled back" not in said("1") + said("2")
     covey(fake_cluster, "stack", "rollback", "-d", "s")
     covey(fake_cluster, "secret", "update", "-d", "s_key", str(tmp_path / "new"))
-    for text in (said("2", plan), said("2")):
-        assert "which was rolled back after release 2" in text
+    planned = said("2", plan)
+    assert run_command(["--host", fake_cluster.host, *deploy.format(tmp_path / "s.yml").split()]) == 0
+    for text in (planned, capsys.readouterr().err):
+        assert text.count("which was rolled back after release 2") == 1
         assert "secret s_key: this deploy replaces version 2, which was set by hand" in text
     assert "which was" not in said("2")
+    assert releases_at_warning == [3]
+    assert len(json.loads(covey(fake_cluster, "stack", "history", "--format", "json", "s")[0])) == 4
 
 
 def test_a_failed_deploy_advises_the_rollback_of_the_stack_once(
@@ -332,3 +351,28 @@ def test_a_failed_deploy_advises_the_rollback_of_the_stack_once(
     said = deploy("broken", 1)
     assert said.count("`covey stack rollback s`") == 1, said
     assert not any(each in said for each in ("continues it", "service rollback", "revision")), said
+
+
+def test_compose_up_reports_the_stored_outcome_among_its_logs(
+    fake_cluster: FakeCluster,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    """All tasks run, so only the history knows of the failure."""
+
+    def fail(draft: Draft) -> None:
+        (release,) = draft.all(Release)
+        draft.put(replace(release, outcome=ReleaseOutcome.FAILED, reason="too many errors"))
+
+    async def without_logs(_logs: object, _wanted: object, work: Awaitable[bool]) -> bool:
+        fake_cluster.change(fail)
+        return await work
+
+    monkeypatch.setattr("covey.cli.commands.compose.up.StackLogs.follow_during", without_logs)
+    monkeypatch.setattr("covey.cli.commands.compose.up._have_ended", lambda *_: True)
+    fake_cluster.change(_upgrade)
+    (file := tmp_path / "s.yml").write_text("services: {a: {image: a}}")
+    assert run_command(["--host", fake_cluster.host, "compose", "-f", str(file), "-p", "s", "up"]) == 1
+    said = capsys.readouterr().err
+    assert ("Release 1 of stack s has failed: too many errors" in said, "complete" in said) == (True, False)

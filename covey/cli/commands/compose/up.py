@@ -19,7 +19,7 @@ from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.service_urls import print_routes, print_urls
-from covey.cli.show.stacks import done_lines, left_over, summary_text
+from covey.cli.show.stacks import done_lines, left_over
 from covey.cli.spec.apply_options import parse_scale_argument
 from covey.client.cluster import ClusterClient, connect
 from covey.client.localhost import is_dev_cluster
@@ -55,7 +55,7 @@ from ..stack.logs import StackLogs
 from ..stack.makers import take_over_option
 from ..stack.prerequisites import make_relative_binds
 from ..stack.rollback import print_mixed_releases, report_mixed_releases
-from ..stack.wait import stack_outcome, wait_for_stack
+from ..stack.wait import Shows, report_stack, wait_for_stack
 from .data import marked, note_tied_services, with_data_kept
 from .earlier_services import for_level, specs_to_send
 from .order import dependents_first, stop_in_order
@@ -167,7 +167,7 @@ def up(
         print_urls(project.host, [step.name for step in steps])
     print_routes(project.host, read.specs.services)
     if not detach:
-        _attach(project, steps, began_ns, looks, session)
+        _attach(project, done, began_ns, looks, session)
 
 
 def _print_dry_run(
@@ -345,19 +345,20 @@ async def _wait_ended(cluster: ClusterClient, service_id: str) -> None:
             await asyncio.sleep(ENDED_POLL_S)
 
 
-async def report_outcome(project: ComposeProject, cluster: ClusterClient, steps: Sequence[StackStep]) -> bool:
-    """Wait for the services without showing progress, and say what runs. Returns whether all do."""
-    services, missing = await stack_outcome(cluster, steps, quiet=True)
-    echo(summary_text(project.name, services, missing), err=True)
-    if missing:
+async def report_outcome(project: ComposeProject, cluster: ClusterClient, done: StackDeployment) -> bool:
+    """Wait and report as `up -d` does, but without showing progress. Returns whether the deploy is good."""
+    is_good = await report_stack(
+        cluster, project.name, done.steps, Shows.SUMMARY, judges=True, release=done.release
+    )
+    if not is_good:
         await print_mixed_releases(cluster, project.name)
-    print_urls(project.host, [step.name for step in steps])
-    return not missing
+    print_urls(project.host, [step.name for step in done.steps])
+    return is_good
 
 
 def _attach(
     project: ComposeProject,
-    steps: Sequence[StackStep],
+    done: StackDeployment,
     began_ns: int,
     looks: Mapping[str, bool],
     session: "WatchSession | None",
@@ -365,7 +366,8 @@ def _attach(
     """Show the logs until all tasks have ended. Ctrl-C stops the services, and another one ends the waiting for that."""
     # Nodes have their own clocks, so nothing is left out where nothing is old.
     wanted = {
-        each.id: LogOptions(since_ns=0 if each.action is StackAction.CREATE else began_ns) for each in steps
+        each.id: LogOptions(since_ns=0 if each.action is StackAction.CREATE else began_ns)
+        for each in done.steps
     }
 
     async def own(cluster: ClusterClient) -> list[ServiceDetail]:
@@ -373,8 +375,8 @@ def _attach(
 
     async def until_ended(cluster: ClusterClient) -> bool:
         if session:
-            await session.run(report_outcome(project, cluster, steps))
-        all_run = await report_outcome(project, cluster, steps)
+            await session.run(report_outcome(project, cluster, done))
+        all_run = await report_outcome(project, cluster, done)
         for service_id in wanted:
             await _wait_ended(cluster, service_id)
         return all_run

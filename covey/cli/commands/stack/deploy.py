@@ -289,6 +289,7 @@ def send_stack(
                 continues=continues,
                 _rolls_back=rolls_back,
                 _prunes_later=later,
+                _warn_first=print_warnings,
             )
 
     return run(work)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from enum import Enum, auto
 
 import click
 from click import echo
@@ -31,6 +32,14 @@ from .stored_outcome import StoredOutcome
 _LOOK_S = 1.0  # between two looks at whether a release was replaced
 
 
+class Shows(Enum):
+    """What a wait prints. Only `PROGRESS` has its summary on the standard output."""
+
+    PROGRESS = auto()
+    SUMMARY = auto()
+    FAILURES = auto()
+
+
 def wait_for_stack(
     host: Host,
     name: str,
@@ -42,27 +51,14 @@ def wait_for_stack(
     rolls_back: bool = False,
     interrupted: str = "",
 ) -> bool:
-    """Wait for the services of a stack, then print a summary. Returns whether all run as they should.
-
-    If it `judges`, it also waits for the watches of errors that the deploy has opened, or has found open. If the steps
-    have made a `release`, it reports the stored outcome of that, and what the leader does if it `rolls_back` on failure.
-    Ctrl-C ends only the waiting, and prints that with the text `interrupted`.
-    """
+    """Run `report_stack`. Ctrl-C ends only the waiting, and prints that with the text `interrupted`."""
 
     async def work() -> bool:
         async with connect(host) as cluster:
-            watched = await open_watches(cluster, {step.id for step in steps}) if judges else {}
-            if release:
-                wait = _ReleaseWait(cluster, name, release, steps, quiet=quiet)
-                return await wait.report(watched, rolls_back=rolls_back)
-            services, missing = await stack_outcome(cluster, steps, quiet=quiet)
-            if not missing and not await judge_release(cluster, watched, services, waits=True, quiet=quiet):
-                return False
-            if missing or not quiet:
-                echo(summary_text(name, services, missing), err=quiet)
-            if missing:
-                await judge_release(cluster, watched, services, waits=False, quiet=True)
-            return not missing
+            shows = Shows.FAILURES if quiet else Shows.PROGRESS
+            return await report_stack(
+                cluster, name, steps, shows, judges=judges, release=release, rolls_back=rolls_back
+            )
 
     try:
         return run(work)
@@ -72,13 +68,43 @@ def wait_for_stack(
         raise click.exceptions.Exit(INTERRUPTED) from None
 
 
+async def report_stack(
+    cluster: ClusterClient,
+    name: str,
+    steps: Sequence[StackStep],
+    shows: Shows,
+    *,
+    judges: bool,
+    release: int,
+    rolls_back: bool = False,
+) -> bool:
+    """Wait for the services of a stack, then print a summary. Returns whether all run as they should.
+
+    If it `judges`, it also waits for the watches of errors that the deploy has opened, or has found open. If the steps
+    have made a `release`, it reports the stored outcome of that, and what the leader does if it `rolls_back` on failure.
+    """
+    watched = await open_watches(cluster, {step.id for step in steps}) if judges else {}
+    if release:
+        return await _ReleaseWait(cluster, name, release, steps, shows).report(watched, rolls_back=rolls_back)
+    quiet = shows is not Shows.PROGRESS
+    services, missing = await stack_outcome(cluster, steps, quiet=quiet)
+    if not missing and not await judge_release(cluster, watched, services, waits=True, quiet=quiet):
+        return False
+    if missing or shows is not Shows.FAILURES:
+        echo(summary_text(name, services, missing), err=quiet)
+    if missing:
+        await judge_release(cluster, watched, services, waits=False, quiet=True)
+    return not missing
+
+
 class _ReleaseWait:
     """Shows the progress of a release's services, but takes its outcome from the history."""
 
     def __init__(
-        self, cluster: ClusterClient, stack: str, number: int, steps: Sequence[StackStep], *, quiet: bool
+        self, cluster: ClusterClient, stack: str, number: int, steps: Sequence[StackStep], shows: Shows
     ) -> None:
-        self._cluster, self._stack, self._steps, self._quiet = cluster, stack, steps, quiet
+        self._cluster, self._stack, self._steps, self._shows = cluster, stack, steps, shows
+        self._quiet = shows is not Shows.PROGRESS
         self._stored = StoredOutcome(cluster, stack, number, steps)
 
     async def report(self, watched: Mapping[str, ErrorWatch], *, rolls_back: bool) -> bool:
@@ -99,7 +125,7 @@ class _ReleaseWait:
         is_good = (
             not missing and has_passed and (awaits_promotion if verdict.is_good is None else verdict.is_good)
         )
-        if missing or (is_good and not (quiet or verdict.differing)):
+        if missing or (is_good and not (self._shows is Shows.FAILURES or verdict.differing)):
             echo(summary_text(self._stack, services, missing), err=quiet)
         if missing:
             has_passed = await judge_release(cluster, watched, services, waits=False, quiet=True)

@@ -10,7 +10,7 @@ from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
 from covey.cli.risk_option import accept_risk_option
 from covey.client.cluster import connect
-from covey.client.views import StackStep
+from covey.client.views import StackDeployment
 
 from ...stack.builds import Builds
 from ...stack.grants import GrantChanges, allow_option
@@ -36,17 +36,17 @@ def watch(ctx: click.Context, no_up: bool, allow: Sequence[str], take_over: bool
     project = ComposeProject.of(ctx)
     read = read_project(project, keys, GrantChanges(allow, (), False), take_over=take_over)
     read = with_only(read, read.loaded.stack.with_dependencies(keys))
-    session, steps = WatchSession(project, read.loaded, keys), list[StackStep]()
+    session, done = WatchSession(project, read.loaded, keys), StackDeployment()
     if no_up:
         project.to_change(list(session.changes), take_over=take_over)
     else:
         specs = prepared(project, session.with_builds(read), Builds.MISSING)
-        steps = list(bring_up(project, read, specs, resolution(read, "policy")).steps)
+        done = bring_up(project, read, specs, resolution(read, "policy"))
 
     async def report() -> None:
-        if steps:
+        if done.steps:
             async with connect(project.host) as cluster:
-                await report_outcome(project, cluster, steps)
+                await report_outcome(project, cluster, done)
 
     with sigterm_interrupts(), suppress(KeyboardInterrupt):
         run(lambda: session.run(report()))
