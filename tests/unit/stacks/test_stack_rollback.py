@@ -192,7 +192,7 @@ def mixed(world: scenario.World) -> str:
 )
 def test_after_a_failed_migration_the_app_goes_back_and_no_migration_runs(job: str, then: str) -> None:
     world = failed(job)
-    assert not mixed(world)
+    assert mixed(world).startswith("To recover, go back")
     world.play(f"{then}\nrun 3s")
     migration = world.revision("svc-migrate")
     take_back(world)
@@ -323,10 +323,12 @@ def test_a_failed_job_that_nothing_waits_for_is_named() -> None:
 
 @pytest.mark.parametrize("job", [JOB, ONE_SHOT])
 def test_a_failed_migration_is_only_a_warning_and_is_not_to_be_rolled_back(job: str) -> None:
-    take_back(world := failed(job))
+    world = failed(job)
     (problem,) = (each for each in problems_of(world) if each.service == "migrate")
     assert problem.severity is ProblemSeverity.WARNING
-    assert "rollback" not in problem.remedy + problem.detail
+    assert "service rollback" not in problem.remedy + problem.detail
+    take_back(world)
+    assert not [each for each in problems_of(world) if each.service == "migrate"]
 
 
 def pause(world: World, name: str) -> None:
