@@ -58,7 +58,9 @@ def small_shop(dev: DevAppCluster, tmp_path: Path) -> Shop:
     made = Shop(dev, tmp_path)
     made.edit("stack.yml", "      <<: *rolling\n      replicas: 2\n      resources", "      resources")
     made.edit("stack.yml", "30s\n      start_interval: 2s", "3m\n      start_interval: 2s")
-    made.edit("stack.yml", "    x-drain-time: 45s  # longer than keepalive_time", "    # ")
+    made.edit(
+        "stack.yml", "    x-drain-time: 45s  # longer than keepalive_time", "    stop_grace_period: 1m  #"
+    )
     return opened(made)
 
 
