@@ -275,7 +275,7 @@ def test_the_command_waits_and_then_fails_with_the_reason_but_a_scale_succeeds()
     assert assessed(world, ConvergeGoal.TASKS).converged
     why = explain(world.tables, "app")
     assert why.summary == f"1 of 1 tasks of app are running; its update {paused_for(world)}"
-    assert "`covey service rollback app`" in why.advice[-1]
+    assert why.advice[0].startswith("go back with `covey stack rollback stack`")
 
 
 @pytest.mark.parametrize("job", [JOB, ONE_SHOT])
