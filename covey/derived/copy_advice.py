@@ -124,10 +124,7 @@ def joining_move(view: StoredObjects, one: VolumeLocation, other: VolumeLocation
     if there is not None and there.used and not there.leftover:
         one, other = other, one
     names = NodeNames(view.all(Node))
-    source = (
-        "" if one.claims else f" --from {names.typed(one.node_id)}"
-    )  # it was restored, and is not in use yet
-    return f"covey volume move {one.name} --to {names.typed(other.node_id)}{source}"
+    return f"covey volume move {one.name} --to {names.typed(other.node_id)} --from {names.typed(one.node_id)}"
 
 
 def newer_warnings(others: Iterable[KnownCopy], taken: str, at_ns: int) -> list[str]:

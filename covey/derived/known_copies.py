@@ -118,6 +118,13 @@ def is_out_of_reach(view: StoredObjects, copy: VolumeLocation) -> bool:
     )
 
 
+def returned_copy(view: StoredObjects, spare: SpareCopy) -> VolumeLocation | None:
+    """Return the copy that an entry is pinned for, if it can be reached again and has the same files."""
+    copy = view.get(VolumeLocation, pinned_copy_id(spare))
+    is_back = copy is not None and files_of(copy) == spare.pinned_for and not is_out_of_reach(view, copy)
+    return copy if is_back else None
+
+
 def has_replaced_files(view: StoredObjects, row: VolumeLocation, equal_at_ns: int = 0) -> bool:
     """Tell whether a standby still has the files that a user has replaced by a backup. That one is better then."""
     if row.standby is None or (equal_at_ns or row.standby.equal_at_ns) >= row.standby.replaced_ns:

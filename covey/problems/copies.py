@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from covey.derived.copy_advice import copy_name, gone_back_words, way_back
-from covey.derived.known_copies import files_of
+from covey.derived.known_copies import files_of, returned_copy
 from covey.model.conditions import DISK_FULL, DISK_LOW
 from covey.model.names import listed, node_name
 from covey.model.objects import Service, SpareCopy, VolumeLocation
@@ -30,7 +30,8 @@ def gone_back(facts: ProblemFacts) -> Iterator[ClusterProblem]:
 
 def left_pins(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the services that went on with older or no files, although a better copy has survived."""
-    pinned = {each.id: each for each in facts.view.all(SpareCopy) if each.pinned_for}
+    spares = facts.view.all(SpareCopy)
+    pinned = {each.id: each for each in spares if each.pinned_for and not returned_copy(facts.view, each)}
     names = {each.name for each in pinned.values()}
     present = (
         {each.name for each in facts.view.all(Service) if not each.pending_delete} if names else set[str]()
@@ -45,8 +46,8 @@ def left_pins(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                     f"pinned:{spare.id}",
                     ProblemKind.DATA_LEFT,
                     ProblemSeverity.WARNING,
-                    f"{services[0]}: another copy has writes that it lacks",
-                    f"volume {copy.name} has gone on without the writes in {copy_name(other)}",
+                    f"{services[0]}: another copy may have writes that it lacks",
+                    f"volume {copy.name} has gone on from other files than {copy_name(other)}",
                     f"{way_back(other)}, or give it up: `covey trash rm {spare.entry_id}`",
                     caused_by=facts.outage_of([spare.node_id]),
                     service=services[0],

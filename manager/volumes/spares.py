@@ -18,6 +18,7 @@ from covey.derived.known_copies import (
     has_replaced_files,
     is_out_of_reach,
     pinned_copy_id,
+    returned_copy,
 )
 from covey.feature_level import KNOWN_COPIES, cluster_level
 from covey.model.assignments import ReportedTrash, TrashReport
@@ -146,8 +147,8 @@ def update_pins(draft: Draft) -> None:
     """Release the pins whose data is back, and set those for all data that is out of reach."""
     names = set[str]()
     for spare in list(draft.all(SpareCopy)):
-        copy = spare.pinned_for and draft.get(VolumeLocation, pinned_copy_id(spare))
-        if copy and files_of(copy) == spare.pinned_for and not is_out_of_reach(draft, copy):
+        # A copy that its services have left is not current, so nothing would pin the entry again if that is lost.
+        if (copy := returned_copy(draft, spare)) is not None and not copy.left_by:
             draft.put(replace(spare, pinned_for=""))
         if not spare.is_removed:
             names.add(spare.name)

@@ -191,6 +191,7 @@ async def restore_trash(world: "CopiesWorld", id: str) -> None:
         disk.trash.remove(entry)
     disk.on_trash()
     world.seen["restored entry"] += 1
+    world.rows.note_resumed(entry.name, world.rows.newest_ms(entry.rows))
     await world.until(lambda: world.agent(node).listed_ms + 300 < world.clock.now_ms)
 
 

@@ -93,6 +93,10 @@ class WriteChecker:
         self.expected[name] = rows
         self.lacking.pop(name, None)
         from_ms = min(self.newest_ms(rows), self.old_disk_ms.pop(name, self.world.clock.now_ms))
+        self.note_resumed(name, from_ms)
+
+    def note_resumed(self, name: str, from_ms: float) -> None:
+        """A volume goes on from files of that moment. "Pins" in the manual: only clearly newer ones end a pin."""
         self._resumed_ms[name].append((self.world.clock.now_ms, from_ms))
 
     # --- a, d: deletions ---

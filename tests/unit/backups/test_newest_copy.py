@@ -218,7 +218,7 @@ def test_a_recovery_restores_no_backup_of_a_volume_that_is_intact(cluster: Renam
     assert [each.move.volumes for each in plan.switches] == [("scratch",)]
     (step,) = plan.steps
     assert (step.skipped.startswith("volume data is intact on node c; "), step.is_note) == (True, False)
-    assert step.skipped.endswith("bring its volumes together: covey volume move data --to b")
+    assert "bring its volumes together: covey volume move data --to b --from " in step.skipped
 
 
 def test_a_switch_beside_a_restored_shared_volume_is_followed_by_the_move_to_it(
@@ -230,7 +230,7 @@ def test_a_switch_beside_a_restored_shared_volume_is_followed_by_the_move_to_it(
     cluster.volume("a", "data", used=True, restored_ns=1)
     cluster.switch(cluster.recover().switches[0].move)
     cluster.run(3)
-    assert "(covey volume move scratch --to a)" in cluster.waiting(work)[0].status.err
+    assert "(covey volume move scratch --to a --from b)" in cluster.waiting(work)[0].status.err
 
 
 def test_the_volumes_of_an_old_disk_switch_together_and_a_newer_backup_is_named(

@@ -323,6 +323,17 @@ def test_the_standby_of_data_that_was_given_up_stays_until_the_user_deletes_it(c
     assert "trash" not in cluster.problem("data-left") + cluster.problem("trash-pinned")
 
 
+def test_a_pin_outlasts_the_return_of_data_that_the_service_has_left(cluster: TrashCluster) -> None:
+    cluster.turn("c", NodeState.DOWN)
+    cluster.only(cluster.third)
+    cluster.write(lambda draft: start_empty(draft, cluster.id))
+    cluster.keep(8)
+    cluster.turn("c", NodeState.READY)
+    assert (cluster.entry().is_pinned, "trash rm" in cluster.problem("data-left")) == (True, False)
+    cluster.turn("c", NodeState.DOWN)
+    assert f"covey trash rm {cluster.entry().id}" in cluster.problem("data-left")
+
+
 def test_the_copy_that_a_switch_has_left_is_named_if_its_successor_is_lost_too(cluster: TrashCluster) -> None:
     cluster.only("c", cluster.keeper)
     cluster.turn("c", NodeState.DOWN)
