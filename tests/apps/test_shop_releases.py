@@ -98,13 +98,18 @@ def test_a_good_release_stays_if_its_only_replica_starts_slowly(small_shop: Shop
 
 
 def test_a_good_release_stays_while_a_host_is_lost(dev: DevAppCluster, shop: Shop) -> None:
-    """The host has data that orders need, so they fail until it is back."""
-    old = app_tasks(dev)
+    """The host has data that orders need, so they fail until it is back. It is lost while errors are watched."""
+
+    def is_rolled_out() -> bool:
+        last = json.loads(dev.covey("stack", "history", "--format", "json", "shop"))[0]
+        return last["release"] == 2 and {each["outcome"] for each in last["services"]} <= {"succeeded", None}
+
+    shop.edit("stack.yml", "watch=30s", "watch=2m")
     hosts = (task.node for name in ("web", "db", "redis") for task in dev.running(f"shop_{name}"))
     lost = next(each for each in hosts if each.startswith("w"))
     with shop.customers(may_lose=True) as visits, ThreadPoolExecutor(1) as team:
         release = team.submit(shop.release)
-        until_replaced(dev, old)
+        dev.until("the rollout", is_rolled_out, 600)
         nodes.power_loss(dev.paths, lost)
         time.sleep(HOST_AWAY_S)
         dev.power_on()
