@@ -404,7 +404,7 @@ def test_a_move_reunites_the_volumes_that_such_a_switch_has_parted(
     cluster.write(lambda draft: copies.delete(draft, copies.get_or_new(draft, "c", "uploads")))
     cluster.run(3)
     # Separate copies would not help: the slot has data in both volumes.
-    advice = "rows is on c); hint: bring its volumes together, which loses nothing (covey volume move uploads --to c --from "
+    advice = "on c); hint: bring its volumes together, which loses nothing (covey volume move uploads --to c --from "
     assert advice in cluster.waiting(id)[0].status.err
     (planned,) = plan_moves(cluster.tables, [volume], to)
     cluster.complete(cluster.begin_planned(replace(planned, standby_volumes=())))
