@@ -195,9 +195,8 @@ def ls(
             found = await chosen.copies(sizes=sizes)
             has_backups = any(each.lineage for each in found.locations or ())
             series = await BackupClient(chosen.channel).known_series() if has_backups else []
-            volumes = (
-                found.volumes if quiet else await _with_standbys(ClusterClient(chosen.channel), found.volumes)
-            )
+            cluster = ClusterClient(chosen.channel)
+            volumes = found.volumes if quiet else await _with_standbys(cluster, found.volumes)
         backups = series_by_copy(series, found.locations or ())
         saved_at = {id: each.good_at_ns for id, each in backups.items()}
         shown = [
