@@ -4,12 +4,11 @@ import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import aclosing
+from functools import cache
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
-import grpc
-import grpc.aio
 from google.protobuf.message import Message
 
 from covey import limits
@@ -19,9 +18,18 @@ from . import tls
 from .metadata import Metadata
 from .method import Bidirectional, ClientStream, Method, RequestT, ResponseT, ServerStream, Unary
 from .receiving import received
-from .status import FIELD_KEY, RAISED_KEY, from_status
 
 _SENDING_FAILED = "Internal error from Core"
+
+
+@cache
+def load_grpc() -> Any:
+    """Import grpc, and return it. Help and the Tab key import the modules of commands, but make no call."""
+    import grpc.aio
+
+    from . import status  # noqa: F401  # pyright: ignore[reportUnusedImport]
+
+    return grpc
 
 
 class Channel:
@@ -56,7 +64,7 @@ class Channel:
     @property
     def is_connected(self) -> bool:
         """Whether there is a connection now, on which the server takes new calls."""
-        return grpc.ChannelConnectivity.READY in (self._channel.get_state(), self._uploads.get_state())
+        return load_grpc().ChannelConnectivity.READY in (self._channel.get_state(), self._uploads.get_state())
 
     def connect(self) -> None:
         """Begin to connect, so that the first call need not wait for it."""
@@ -132,7 +140,7 @@ class Channel:
             response = await call
             await self._received(call)
             return response
-        except grpc.aio.AioRpcError as error:
+        except load_grpc().aio.AioRpcError as error:
             raise self._error(first.of(error) if first else error) from error
         except asyncio.CancelledError as error:
             raise self._why_cancelled(source) from error
@@ -149,10 +157,10 @@ class Channel:
                 async for response in responses:
                     yield response
             await self._received(call)
-        except grpc.aio.AioRpcError as error:
+        except load_grpc().aio.AioRpcError as error:
             status = first.of(error)
             # With OK, all responses have come, and only a send failed.
-            if status.code() is not grpc.StatusCode.OK:
+            if status.code() is not load_grpc().StatusCode.OK:
                 raise self._error(status) from error
         except asyncio.CancelledError as error:
             raise self._why_cancelled(source) from error
@@ -160,6 +168,8 @@ class Channel:
             _end(call, source)
 
     def _error(self, error: Any) -> CoveyError:
+        from .status import FIELD_KEY, RAISED_KEY, from_status  # see `load_grpc`
+
         if error.details() == _SENDING_FAILED:
             return Interrupted(f"{self.address} closed the connection")
         sent = dict(tuple(error.trailing_metadata() or ()))
@@ -222,7 +232,7 @@ async def _is_sent(sending: Awaitable[None]) -> bool:
     """Return False if the call has ended. Its status says why."""
     try:
         await sending
-    except (grpc.aio.AioRpcError, grpc.aio.InternalError, asyncio.InvalidStateError):
+    except (load_grpc().aio.AioRpcError, load_grpc().aio.InternalError, asyncio.InvalidStateError):
         return False
     return True
 
@@ -239,7 +249,7 @@ class _FirstStatus:
 
     def _note(self, call: Any) -> None:
         status = call.code(), call.initial_metadata(), call.trailing_metadata(), call.details()
-        self._error = grpc.aio.AioRpcError(*map(_result_now, status))
+        self._error = load_grpc().aio.AioRpcError(*map(_result_now, status))
 
     def of(self, error: Any) -> Any:
         """Return the status of the server as an error, in place of the one that grpc raises."""
@@ -274,7 +284,7 @@ def connect_unix(path: Path, name: str = "", *, idle_ms: int = 0) -> Channel:
     options = tls.channel_options(verified=False)
     if idle_ms:
         options.append(("grpc.client_idle_timeout_ms", idle_ms))
-    channel = grpc.aio.insecure_channel(f"unix:{path}", options=options)
+    channel = load_grpc().aio.insecure_channel(f"unix:{path}", options=options)
     return Channel(name or str(path), channel)
 
 
@@ -282,7 +292,7 @@ def connect_control(address: str, identity: tls.ClientKeys) -> Channel:
     """Open a channel to the control port of a manager, with the certificate of this node or of a person."""
     credentials = tls.control_channel_credentials(identity)
     channel, uploads = (  # each connects only if it is used
-        grpc.aio.secure_channel(address, credentials, tls.channel_options(verified=True, uploads=each))
+        load_grpc().aio.secure_channel(address, credentials, tls.channel_options(verified=True, uploads=each))
         for each in (False, True)
     )
     return Channel(address, channel, own_problem=lambda: identity.problem(time.time_ns()), uploads=uploads)
@@ -293,5 +303,7 @@ def connect_bootstrap(address: str, trusted_pem: bytes) -> Channel:
     options = tls.channel_options(verified=True)
     return Channel(
         address,
-        grpc.aio.secure_channel(address, tls.bootstrap_channel_credentials(trusted_pem), options=options),
+        load_grpc().aio.secure_channel(
+            address, tls.bootstrap_channel_credentials(trusted_pem), options=options
+        ),
     )

@@ -7,8 +7,6 @@ worker can pose as a manager, whatever its address.
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
-import grpc
-
 from covey import limits
 
 if TYPE_CHECKING:
@@ -52,6 +50,8 @@ def bootstrap_server_credentials(load: LoadIdentity) -> Any:
 
 def _server(load: LoadIdentity, *, demand_client: bool) -> Any:
     first = load()
+    import grpc  # see `channel.load_grpc`
+
     return grpc.dynamic_ssl_server_credentials(
         _configuration(first), new_configurations(load, first), require_client_authentication=demand_client
     )
@@ -76,11 +76,15 @@ def new_configurations(load: LoadIdentity, known: "NodeIdentity") -> Callable[[]
 
 def _configuration(identity: "NodeIdentity") -> Any:
     chain = [(identity.key_pem, identity.certificate_pem)]
+    import grpc  # see `channel.load_grpc`
+
     return grpc.ssl_server_certificate_configuration(chain, identity.root_pem)
 
 
 def control_channel_credentials(identity: ClientKeys) -> Any:
     """Return credentials for a connection to the control port of a manager."""
+    import grpc  # see `channel.load_grpc`
+
     return grpc.ssl_channel_credentials(identity.root_pem, identity.key_pem, identity.certificate_pem)
 
 
@@ -90,6 +94,8 @@ def bootstrap_channel_credentials(trusted_pem: bytes) -> Any:
     `trusted_pem` is the cluster's root certificate. Before that is known, it is the certificate that the server
     presented, which proves nothing. Never send a secret over such a connection.
     """
+    import grpc  # see `channel.load_grpc`
+
     return grpc.ssl_channel_credentials(trusted_pem)
 
 

@@ -36,6 +36,23 @@ for words in sys.argv[1:]:
     run_command(["--host", "unix:///nonexistent/covey.sock", *words.split()])
     print("imported:", *sys.modules)
 """
+_COMPLETING = """
+import sys
+import click
+from covey.cli.app import covey
+from covey.cli.completion.shells import completer
+
+def complete(command, words):
+    assert completer(covey, "zsh").get_completions(words, "--"), words
+    assert "grpc" not in sys.modules, words
+    print(*words)
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for name in command.list_commands(context):
+            complete(command.get_command(context, name), [*words, name])
+
+complete(covey, [])
+"""
 
 
 def _imported(*commands: str) -> list[set[str]]:
@@ -45,6 +62,12 @@ def _imported(*commands: str) -> list[set[str]]:
     lines = [set(line.split()) for line in done.stdout.splitlines() if line.startswith("imported:")]
     assert len(lines) == len(commands), done.stderr
     return lines
+
+
+def test_completing_an_option_loads_no_grpc() -> None:
+    done = subprocess.run([sys.executable, "-c", _COMPLETING], capture_output=True, text=True, timeout=60)
+    assert done.returncode == 0, done.stderr
+    assert "service create" in done.stdout.splitlines()
 
 
 def test_plain_commands_import_only_what_they_need() -> None:

@@ -24,6 +24,7 @@ from covey.io.collector import resume_collections
 from covey.model.names import node_name
 from covey.model.stacks import stack_of
 from covey.model.states import FileKind
+from covey.wire.channel import load_grpc
 
 from . import COMPLETION_VARIABLE
 
@@ -60,6 +61,7 @@ def _ask_by_ssh(host: Host, kinds: Sequence[str]) -> str:
 
 def _ask(host: Host, kinds: Sequence[str], timeout_s: float) -> str:
     # A new interpreter would import the client again. A fork is safe: there is no thread or connection yet.
+    load_grpc()
     processes = multiprocessing.get_context("fork")
     reader, writer = processes.Pipe(duplex=False)
     child = processes.Process(target=_child, args=(host, kinds, timeout_s, writer))
