@@ -129,7 +129,8 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
                 place, entry.path, f"this has no effect; {no_effect[key]}", is_risk=key in _KEYS_OF_DATA
             )
         elif not key.startswith("x-"):
-            close = get_close_matches(key, [*known, *no_effect], 1)
+            longer = ["userns_mode"] if key == "userns" and "userns_mode" in known else []  # not `user`
+            close = longer or get_close_matches(key, [*known, *no_effect], 1)
             remedy = f"did you mean {close[0]}?" if close else "check its name and its indentation"
             item.problems.error(place, entry.path, f"unknown key; {remedy}")
         elif item.path[:1] == ("services",) and (option := option_like(key.removeprefix("x-"))):

@@ -10,7 +10,7 @@ from covey.model.specs import ContainerSpec, NetworkSpec, ServiceSpec
 from covey.option import fields_of
 from covey.parse.labelled_options import LABELLED_OPTIONS
 from covey.validation.networks import check_network
-from covey.validation.validate import check_service, doubts_about, risks_to_data
+from covey.validation.validate import check_service, doubts_about, risks_of
 
 from .problems import Path, Problems
 from .stack import PASS_THROUGH, ComposeBlkio, ComposeHealthCheck, ComposeRestartPolicy, ComposeUpdateConfig
@@ -81,7 +81,7 @@ def check_as_managers(
     for key, spec in services.items():
         with blaming(("services", key), problems):
             check_service(spec, vxlan_port=0)  # clusters choose their own
-            risks = risks_to_data(spec)
+            risks = risks_of(spec)
             for field, message in doubts_about(spec):
                 at = _path_of(field, ("services", key), problems)
                 problems.warn(problems.place_of(at), at, message, is_risk=(field, message) in risks)

@@ -15,15 +15,23 @@ from .items import Reader, StackItem, count, each, part, size, text, truth
 from .stack import ComposeBlkio, ComposeDeviceRate
 
 
-def _or_warning(read: Reader, unset: Any, *, is_risk: bool = False) -> Reader:
+def _or_warning(read: Reader, unset: Any) -> Reader:
     def reader(item: StackItem) -> Any:
         try:
             return read(item)
         except InvalidArgument as error:
-            item.warn(f"this has no effect: {error}", is_risk=is_risk)
+            item.warn(f"this has no effect: {error}")
             return unset
 
     return reader
+
+
+def _user_namespace(item: StackItem) -> str:
+    try:
+        return userns_mode(text(item))
+    except InvalidArgument as error:
+        item.warn(f"the service runs without a user namespace: {error}", is_risk=True)
+        return ""
 
 
 def _device(item: StackItem) -> str:
@@ -52,7 +60,7 @@ DEVICE_KEYS: Mapping[str, Reader] = {
     "privileged": _or_warning(truth, False),
     "pid": _NAMESPACE,
     "ipc": _NAMESPACE,
-    "userns_mode": _or_warning(lambda item: userns_mode(text(item)), "", is_risk=True),
+    "userns_mode": _user_namespace,
     "blkio_config": part(
         ComposeBlkio,
         {

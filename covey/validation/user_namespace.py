@@ -1,5 +1,6 @@
 """The option that runs a container in a user namespace, and what it cannot be combined with."""
 
+import posixpath
 import re
 from typing import Final
 
@@ -12,13 +13,21 @@ from covey.model.states import MountKind
 _PRIVATE: Final = "private"
 _NAME_SYSCTLS = ("kernel.domainname", "kernel.hostname")  # only the host's root can write them
 _DOCKER_SOCKET = re.compile(r"(/+var)?/+run/+docker\.sock/*")
+# The default paths. Only a node knows its own `run-dir` and `docker-socket`.
+_CONTROLLING_SOCKETS = (
+    "/run/covey/covey.sock",
+    "/run/covey/manager.sock",
+    "/run/covey/agent.sock",
+    "/run/covey/docker/docker.sock",
+    "/run/covey-docker/docker.sock",
+)
 
 
 def userns_mode(text: str) -> str:
     """Parse the value of `--userns`. Returns `private`, or nothing for the users of the node."""
-    if text not in (_PRIVATE, HOST, ""):
+    if text.lower() not in (_PRIVATE, HOST, ""):
         raise InvalidArgument(f"{text!r} is not a mode of user namespaces; use {_PRIVATE} or {HOST}")
-    return text if text == _PRIVATE else ""
+    return _PRIVATE if text.lower() == _PRIVATE else ""
 
 
 def check_user_namespace(spec: ServiceSpec) -> None:
@@ -32,6 +41,25 @@ def check_user_namespace(spec: ServiceSpec) -> None:
         raise InvalidArgument(
             f"userns {mode} cannot be combined with {conflict}; leave one out", field="userns"
         )
+
+
+def user_namespace_doubts(spec: ServiceSpec) -> list[str]:
+    """Name the binds that undo a user namespace: root in it is still root for the files of a bind."""
+    container, doubts = spec.task.container, list[str]()
+    for mount in container.mounts if container.userns_mode else ():
+        path = posixpath.normpath(f"/{mount.source.lstrip('/')}/").rstrip("/") + "/"
+        path = re.sub("^/var/run/", "/run/", path)
+        is_left_out = mount.not_recursive and path == "/"  # /run is a mount of its own
+        if (
+            mount.kind is MountKind.BIND
+            and not is_left_out
+            and any(f"{each}/".startswith(path) for each in _CONTROLLING_SOCKETS)
+        ):
+            doubts.append(
+                f"the bind of {mount.source} gives the tasks Covey's sockets, also if it is read-only, so they control "
+                "the node despite the user namespace; bind only what they need, such as /var/run/docker-read-only.sock"
+            )
+    return doubts
 
 
 def _conflict(spec: ServiceSpec) -> str:

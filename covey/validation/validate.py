@@ -42,6 +42,7 @@ from .rollouts import check_canary, check_error_limit, check_mode, check_rollout
 from .routes import check_routes, route_doubts
 from .schedules import check_schedule, check_time_limit, schedule_doubts
 from .standbys import check_standby, standby_doubts
+from .user_namespace import user_namespace_doubts
 
 
 def check_service(
@@ -95,18 +96,19 @@ def doubts_about(spec: ServiceSpec) -> list[tuple[str, str]]:
         *(("route", text) for text in route_doubts(spec)),
         *(("schedule", text) for text in schedule_doubts(spec)),
         *(("backup", text) for text in backup_doubts(spec)),
-        *risks_to_data(spec),
+        *risks_of(spec),
         *(("log-opt", text) for text in log_file_doubts(spec.task.container.log)),
         *(("log-opt", text) for text in log_doubts(spec.task.container.log)),
     ]
 
 
-def risks_to_data(spec: ServiceSpec) -> list[tuple[str, str]]:
-    """Return those `doubts_about` a spec by which data may be lost."""
+def risks_of(spec: ServiceSpec) -> list[tuple[str, str]]:
+    """Return those `doubts_about` a spec by which data may be lost, or a protection is void."""
     return [
         *(("backup", text) for text in backup_risks(spec)),
         *(("standby", text) for text in standby_doubts(spec)),
         *(("hostname", text) for text in host_name_doubts(spec)),
+        *(("mount", text) for text in user_namespace_doubts(spec)),
     ]
 
 

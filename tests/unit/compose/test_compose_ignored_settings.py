@@ -3,6 +3,7 @@
 import pytest
 
 from covey.compose import convert
+from covey.compose.problems import StackError
 from covey.model.states import RestartCondition
 from tests.support.stacks.stack_files import load, reader
 
@@ -64,6 +65,7 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
             "the network is not a bridge; ports are published on all addresses",
         ),
         (web("ports: [!reset '80:80']"), "!reset cannot remove a single entry of a list"),
+        (web("userns_mode: privat"), "the service runs without a user namespace: 'privat' is not a mode"),
         (web("pull_policy: daily"), "daily has no effect: each deploy looks for a new image"),
         (web("pull_policy: every_12h"), "every_12h has no effect"),
         (web("pull_policy: build"), "build has no effect without a build"),
@@ -93,6 +95,15 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
 def test_other_settings(file: str, said: str) -> None:
     (warning,) = warnings(file)
     assert said in warning
+
+
+def test_a_user_namespace_takes_any_letter_case() -> None:
+    loaded = load(web("userns_mode: Private"))
+    assert convert(loaded, "shop", reader({})).services[1].task.container.userns_mode == "private"
+    assert not loaded.warnings
+    assert not warnings(web("userns_mode: HOST"))
+    with pytest.raises(StackError, match="did you mean userns_mode"):
+        load(web("userns: private"))
 
 
 def test_settings_that_agree_are_not_warned_of() -> None:

@@ -11,6 +11,7 @@ from covey.model.sidecars import owner_fault
 from covey.model.specs import ContainerSpec, Device, Mount, NetworkAttachmentSpec, ServiceSpec, TaskSpec
 from covey.model.states import MountKind
 from covey.validation.containers import check_container
+from covey.validation.validate import risks_of
 
 
 def service(task: dict[str, Any] | None = None, **settings: Any) -> ServiceSpec:
@@ -41,6 +42,21 @@ REFUSED = {
 def test_a_conflict_is_named(text: str) -> None:
     with pytest.raises(InvalidArgument, match=text):
         check_container(REFUSED[text])
+
+
+@pytest.mark.parametrize(
+    "source", ["/", "/run", "/var/run/", "//run/covey", "/run/covey/docker", "/run/covey/covey.sock"]
+)
+def test_a_bind_with_the_sockets_gets_a_warning(source: str) -> None:
+    ((label, text),) = risks_of(bind(source, read_only=True))
+    assert (label, f"the bind of {source} gives the tasks Covey's sockets" in text) == ("mount", True)
+    assert not risks_of(service(userns_mode="", mounts=(Mount(MountKind.BIND, source, "/m"),)))
+
+
+def test_other_binds_get_none() -> None:
+    for source in ("/var", "/run/cov", "/run/covey/docker-read-only", "/var/run/docker-read-only.sock"):
+        assert not risks_of(bind(source))
+    assert not risks_of(bind("/", not_recursive=True))
 
 
 def test_the_rest_is_allowed_but_sidecars() -> None:
