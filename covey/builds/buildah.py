@@ -9,8 +9,8 @@ import sys
 import tarfile
 import tempfile
 import tomllib
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Mapping
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -20,12 +20,15 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed
 from covey.parse.build_options import familiar_name, is_remote
 
+from .buildah_health import start_interval_of
 from .buildah_mounts import LINK_PREFIX
+from .buildah_output import DONE_LINE, BuildahOutput
 from .buildah_removals import mount_targets, removed_targets
 from .buildah_steps import BuildahSteps
-from .buildah_syntax import KEEPS_TARGETS, NEWER_BUILDAH, OTHER_BUILDER
+from .buildah_syntax import KEEPS_TARGETS, NEWER_BUILDAH, OTHER_BUILDER, Version, lacking
 from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, tell
 from .cache_generations import CacheGenerations
+from .cache_lock import cache_lock
 from .contexts import ContextCopy, ignore_rules
 from .dockerfile import BuildStep, Dockerfile, parse
 from .stage_state import StageBase
@@ -69,7 +72,8 @@ class Buildah:
         if settings := registry_settings(environment, forwards):
             self._environment[SETTINGS_VARIABLE] = self._write("registries.conf", settings)
         self._images, self._stage_ids = dict[tuple[str, str], StageBase](), dict[str, str]()
-        self._version = ""
+        self._version, self._lock_file, self._output = "", folder / "lock", BuildahOutput(parse(""))
+        self._version_number: Version = (0, 0)
 
     def build(self) -> str:
         """Build the image, and return its id."""
@@ -84,6 +88,8 @@ class Buildah:
         found = re.search(r"(\d+)\.(\d+)\S*", self._ask("--version"))
         self._version, version = (found[0], (int(found[1]), int(found[2]))) if found else ("", (0, 0))
         store = json.loads(self._ask("info"))["store"]
+        self._version_number, self._output = version, BuildahOutput(dockerfile)
+        self._lock_file = Path(store["GraphRoot"], "covey-caches.lock")
         generations = CacheGenerations(
             Path(store["GraphRoot"], "covey-generations"), renews=bool(build.flags.get("no_cache"))
         )
@@ -163,6 +169,7 @@ class Buildah:
                 alias=given,
                 user=config.get("User", ""),
                 shell=tuple(config.get("Shell", ())),
+                start_interval_ns=start_interval_of(config),
             )
         return self._images[name, platform]
 
@@ -198,17 +205,37 @@ class Buildah:
         if build.secrets_of:
             triggers = (each for image in self._images.values() for each in image.triggers)
             options += [f"--secret={each}" for each in build.secrets_of("\n".join((steps.text(), *triggers)))]
-        return self._run_build([*build.arguments(), *options, contexts[""]], self._remedy(steps))
-
-    def _remedy(self, steps: BuildahSteps) -> str:
-        if steps.lacks:
-            return f"buildah {self._version} lacks {listed(steps.lacks, 20)}; or else {steps.other_builder}"
-        if steps.wildcard_lines:
-            return (
-                f"fix the build error above; if a wildcard of COPY --from (line {listed(steps.wildcard_lines)}) matched "
-                f"nothing, which only Docker allows, remove it, or {steps.other_builder}"
+        # With a log file, standard error has only the error with which buildah ends.
+        argv = [*self._build_command(), "--logfile=/dev/stdout", *build.arguments(), *options, contexts[""]]
+        self._output.begin(steps.given, steps.copied_folders())
+        lock = cache_lock(self._lock_file) if steps.locks_caches else nullcontext()
+        with lock, tempfile.TemporaryFile(dir=self._folder) as errors:
+            code = run_builder(
+                argv, self._environment, quiet=self._quiet, answer=errors, translation=self._output
             )
-        return ""
+            errors.seek(0)
+            said = errors.read().decode(errors="replace")
+        if code:
+            raise self._failure(steps, code, said)
+        if build.for_docker_client:
+            tell(DONE_LINE)
+        if said and not self._quiet:
+            tell(said.rstrip())
+        return (self._folder / "id").read_text().strip()
+
+    def _failure(self, steps: BuildahSteps, code: int, said: str) -> FailedPrecondition:
+        reason, has_exited = self._output.failure(
+            said if said.strip() else f"buildah exited with code {code}"
+        )
+        step, remedy = self._output.current and self._output.current.step, ""
+        # A command that ran is not to be blamed on the syntax of other steps.
+        if lacks := lacking([step], self._version_number) if step and has_exited else steps.lacks:
+            remedy = f"; buildah {self._version} lacks {listed(lacks, 20)}; or else {steps.other_builder}"
+        elif step and str(step.line) in steps.wildcard_lines:
+            remedy = f"; if a wildcard matched nothing, which only Docker allows, remove it, or {steps.other_builder}"
+        return FailedPrecondition(
+            f"the build of {self._what} failed, so nothing was changed in the cluster; {reason}{remedy}"
+        )
 
     def _build_remote(self) -> str:
         """Build a context that buildah fetches. Nothing here sees its steps, so none is taken from the cache."""
@@ -221,15 +248,15 @@ class Buildah:
         )
         options = [*([f"--file={path}"] if path else []), *(["--pull=always"] if build.pull else [])]
         remedy = f"fix the build error above; if the builder does not support the syntax, {OTHER_BUILDER}"
-        return self._run_build([*build.arguments(), *options, build.context], remedy)
-
-    def _run_build(self, arguments: Sequence[str], remedy: str) -> str:
-        # As Docker: a cache of layers, and the format that has HEALTHCHECK and SHELL.
-        argv = ["buildah", "build", "--layers", "--format=docker", f"--iidfile={self._folder / 'id'}"]
-        argv += ["--identity-label=false", *self._step_options()]
-        if code := run_builder([*argv, *arguments], self._environment, quiet=self._quiet):
+        argv = [*self._build_command(), *build.arguments(), *options, build.context]
+        if code := run_builder(argv, self._environment, quiet=self._quiet):
             raise build_failed(self._what, "buildah", code, remedy)
         return (self._folder / "id").read_text().strip()
+
+    def _build_command(self) -> list[str]:
+        # As Docker: a cache of layers, and the format that has HEALTHCHECK and SHELL.
+        argv = ["buildah", "build", "--layers", "--format=docker", f"--iidfile={self._folder / 'id'}"]
+        return [*argv, "--identity-label=false", *self._step_options()]
 
     def _step_options(self) -> list[str]:
         """Return the options that let RUN steps do what they can in Docker."""

@@ -23,6 +23,7 @@ from covey.images.archives.reading import (
 )
 from covey.io.own_thread import run_to_end
 
+from .buildah_health import with_start_interval
 from .builder import Builder
 
 
@@ -31,7 +32,8 @@ def export_image(
 ) -> ArchivedImage:
     """Return an image whose layers are `known` ones, by their diff ids, or else files in `folder`. It blocks."""
     name, layout = image_id.removeprefix("sha256:"), folder / "layout"
-    configuration = json.loads(builder.export(folder, "inspect", "--type=image", name))["Config"].encode()
+    described = json.loads(builder.export(folder, "inspect", "--type=image", name))
+    configuration = with_start_interval(described["Config"].encode())
     diff_ids, layers = read_configuration(configuration).diff_ids, dict(known)
     if known.keys() >= set(diff_ids):
         return assemble_image(configuration, [known[each] for each in diff_ids])

@@ -31,8 +31,8 @@ def translated(given: Mapping[str, str], directory: str) -> dict[str, str]:
         options["rw"] = "true"
     elif kind in ("cache", "tmpfs") and not writes:
         options["ro"] = "true"
-    if sharing := options.get("sharing", "").lower():
-        options["sharing"] = "locked" if sharing == "private" else sharing  # both give a step sole use
+    if "sharing" in options:
+        options["sharing"] = options["sharing"].lower()
     if kind == "tmpfs" and "size" in options:
         options["tmpfs-size"] = str(size_bytes(options.pop("size")))
     if kind == "secret" and (name := options.pop("source", "") or options.get("id") or options.get("target")):

@@ -25,17 +25,19 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol
 
-from covey.errors import InvalidArgument
+from covey.errors import InvalidArgument, Refused
 from covey.io.architecture import architecture
 from covey.model.names import listed
 from covey.parse.exposed_ports import single_ports
 
 from .buildah_copies import PREPARED, PreparedFiles, take_sources, through_stage
+from .buildah_health import label_step, split_health_check
 from .buildah_mounts import mount_flag, parent_folders, through_links, translated
 from .buildah_syntax import (
     ADDS_GIT,
     EXCLUDES,
     GIT_SOURCE,
+    KEEPS_START_INTERVAL,
     KEEPS_TARGETS,
     NEWER_BUILDAH,
     OTHER_BUILDER,
@@ -44,6 +46,7 @@ from .buildah_syntax import (
     lacking,
 )
 from .cache_generations import CacheGenerations
+from .cache_lock import without_lock
 from .contexts import ContextCopy, ignore_rules
 from .dockerfile import (
     BuildStep,
@@ -81,7 +84,8 @@ class BuildahSteps:
 
     `contexts` are paths or addresses by their names in `from=`; the main one has the empty name, and its copy is `main`.
     `warnings` say where the image may not be Docker's, and `lacks` why the build may fail. So it does if the wildcards
-    of one of the `wildcard_lines` match nothing.
+    of one of the `wildcard_lines` match nothing. `given` has the steps by the names of their stages, each with the line
+    that it comes from, or 0. With `locks_caches`, the build needs `cache_lock`.
     """
 
     def __init__(
@@ -113,7 +117,8 @@ class BuildahSteps:
         for steps in (dockerfile.head, *(each.steps for each in dockerfile.stages)):
             self.warnings += unknown_instructions(steps, dockerfile.escape)
         self.lacks += lacking(dockerfile.head, version)
-        self.can_use_cache = True
+        self.can_use_cache, self.locks_caches = True, False
+        self.given = dict[str, tuple[BuildStep, ...]]()
 
     def text(self) -> str:
         """Return the Dockerfile of the stages that were added."""
@@ -124,6 +129,11 @@ class BuildahSteps:
         others = {name: each for name, each in self._named.items() if not os.path.isdir(each)}
         others |= {PREPARED: str(self._prepared.path)} if self._prepared.path.exists() else {}
         return others | {name: str(copy.path) for name, copy in self._copies.items()}
+
+    def copied_folders(self) -> dict[str, str]:
+        """Return what users call the folders that buildah reads, by their paths."""
+        names = {copy.original: name for name, copy in reversed(self._copies.items())}
+        return {str(copy.path): names[copy.original] or "." for copy in self._copies.values()}
 
     def disputed_paths(self) -> list[str]:
         """Return a path of each context for which BuildKit reads `.dockerignore` in another way."""
@@ -146,7 +156,11 @@ class BuildahSteps:
             and (generation := self._generations.of(_beginning(state.has.id, stage.steps)))
         ):
             state.inputs.append(generation)
-        inherited, triggers = state.has.argument_steps, state.has.triggers
+        inherited, triggers, interval_ns = (
+            state.has.argument_steps,
+            state.has.triggers,
+            state.has.start_interval_ns,
+        )
         state.has = replace(state.has, argument_steps=(), triggers=())
         known = len(state.inputs)
         for trigger in read_steps(triggers):
@@ -162,14 +176,26 @@ class BuildahSteps:
                 steps.append(BuildStep(step.line, "ARG", rest=f"COVEY_KEY_{digest[:24]}="))
                 state.inputs.clear()
             (last if step.instruction == "VOLUME" and "$" not in step.rest else steps).extend(changed)
-        last += _set_environment(stage.start.line, state.overridden, state)
+        last += _set_environment(0, state.overridden, state)
+        if self._version < KEEPS_START_INTERVAL and (interval_ns or state.has.start_interval_ns):
+            last.append(label_step(state.has.start_interval_ns))
         volumes = (word for step in stage.steps if step.instruction == "VOLUME" for word in step.words())
         self._added[index] = replace(
             state.has, id="", volumes=(*state.has.volumes, *map(state.expand, volumes))
         )
-        self._lines += (f"{start} AS {name}", *map(str, (*steps, *last)))
+        self._give(stage.start.line, start, name, *steps, *last)
         self.lacks += lacking(steps, self._version)
         return name
+
+    def _give(self, line: int, start: str, name: str, *steps: BuildStep) -> None:
+        self.given[name] = (BuildStep(line, "FROM"), *steps)
+        self._lines += (f"{start} AS {name}", *map(str, steps))
+
+    def _image(self, name: str, platform: str, line: int) -> StageBase:
+        try:
+            return self._store.image(name, platform)
+        except Refused as error:
+            raise type(error)(f"line {line} of the Dockerfile names {name}: {error}") from error
 
     def _begin(self, index: int) -> tuple[str, StageState]:
         """Return the FROM of a stage, without its name."""
@@ -192,7 +218,7 @@ class BuildahSteps:
         elif (parent := self._stage_called(name, index)) is not None:
             name, state.has = self.add(parent), self._added[parent]
         elif image := self._image_called(name):
-            state.has = self._store.image(image, platform)
+            state.has = self._image(image, platform, start.line)
             name = state.has.alias or name
             state.inputs.append(state.has.id)
             if not state.has.has_history and self._version < (1, 29):
@@ -237,6 +263,9 @@ class BuildahSteps:
             state.has = replace(has, user=state.expand(step.rest))
         elif step.instruction == "SHELL":
             state.has = replace(has, shell=tuple(step.words()))
+        elif step.instruction == "HEALTHCHECK" and self._version < KEEPS_START_INTERVAL:
+            step, interval_ns = split_health_check(step)
+            state.has = replace(has, start_interval_ns=interval_ns)
         elif step.instruction == "EXPOSE":
             return _exposing(step, state)
         elif step.instruction == "ONBUILD":
@@ -287,7 +316,7 @@ class BuildahSteps:
             own = f"covey-exclude-{len(self._lines)}"
             can_exclude = step.flag("exclude") and self._version >= EXCLUDES
             if can_exclude and (split := through_stage(step, own, state, self._version)):
-                self._lines += (f"FROM scratch AS {own}", str(split[0]))
+                self._give(0, "FROM scratch", own, split[0])
                 if any(state.expand(each).startswith("!") for each in step.flag_values("exclude")):
                     self.warnings.append(
                         f"line {step.line}: buildah may miss the files of --exclude=! in an excluded folder of a stage; "
@@ -305,7 +334,7 @@ class BuildahSteps:
         if (index := self._stage_called(name, state.index)) is not None:
             name = self.add(index)
         elif not (context := self._context_called(name)) and (image := self._image_called(name)):
-            name = self._store.image(image, state.platform).alias or name
+            name = self._image(image, state.platform, step.line).alias or name
         flags = (f"--from={name}" if f.startswith("--from=") and "$" not in name else f for f in step.flags)
         if step.instruction == "ADD" and self._version < ADDS_GIT and re.search(GIT_SOURCE, str(step)):
             self.warnings.append(
@@ -329,7 +358,7 @@ class BuildahSteps:
         self.warnings.append(f"line {step.line}: buildah may {result}, as {reason}, or {self.other_builder}")
 
     def _run(self, step: BuildStep, state: StageState) -> list[BuildStep]:
-        found = [(flag, self._mount(flag, state)) for flag in step.flags]
+        found = [(flag, self._mount(flag, step.line, state)) for flag in step.flags]
         mounts = [options for _, options in found if options]
         before = [
             self._prepared.folder(step.line, each, state.has.user)
@@ -339,9 +368,12 @@ class BuildahSteps:
         if links and self._version < KEEPS_TARGETS:
             mounts, before = changed, [*before, self._prepared.links(step.line, links)]
         others = (flag for flag, options in found if not options)
-        return [*before, replace(step, flags=(*others, *map(mount_flag, mounts)))]
+        flags = (*others, *map(mount_flag, mounts))
+        unlocked = tuple(map(without_lock, flags))
+        self.locks_caches |= unlocked != flags
+        return [*before, replace(step, flags=unlocked)]
 
-    def _mount(self, flag: str, state: StageState) -> dict[str, str]:
+    def _mount(self, flag: str, line: int, state: StageState) -> dict[str, str]:
         """Return the options of a mount; nothing for a flag that stays as it is."""
         if not flag.startswith("--mount="):
             return {}
@@ -353,7 +385,7 @@ class BuildahSteps:
         options = translated(options, state.has.directory)
         if options["type"] == "bind":
             name, writes = options.pop("from", ""), bool(options.pop("rw", ""))
-            source = self._bound(name, options.get("source", ""), writes, state)
+            source = self._bound(name, options.get("source", ""), writes, line, state)
             if (context := self._copies.get(source)) and "source" in options:
                 for match in context.find(options["source"], is_literal=True):
                     options["source"] = match.path or "."
@@ -366,7 +398,7 @@ class BuildahSteps:
             options["from"] = self._built(index)
         return options
 
-    def _bound(self, name: str, source: str, writes: bool, state: StageState) -> str:
+    def _bound(self, name: str, source: str, writes: bool, line: int, state: StageState) -> str:
         """Return the `from=` of a bind mount. What a step may write to is a copy for it alone."""
         own = f"covey-rw-{len(self._copies)}-{len(self._lines)}"
         if context := self._context_called(name):
@@ -379,14 +411,14 @@ class BuildahSteps:
         if (index := self._stage_called(name, state.index)) is not None:
             name = self._built(index)
         elif image := self._image_called(name):
-            mounted = self._store.image(image, state.platform)
+            mounted = self._image(image, state.platform, line)
             name = mounted.alias or name
             state.inputs.append(mounted.id)
         else:
             state.inputs.append(uuid.uuid4())  # only buildah sees what is at an address
             return name
         if writes:
-            self._lines.append(f"FROM {name} AS {own}")
+            self._give(0, f"FROM {name}", own)
         return own if writes else name
 
     def _built(self, index: int) -> str:

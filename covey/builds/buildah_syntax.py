@@ -13,6 +13,7 @@ NEWER_BUILDAH = "use the buildah of Debian 13"
 GIT_SOURCE = r"\s(git@|git://|ssh://|https?://\S+\.git[#\s])"
 ADDS_GIT: Version = (1, 38)
 EXCLUDES: Version = (1, 38)
+KEEPS_START_INTERVAL: Version = (1, 38)
 KEEPS_TARGETS: Version = (1, 29)
 _OF_DEBIAN_13: Version = (1, 39)
 _NONE: Version = (2, 0)
@@ -40,7 +41,7 @@ _SYNTAX: tuple[tuple[str, str, Version, str], ...] = (
     ("ADD --keep-git-dir", r"ADD .*--keep-git-dir", _NONE, "run git clone"),
     ("ADD --unpack", r"(COPY|ADD) .*--unpack", _NONE, "run tar to unpack, and use COPY not to"),
     ("ADD of a Git repository", rf"ADD.*{GIT_SOURCE}", ADDS_GIT, "run git clone"),
-    ("HEALTHCHECK --start-interval", r"HEALTHCHECK .*--start-interval", (1, 38), "leave it out"),
+    ("--start-interval in ONBUILD", r"HEALTHCHECK .*--start-interval", KEEPS_START_INTERVAL, "leave it out"),
     ("${NAME%pattern}, # and /", _EXPRESSION + "[#%/]", _OF_DEBIAN_13, "pass the result as a build argument"),
     ("${NAME-word} without a colon", _EXPRESSION + "[-+?]", _NONE, "write :-, :+ or :?"),
     ("${NAME:?message}", _EXPRESSION + r":\?", _OF_DEBIAN_13, "check the value in a RUN step"),

@@ -1,6 +1,7 @@
 """What a builder is told, and how its process is run and ended."""
 
 import os
+import select
 import shutil
 import signal
 import subprocess
@@ -12,7 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
-from typing import IO
+from typing import IO, Protocol
 
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.cleanup import temporary_directory
@@ -23,6 +24,8 @@ from covey.parse.build_options import is_remote
 STANDARD_INPUT = "-"
 _DOCKERFILES = ("Dockerfile", "dockerfile", "Containerfile")
 _END_TIMEOUT_S = 10.0
+_CHECK_S = 0.2
+_PIPE_BYTES = 1024 * 1024  # more than a pipe holds, so that a read cuts no short write
 
 _FlagValue = bool | str | tuple[str, ...] | None
 
@@ -123,6 +126,18 @@ def build_failed(what: str, program: str, code: int, remedy: str = "") -> Failed
     )
 
 
+class OutputTranslation(Protocol):
+    """Says what is shown of a program's output."""
+
+    def add(self, text: str) -> str:
+        """Take a piece of the output."""
+        ...
+
+    def end(self, *, has_failed: bool) -> str:
+        """Return the rest."""
+        ...
+
+
 def run_builder(
     argv: Sequence[str],
     environment: Mapping[str, str],
@@ -130,10 +145,12 @@ def run_builder(
     quiet: bool,
     reads_input: bool = False,
     answer: IO[bytes] | None = None,
+    translation: OutputTranslation | None = None,
 ) -> int:
     """Run a program until it ends, and return its exit code. It is ended if this command is.
 
     Its output goes to standard error; if `quiet`, only when it fails. `answer` takes its standard output.
+    With a `translation`, that output is shown as it says, and `answer` takes standard error.
     """
     is_buildah = argv[0] == "buildah" and shutil.which("buildah", path=environment.get("PATH"))
     with tempfile.TemporaryFile() as held:
@@ -142,13 +159,15 @@ def run_builder(
             process = subprocess.Popen(
                 [*_with_own_mounts(), *argv] if is_buildah else argv,
                 stdin=None if reads_input else subprocess.DEVNULL,
-                stdout=answer or output,
-                stderr=output,
+                stdout=subprocess.PIPE if translation else answer or output,
+                stderr=answer if translation else output,
                 env=environment,
             )
         except OSError as error:
             raise FailedPrecondition(f"cannot run {argv[0]}: {error.strerror}") from error
         try:
+            if translation:
+                _translate(process, translation, output.fileno())
             code = process.wait()
         finally:
             _end(process)
@@ -156,6 +175,22 @@ def run_builder(
             held.seek(0)
             sys.stderr.write(held.read().decode(errors="replace"))
     return code
+
+
+def _translate(process: subprocess.Popen[bytes], translation: OutputTranslation, output: int) -> None:
+    """Show the output until the process ends. What it leaves running may keep the pipe open."""
+    assert process.stdout is not None
+    with process.stdout as pipe, open(output, "wb", closefd=False) as shown:
+        while True:
+            has_ended = process.poll() is not None
+            if select.select([pipe], [], [], 0 if has_ended else _CHECK_S)[0]:
+                if not (piece := os.read(pipe.fileno(), _PIPE_BYTES)):
+                    break
+                shown.write(os.fsencode(translation.add(os.fsdecode(piece))))
+                shown.flush()
+            if has_ended:
+                break
+        shown.write(os.fsencode(translation.end(has_failed=bool(process.wait()))))
 
 
 @cache

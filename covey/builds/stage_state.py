@@ -28,6 +28,7 @@ class StageBase:
     shell: tuple[str, ...] = ()
     unknown: tuple[str, ...] = ()
     made: tuple[Callable[[str], bool], ...] = ()
+    start_interval_ns: int = 0
 
 
 @dataclass(slots=True)

@@ -90,9 +90,15 @@ class ClientInputs:
         if not self._session.has_dockerfile:
             return find_dockerfile(context, name)
         names = (name, f"{name}{_IGNORE_FILE}", *(["dockerfile"] if name == "Dockerfile" else []))
+        names += (f"{name}.rego",) if self._session.has_policy else ()
         patterns = tuple(re.sub(r"[*?[]", r"[\g<0>]", each) for each in names)
         question = AskFolder(f"build definition from {name}", "dockerfile", patterns)
         unpack_folder(self._ask(question), self._work / "dockerfile")
+        if self._session.has_policy and os.path.lexists(self._work / "dockerfile" / f"{name}.rego"):
+            raise InvalidArgument(
+                f"policies for the sources of a build, such as {name}.rego, are not supported by Covey; build on a "
+                "machine that has BuildKit, or without the policy: --policy disabled=true"
+            )
         return find_dockerfile(self._work / "dockerfile", name)
 
     def _contexts(self, text: str) -> dict[str, str]:

@@ -22,8 +22,8 @@ UNNAMED_LABEL = "covey.build.unnamed"
 
 LOCAL, IMAGE = "local:", "docker-image://"
 """What the source of a named context begins with."""
-BASE_LINE, EXPORT_LINE = "--> Base image {id} is {name}", "--> Loading the image into the cluster"
-"""Lines of a worker's output, for the progress of buildx. buildah's own lines tell neither."""
+EXPORT_LINE = "--> Loading the image into the cluster"
+"""A line of a worker's output, for the progress of buildx."""
 PIECE_HEADER = struct.Struct("!I")
 
 
@@ -32,7 +32,7 @@ class SessionInputs(msgspec.Struct, frozen=True):
 
     The context is a folder, or the archive at the address `upload`. Unless the client `has_dockerfile`, that is in the
     archive. `contexts` are the others, by name; `built_ids` are those that it has just built. Without `keeps_image`,
-    the result is only for the cache.
+    the result is only for the cache. A client that `has_policy` does not say whether that is its built-in one.
     """
 
     upload: str = ""
@@ -40,6 +40,7 @@ class SessionInputs(msgspec.Struct, frozen=True):
     keeps_image: bool = True
     contexts: dict[str, str] = {}
     built_ids: tuple[str, ...] = ()
+    has_policy: bool = False
 
 
 class AskFolder(msgspec.Struct, frozen=True, tag=True):

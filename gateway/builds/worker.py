@@ -37,12 +37,16 @@ from .cgroup import BuildCgroup
 from .client_inputs import ClientInputs
 from .context import unpack_context
 from .folders import BuildFolders
-from .job import BASE_LINE, EXPORT_LINE, BuildJob, BuildOutcome, read_job, report
+from .job import EXPORT_LINE, BuildJob, BuildOutcome, read_job, report
 
 _OF_THE_BUILDER = re.compile(
     r"_?(LD|BUILDAH|CONTAINERS|LIBCONTAINER|XDG|LISTEN)_.*|GO(DEBUG|GC|MAXPROCS|MEMLIMIT|TRACEBACK)|GLIBC_TUNABLES"
     r"|GCONV_PATH|STORAGE_(DRIVER|OPTS)|SSL_CERT_(FILE|DIR)|REGISTRY_AUTH_FILE|REGISTRIES_CONFIG_PATH|DOCKER_CONFIG"
     r"|NOTIFY_SOCKET"
+)
+_POLICY_WARNING = (
+    "Warning: the policy for the sources of this build is not applied, as Covey supports none; if it is only buildx's "
+    "built-in one, BUILDX_DEFAULT_POLICY=0 turns it off"
 )
 
 Logins = Callable[[str], RegistryAuth | None]
@@ -63,10 +67,7 @@ def _build(job: BuildJob) -> str:
 
     def run(build: Build, login: Logins) -> str:
         def base(buildah: Buildah, wanted: BaseRequest) -> str:
-            image_id = _base(job, host, login, buildah, wanted)
-            if options.session is not None:
-                tell(BASE_LINE.format(id=image_id, name=wanted.name))
-            return image_id
+            return _base(job, host, login, buildah, wanted)
 
         what = options.names[0] if options.names else "the image"
         return builder.build(build, what, None, quiet=False, bases=base)
@@ -78,8 +79,11 @@ def _build(job: BuildJob) -> str:
         return send_built(host, builder, run(build, options.logins.get), options.names).id
     with socket.socket(fileno=os.dup(sys.stdin.fileno())) as gateway, gateway.makefile("rwb") as connection:
         inputs = ClientInputs(cast(IO[bytes], connection), options, work / "inputs")
+        named = inputs.complete(build, whole=False)
+        if options.session.has_policy:
+            tell(_POLICY_WARNING)
         try:
-            built_id = run(inputs.complete(build, whole=False), inputs.login)
+            built_id = run(named, inputs.login)
         except IncompleteContext:
             built_id = run(inputs.complete(build, whole=True), inputs.login)
     if not options.session.keeps_image:

@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 
 from covey.builds.buildah_export import export_image
+from covey.builds.buildah_health import with_start_interval
 from covey.builds.builder import Builder, find_builder
 from covey.builds.builder_process import Build, work_folder
 from covey.client.image_exports import archive_of
@@ -133,7 +134,11 @@ def contents(builder: Builder, image_id: str, archive: Path) -> dict[str, Any]:
             builder.export(folder, "save", f"--output={archive}", image_id)
         else:
             image_of_buildah = export_image(builder, image_id, {}, folder)
-            assert image_of_buildah.image.config.digest.endswith(image_id)
+            stored = json.loads(builder.export(folder, "inspect", "--type=image", image_id))[
+                "Config"
+            ].encode()
+            is_same = image_of_buildah.image.config.digest.endswith(image_id)
+            assert is_same == (with_start_interval(stored) == stored)
             asyncio.run(save(image_of_buildah, archive))
     files = dict[str, object]()
     with tarfile.open(archive) as image:

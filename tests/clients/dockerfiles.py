@@ -149,6 +149,14 @@ CASES = {
         'ENTRYPOINT ["sleep"]\nCMD ["5"]',
         edit("5", "7"),
     ),
+    "start interval": Case(
+        "FROM parent AS one\nCOPY a /\nFROM one", base="FROM base\nHEALTHCHECK --start-interval=2s CMD true"
+    ),
+    "locked caches": Case(
+        "FROM base\nCOPY a /"
+        + "\nRUN --mount=type=cache,dst=/c,sharing=locked --mount=type=cache,dst=/e,sharing=locked ls -A /c >>/b"
+        * 2
+    ),
     "own volume": Case(
         "FROM base\nVOLUME /data\nCOPY a /\nRUN mkdir -p /data && cp /a /data && chown 77 /data"
     ),
@@ -192,7 +200,7 @@ CASES = {
         "FROM base\nCOPY .npmrc* /no/\nCOPY x* a /one\nCOPY y* /to/", "touch y"
     ),
     "wildcard without a match in a stage": Case(
-        "FROM base\nCOPY a /\nCOPY --from=base /x* /to/", says="wildcard of COPY --from (line 3)", lacking=ALL
+        "FROM base\nCOPY a /\nCOPY --from=base /x* /to/", says="if a wildcard matched nothing", lacking=ALL
     ),
     "wildcards of Go": Case("FROM base\nCOPY [!a]* d/* /to/", files="touch '!' z 'd/[id].js'"),
     "owner of WORKDIR": Case(

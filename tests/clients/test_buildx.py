@@ -129,6 +129,18 @@ def test_what_a_client_is_told_of_its_build(client: BuildxClient, host: SingleHo
         assert "history of builds is not supported" in client.run("docker buildx history ls", fails=True)
 
 
+@pytest.mark.parametrize("origin", [CONDA_FORGE])  # Debian's has no policies
+def test_only_a_policy_beside_the_dockerfile_is_refused(client: BuildxClient, host: SingleHost) -> None:
+    client.write({"App": f"FROM {host.image}\n", "own.rego": "package docker\n"})
+    assert "policy" not in client.run("BUILDX_DEFAULT_POLICY=0 docker build -f App .")
+    for line in ("BUILDX_DEFAULT_POLICY=1 docker build", "docker build --policy filename=own.rego"):
+        assert "is not applied" in client.run(f"{line} -f App .")
+    assert "App.rego, are not supported" in client.run(
+        "mv own.rego App.rego; docker build -f App .", fails=True
+    )
+    client.run("docker build --policy disabled=true -f App .")
+
+
 def test_compose_builds_several_images(client: BuildxClient, host: SingleHost, origin: str) -> None:
     base = "docker-image://shop-base" if origin == DEBIAN else "service:base"  # which came with Compose 2.33
     files = {"base": "base\n", "extra/more": "more\n", "word": "hush", "version": "1\n"}

@@ -1,5 +1,6 @@
 """Debian 13's buildx on a manager: one build, and the guards. `tests/clients` has the options, and newer clients."""
 
+import json
 import os
 import re
 import signal
@@ -62,12 +63,42 @@ def test_docker_builds_with_buildx(client: BuildxClient, dev: DevCluster) -> Non
     files = {"src/kept": "", "src/ignored": "", ".dockerignore": "**/ignored", "word": "hush"}
     client.write({"Dockerfile": f"FROM {dev.web}:1\n{steps}\n", "unnamed": "x" * 5_000_000, **files})
     said = client.run("docker build -t app --secret id=word,src=word .")
-    assert "] COPY src /src" in said
+    assert "[2/3] COPY src /src" in said
+    assert f"writing image {client.run('docker images -q --no-trunc app')}" in said
     assert "transferring" in said
     assert "MB" not in said
     assert client.inside("app", "ls /src; cat /src/kept") == ["kept", "HUSH"]
     assert "root with Docker's API: Build names=app:latest: ok" in gateway_log(dev)
     until_clean(dev)
+
+
+@pytest.mark.campaign
+def test_a_build_reads_like_its_dockerfile(client: BuildxClient, dev: DevCluster) -> None:
+    caches = " ".join(f"--mount=type=cache,target={each},sharing=locked" for each in ("/tmp", "/var/lib/apt"))
+    steps = [f"FROM {dev.web}:1", "ARG TARGETARCH", "WORKDIR /app", "COPY **/*.txt ./"]
+    steps += [
+        f"RUN {caches} true",
+        f"RUN {caches} printf $TARGETARCH",
+        "HEALTHCHECK --start-interval=2s CMD true",
+    ]
+    client.write({"Dockerfile": "\n".join(steps), "d/a.txt": ""})
+    said = client.run("docker build -t app --label a=b .")
+    assert re.findall(r"(?m)^#\d+ (\[\d.*)", said) == [f"[{at}/7] {each}" for at, each in enumerate(steps, 1)]
+    assert not re.search("(?i)covey[-_]|warning|COMMIT", said)
+    client.run("echo 'FROM app\nRUN true' | docker build -t child -")
+    for name in ("app", "child"):
+        (image,) = json.loads(client.run(f"docker image inspect {name}"))
+        assert image["Config"]["Healthcheck"]["StartInterval"] == 2_000_000_000
+        assert image["Config"]["Labels"] == {"a": "b"}
+    for step, reason in {
+        "RUN exit 3": "exit code 3",
+        "COPY none /": "none is not in the build context",
+    }.items():
+        client.write({"Dockerfile": f"FROM app\n\n{step}\nRUN later\n"})
+        said = client.run("docker build .", fails=True)
+        assert f"line 3 of the Dockerfile ({step}): {reason}" in said
+        assert said.count(reason) == 1
+        assert str(dev.paths.state("m1")) not in said
 
 
 @pytest.mark.campaign

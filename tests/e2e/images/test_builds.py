@@ -197,9 +197,8 @@ services:
 secrets: {{token: {{file: token.txt}}, password: {{environment: PASSWORD}}}}
 """,
     )
-    assert (
-        "Built image app-web:latest, other:1" in shop.deploy()
-    )  # the cluster lacks it, so no flag is needed
+    # The cluster lacks it, so no flag is needed.
+    assert re.search(r"Built image app-web:latest, other:1 \([0-9a-f]{12}\)", shop.deploy())
     assert shop.inside("app_web", "cat", "/facts") == "extra\ndotenv default 8 1\n"
     (image,) = json.loads(shop.covey("image", "inspect", "other:1"))
     assert '"team": "web"' in json.dumps(image)

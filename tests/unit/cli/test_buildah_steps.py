@@ -1,48 +1,16 @@
 """What buildah gets in the place of a Dockerfile and its context. `make clients` compares the images with Docker's."""
 
 import re
-import tempfile
-from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
 
 from covey.builds.buildah_steps import BuildahSteps
-from covey.builds.contexts import ContextCopy, ignore_rules
 from covey.builds.dockerfile import expand, parse
 from covey.builds.patterns import IgnoreRules
 from covey.builds.stage_state import StageBase
 from covey.errors import InvalidArgument
-
-
-@dataclass
-class Machine:
-    """A context, and a builder's store with one image and one id for all stages."""
-
-    folder: Path
-    base: StageBase = field(default_factory=lambda: StageBase("1"))
-    stage: str = "1"
-
-    def image(self, name: str, platform: str) -> StageBase:
-        return self.base
-
-    def stage_id(self, steps: BuildahSteps, name: str) -> str:
-        return self.stage
-
-    def write(self, *names: str, text: str = "1") -> None:
-        for path in (self.folder / "context" / name for name in names):
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(text)
-
-    def steps(self, text: str, version: tuple[int, int] = (1, 28), **given: str) -> BuildahSteps:
-        context, dockerfile = str(self.folder / "context"), parse(text)
-        copy = ContextCopy(context, ignore_rules(context), Path(tempfile.mkdtemp(dir=self.folder), "copy"))
-        steps = BuildahSteps(dockerfile, copy, {}, given, "", self, version)
-        steps.add(len(dockerfile.stages) - 1)
-        return steps
-
-    def plain(self, text: str) -> list[str]:
-        return [line for line in self.steps(text).text().splitlines()[1:] if "COVEY_KEY" not in line]
+from tests.support.images.fake_store import Machine
 
 
 @pytest.fixture
@@ -279,7 +247,7 @@ def test_a_step_that_cannot_be_rewritten_gets_a_warning(machine: Machine, step: 
     ("written", "given"),
     [
         ("source=.,readonly", "type=bind,source=.,target=/app"),
-        ("type=cache,id=$NONE,dst=c,sharing=private,Z", "type=cache,target=/app/c,sharing=locked,Z"),
+        ("type=cache,id=$NONE,dst=c,sharing=private,Z", "type=cache,target=/app/c,Z"),
         ("type=tmpfs,target=/t,size=1.5k,rw", "type=tmpfs,target=/t,tmpfs-size=1536"),
         ("type=secret,target=/run/t,required", "type=secret,target=/run/t,required=true,id=t"),
     ],

@@ -9,13 +9,14 @@ from typing import Any
 import pytest
 
 from covey import limits
+from covey.builds.buildah_output import CACHED_LINE, DONE_LINE
 from covey.client.host import Host, RemoteCaller
 from covey.errors import AlreadyExists, CoveyError, InvalidArgument, Unavailable
 from covey.io.cleanup import temporary_directory
 from covey.model.node_config import NodeConfig
 from gateway.builds.client_inputs import ignore_patterns, may_lack_target, mounted_ids
 from gateway.builds.context import unpack_folder
-from gateway.builds.job import BASE_LINE, EXPORT_LINE, UNNAMED_LABEL
+from gateway.builds.job import EXPORT_LINE, UNNAMED_LABEL
 from gateway.docker_api.local.buildkit.file_sync import folder_archive
 from gateway.docker_api.local.buildkit.options import image_definition, read_recipe, recipe_warnings
 from gateway.docker_api.local.buildkit.progress import BuildProgress
@@ -59,6 +60,12 @@ def test_only_a_kept_image_without_a_name_is_marked() -> None:
     orders = (Order(output_type="moby"), Order(output_type="moby", output_options={"name": "a"}), Order())
     labels = [read_recipe(each, recipe({})).flags["label"] for each in orders]
     assert labels == [(f"{UNNAMED_LABEL}=true",), (), ()]
+
+
+def test_a_policy_that_may_be_the_built_in_one_is_not_refused() -> None:
+    session = read_recipe(Order(policy_session="1"), recipe({})).session
+    assert session is not None
+    assert session.has_policy
 
 
 def test_a_result_comes_back_as_a_context() -> None:
@@ -155,17 +162,9 @@ def test_links_that_clients_may_not_have_followed(tmp_path: Path) -> None:
     assert [each for each in doubtful + certain if may_lack_target(tmp_path, each)] == doubtful
 
 
-def test_buildahs_lines_become_steps() -> None:
-    lines = [
-        BASE_LINE.format(id="2" * 64, name="base:1"),
-        f"[2/2] STEP 1/4: FROM {'2' * 64} AS covey-1",
-        "[2/2] STEP 2/4: ARG A",
-        "--> 0123456789ab",
-        "[2/2] STEP 3/4: RUN a",
-        "--> Using cache " + "0" * 64,
-    ]
-    lines += ["STEP 5: RUN b", "COMMIT", "1" * 64]  # after ONBUILD steps, the numbers exceed their total
-    lines += ['STEP 6: LABEL "$COVEY_LABEL_0"="$COVEY_VALUE_0"', "COMMIT", EXPORT_LINE]
+def test_a_workers_lines_become_steps() -> None:
+    lines = ["[one] STEP 1/2: FROM base:1", "[one] STEP 2/2: RUN a", CACHED_LINE, "STEP 2/2: RUN b"]
+    lines += ["[1/4] Resolving", "Warning: of the step", DONE_LINE, "Warning: of Covey", EXPORT_LINE]
 
     async def shown() -> Any:
         progress = BuildProgress()
@@ -178,12 +177,14 @@ def test_buildahs_lines_become_steps() -> None:
     (all,) = asyncio.run(shown())
     ended = [(each.name, each.cached) for each in all.vertexes if each.HasField("completed")]
     assert ended == [
-        ("[stage-1 1/4] FROM base:1", False),
-        ("[stage-1 3/4] RUN a", True),
-        ("[5] RUN b", False),
+        ("[one 1/2] FROM base:1", False),
+        ("[one 2/2] RUN a", True),
+        ("[2/2] RUN b", False),
+        ("[internal] prepare the build", False),
         ("exporting to image", False),
     ]
-    assert [each.text for each in all.logs] == [b"COMMIT\n", b"1" * 64 + b"\n"]
+    assert [each.text for each in all.logs] == [b"[1/4] Resolving\n", b"Warning: of the step\n"]
+    assert [each.text for each in all.warnings] == [b"of Covey"]
 
 
 def test_a_session_belongs_to_its_caller(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -154,7 +154,8 @@ def load_built(
     if loaded.sent_bytes:
         sent = f"sent {data_size(loaded.sent_bytes)} of {data_size(loaded.size_bytes)}"
     if not quiet:
-        echo(f"Built image {', '.join(names) or image_id}: {sent}")
+        called = f"{', '.join(names)} ({loaded.id[:12]})" if names else image_id
+        echo(f"Built image {called}: {sent}")
     if names and not is_pinned_name(name := names[0]):
         print_notes(
             [

@@ -152,8 +152,8 @@ class BuildkitControl:
         solve = BuildkitSolve(self._request, self._sessions, build.order, build.progress)
         try:
             build.image_id = await solve.build(recipe)
-        except CoveyError as error:
-            build.progress.end(str(error))
+        except CoveyError:
+            build.progress.end(has_failed=True)
             raise
         reference = pb.Built.Reference(id=build.image_id, definition=image_definition(build.image_id))
         return pb.Built(result=pb.Built.Result(reference=reference))

@@ -68,6 +68,7 @@ def read_recipe(order: Order, recipe: Recipe) -> BuildOptions:
         upload=given.get("context", ""),
         has_dockerfile="dockerfilekey" in given or "context" not in given,
         keeps_image=bool(outputs),
+        has_policy=bool(order.policy_session) and "context" not in given,
     )
     for name, source in _of_kind(given, "context").items():
         if source.startswith("input:"):
@@ -97,8 +98,10 @@ def recipe_warnings(order: Order, recipe: Recipe) -> Iterator[str]:
         yield "--cache-from has no effect; only the cache of this manager is used"
     if order.cache.exports:
         yield "--cache-to and BUILDKIT_INLINE_CACHE have no effect; the cache stays on this manager"
-    if order.policy_session:  # buildx asks for this with every archive, as it does not look into it
-        yield "if the archive has a policy for the sources of the build, it is not checked"
+    if (
+        order.policy_session and "context" in given
+    ):  # buildx asks with every archive, as it does not look into it
+        yield "if the archive has a policy for the sources of the build, it is not applied"
     if given.get("no-cache"):
         yield "--no-cache-filter applies to all stages, like --no-cache"
     for name in sorted(filter(_OF_BUILDKIT.fullmatch, _of_kind(given, "build-arg"))):
@@ -146,7 +149,7 @@ def _check_honoured(order: Order, recipe: Recipe) -> None:
             raise _unsupported("--annotation is", "use --label")
     if allowed := sorted({*order.entitlements} - {"network.host"}):
         raise _unsupported(f"--allow {allowed[0]} is", f"leave it out, or {_ELSEWHERE}")
-    if order.policy.rules or (order.policy_session and "context" not in recipe.options):
+    if order.policy.rules:
         raise _unsupported("policies for the sources of a build are", _ELSEWHERE)
 
 

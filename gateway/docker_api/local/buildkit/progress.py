@@ -1,4 +1,4 @@
-"""Shows buildah's output as the steps that buildx prints. BuildKit calls a step a vertex."""
+"""Shows a worker's output as the steps that buildx prints. BuildKit calls a step a vertex."""
 
 # shell: reads the clock, and waits for the client
 
@@ -8,21 +8,14 @@ import time
 from collections import deque
 from collections.abc import AsyncGenerator
 
+from covey.builds.buildah_output import CACHED_LINE, DONE_LINE
 from covey.io.waiting import Broadcast
 from gateway.v1.buildkit_pb2 import Progress, Time
 
-from ....builds.job import BASE_LINE, EXPORT_LINE
+from ....builds.job import EXPORT_LINE
 
 _UNSENT_MAX = 256  # messages; then the build waits for its client
-_STEP = re.compile(r"(?:\[(?P<stage>\d+)/\d+\] )?STEP (?P<number>\d+(?:/\d+)?): (?P<text>.*)\n")
-_COMMIT = re.compile(r"(\[\d+/\d+\] )?COMMIT\n")
-_AFTER_COMMIT = ("--> ", "[Warning] ", "Getting image source signatures")
-_BASE = re.compile(BASE_LINE.format(id="(?P<id>[0-9a-f]{64})", name="(?P<name>.*)") + "\n")
-# The steps that Covey adds. BuildKit shows no ARG either.
-_HIDDEN = re.compile(
-    r'ARG |LABEL "\$COVEY_|COPY --from=covey-files (--chown=\S+ )?((empty|\d+) \.?/$|\["empty", )'
-)
-_IMAGE_ID = re.compile(r"--> (?P<cached>Using cache )?[0-9a-f]{11,}\n")
+_STEP = re.compile(r"(?:\[(?P<stage>\S+)\] )?STEP (?P<number>\d+/\d+): (?P<text>[A-Z]+\b.*)\n")
 _PREPARING, EXPORTING = "[internal] prepare the build", "exporting to image"
 _OUTPUT, _WARNING = 1, 1  # the number of the stream, and the level
 
@@ -33,13 +26,11 @@ def timestamp(ns: int) -> Time:
 
 
 class BuildProgress:
-    """The messages for one build. One step is open at a time. `error` is the last one that buildah has printed."""
+    """The messages for one build. One step is open at a time."""
 
     def __init__(self) -> None:
         self._unsent, self._changed, self._is_over = deque[Progress](), Broadcast(), False
         self._step: Progress.Vertex | None = None
-        self._base_names, self._commit_line = dict[str, str](), ""
-        self.error = ""
 
     async def messages(self) -> AsyncGenerator[Progress, None]:
         """Yield all messages, until `close`."""
@@ -65,11 +56,11 @@ class BuildProgress:
         self._send(Progress(vertexes=[self._step]))
         return self._step
 
-    def end(self, error: str = "") -> None:
-        """Close the step that is open."""
+    def end(self, *, has_failed: bool = False) -> None:
+        """Close the step that is open. Clients print the error of the build, so a step does not repeat it."""
         if self._step is not None:
             self._step.completed.CopyFrom(_now())
-            self._step.error = error
+            self._step.error = "failed" if has_failed else ""
             self._send(Progress(vertexes=[self._step]))
         self._step = None
 
@@ -81,6 +72,13 @@ class BuildProgress:
             shown.completed.CopyFrom(shown.time)
         self._send(Progress(transfers=[shown]))
 
+    def note(self, text: str) -> None:
+        """Show a result of the open step. Unlike a line of output, it stays on a terminal."""
+        shown = Progress.Transfer(name=text, vertex=self._open().digest, time=_now())
+        shown.started.CopyFrom(shown.time)
+        shown.completed.CopyFrom(shown.time)
+        self._send(Progress(transfers=[shown]))
+
     def warn(self, text: str) -> None:
         """Show a warning, which clients repeat at the end."""
         warning = Progress.Warning(vertex=self._open().digest, level=_WARNING, text=text.encode())
@@ -88,37 +86,20 @@ class BuildProgress:
 
     async def add_line(self, line: str) -> None:
         """Show a line of the builder, or a part of one."""
-        held, self._commit_line = self._commit_line, ""
-        if held and not line.startswith(_AFTER_COMMIT):
-            self._log(held)
-        if _COMMIT.fullmatch(line):  # a step may print this too; the next line tells whose it is
-            self._commit_line = line
-        elif line == f"{EXPORT_LINE}\n":
+        if line == f"{EXPORT_LINE}\n":
             self.begin(EXPORTING)
-        elif base := _BASE.fullmatch(line):
-            self._base_names[base["id"]] = base["name"]
+        elif line == f"{DONE_LINE}\n":
+            self.end()
         elif step := _STEP.fullmatch(line):
-            if _HIDDEN.match(step["text"]):
-                self.end()
-            else:
-                stage = f"stage-{int(step['stage']) - 1} " if step["stage"] else ""
-                self.begin(f"[{stage}{step['number']}] {self._with_names(step['text'])}")
-        elif image := _IMAGE_ID.fullmatch(line):
-            if self._step is not None and image["cached"]:
-                self._step.cached = True
+            self.begin(f"[{' '.join(filter(None, (step['stage'], step['number'])))}] {step['text']}")
+        elif line == f"{CACHED_LINE}\n" and self._step is not None:
+            self._step.cached = True
         elif line.startswith("Warning: ") and (self._step is None or self._step.name == _PREPARING):
             self.warn(line.removeprefix("Warning: ").strip())
         elif line:
-            self.error = line.strip() if line.startswith("Error: ") else ""
             self._log(line)
         while len(self._unsent) > _UNSENT_MAX and not self._is_over:
             await self._changed.wait()
-
-    def _with_names(self, step: str) -> str:
-        """Return a step with the names of its images, and without Covey's name for its stage."""
-        for image_id, name in self._base_names.items():
-            step = step.replace(image_id, name)
-        return re.sub(r"^(FROM .*) AS covey-\S+$", r"\1", step)
 
     def _log(self, line: str) -> None:
         log = Progress.Log(vertex=self._open().digest, time=_now(), stream=_OUTPUT, text=line.encode())

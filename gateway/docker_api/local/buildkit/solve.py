@@ -57,10 +57,11 @@ class BuildkitSolve:
                 self._progress.warn(each)
             note(outcome := await self._run(job, given))
         if outcome.error:
-            self._progress.end(outcome.error)
-            raise FailedPrecondition(f"{outcome.error}\n{self._progress.error}".strip())
+            raise FailedPrecondition(outcome.error)
+        if options.session is not None and options.session.keeps_image:
+            self._progress.note(f"writing image sha256:{outcome.image_id}")
         for name in options.names:
-            await self._progress.add_line(f"naming to {name}\n")
+            self._progress.note(f"naming to {name}")
         self._progress.end()
         return outcome.image_id
 
