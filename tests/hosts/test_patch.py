@@ -48,6 +48,30 @@ def test_sources_that_fail_or_offer_another_release_stop_it_before_any_host(host
     assert version_of(hosts[2], "plain") == "1"
 
 
+def test_a_boot_without_room_stops_it_before_any_host(hosts: Hosts) -> None:
+    """The leader comes last. Its kernel takes 7 MiB, of which the initrd has 4."""
+    host = hosts[1]
+    host.run("""
+        mount -t tmpfs -o size=10m boot /boot
+        fallocate -l 3m /boot/vmlinuz-1 && fallocate -l 4m /boot/initrd.img-1
+    """)
+    offer_update(host, "linux-image-test")
+    assert "h1: install 1 package" in patched(hosts, "--plan")
+    offer(host, "firmware", "1", postinst="# update-initramfs")
+    host.run(f"dpkg --install {SOURCE}/firmware.deb")
+    offer_update(host, "firmware")
+    assert "has 3MiB free, and its updates need about 4.399MiB" in patched(hosts, "--plan", code=1)
+    host.run(f"rm {SOURCE}/firmware.deb")
+    offer(host, "linux-image-2-test", "1")
+    offer_update(host, "linux-image-test", fields="Depends: linux-image-2-test\n")
+    told = patched(hosts, code=1)
+    assert "need about 7.699MiB; remove old kernels there with `apt-get autoremove --purge`" in told
+    assert (version_of(host, "linux-image-test"), version_of(hosts[2], "plain")) == ("1", "1")
+    host.run("mount -o remount,size=15m /boot")
+    assert "h1: install 2 packages" in patched(hosts, "--plan")
+    host.run(f"umount /boot; rm {SOURCE}/linux-image-*.deb")
+
+
 def test_updates_are_installed_but_not_coveys_and_nothing_is_removed(hosts: Hosts) -> None:
     before = [(each.run(BOOT_ID), version_of(each, "covey")) for each in hosts]
     offer(hosts[1], "covey", "99")

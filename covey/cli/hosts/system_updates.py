@@ -5,10 +5,11 @@ from typing import NamedTuple
 
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
+from covey.model.quantity import memory_size
 
 from .remote_host import PATIENTLY, RemoteHost, run_script
 
-_OTHER_RELEASE = 80
+_OTHER_RELEASE, _BOOT_IS_FULL = 80, 81
 _KILLED = 128  # a shell's exit codes above this are those of signals
 
 # A pin that only this run reads keeps apt from Covey's package, and leaves no hold behind if the script is killed.
@@ -18,6 +19,26 @@ fail() {{ tail -n 15 "$folder/log" >&2; exit 1; }}
 eval "$(apt-config shell pins Dir::Etc::Preferences/f)"
 {{ printf 'Package: covey\nPin: version *\nPin-Priority: -1\n\n'; [ ! -e "$pins" ] || cat "$pins"; }} >"$folder/pins"
 upgrade="-o Dir::Etc::Preferences=$folder/pins --no-remove --with-new-pkgs upgrade"
+"""
+# A kernel needs about as much as the largest one there, with its initrd. A new initrd is written beside the old one.
+_CHECK_BOOT = rf"""
+largest() {{ du -k /boot/$1 2>/dev/null | awk '$1 > most {{ most = $1 }} END {{ print most + 0 }}'; }}
+initrd=$(largest 'initrd.img-*') kernels=0 rebuilds=0
+kernel=$(($(largest 'vmlinu[xz]-*') + $(largest 'System.map-*') + $(largest 'config-*') + initrd))
+for name in $(sed -n 's/^Inst \([^ :]*\).*/\1/p' "$folder/log"); do
+    case $name in
+        *-dbg) ;;
+        linux-image-[0-9]* | linux-image-unsigned-[0-9]* | proxmox-kernel-*-pve* | pve-kernel-*-pve)
+            kernels=$((kernels + 1)) ;;
+        *) ! grep -qs update-initramfs /var/lib/dpkg/info/"$name"[.:]*triggers /var/lib/dpkg/info/"$name"[.:]*postinst ||
+            rebuilds=1 ;;
+    esac
+done
+needed=$(((kernels * kernel + rebuilds * initrd) * 11 / 10))
+if [ $needed != 0 ] && free=$(($(stat --file-system --format '%f * %S / 1024' /boot/))) && [ $free -lt $needed ]; then
+    echo "$free $needed" >&2
+    exit {_BOOT_IS_FULL}
+fi
 """
 # The sources lead to another release if the base-files that they offer is of one.
 _PLAN = rf"""
@@ -29,7 +50,7 @@ if [ "$offered" != "$(dpkg-query --show --showformat='${{Version}}' base-files)"
     [ "$next" = "$(codename </usr/lib/os-release)" ] || {{ echo "$next" >&2; exit {_OTHER_RELEASE}; }}
 fi
 apt-get -q --simulate $upgrade >"$folder/log" 2>&1 || fail
-echo
+{_CHECK_BOOT}echo
 sed -n 's/^Inst \([^ ]*\) .*/covey:packages=\1/p' "$folder/log"
 awk '/^[^ ]/ {{ kept = /kept back/; next }} kept {{ print "covey:kept=" $0 }}' "$folder/log"
 """
@@ -91,6 +112,12 @@ async def _run_apt(remote: RemoteHost, script: str, failure: str) -> SystemUpdat
         raise FailedPrecondition(
             f"{remote.login} runs {remote.system}, but its package sources offer another release "
             f"({done.errors or 'without a name'}); correct them, or leave its node out with --skip"
+        )
+    if done.code == _BOOT_IS_FULL:
+        free, needed = (memory_size(int(kib) * 1024) for kib in done.errors.split()[-2:])
+        raise FailedPrecondition(
+            f"/boot on {remote.login} has {free} free, and its updates need about {needed}; remove old kernels "
+            "there with `apt-get autoremove --purge`, and run this command again, or leave its node out with --skip"
         )
     if done.code:
         raise FailedPrecondition(
