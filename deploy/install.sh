@@ -19,10 +19,15 @@ places=(/usr/local/sbin /usr/local/bin /usr/sbin /usr/bin /sbin /bin /usr/libexe
 # PACKAGE=PROGRAM[|PROGRAM...]: the Debian package, and what Covey needs of it: any one of these programs or files.
 # What is there counts, whoever installed it: Docker's own packages, for example, bring a runc and exclude Debian's.
 # crun needs less CPU time than runc, but only does all that Covey needs on cgroup v2 (agent/runtime/oci/oci_program.py).
-oci=runc
-[[ ! -e $root/sys/fs/cgroup/cgroup.controllers ]] || oci=crun
+# Ubuntu's AppArmor profile for crun takes the network from containers with no-new-privileges, so crun does not count there.
+oci=runc runtimes='crun|runc'
+if [[ $(. "$root/etc/os-release" 2>/dev/null && echo "${ID:-} ${ID_LIKE:-}") == *ubuntu* ]]; then
+    runtimes=runc
+elif [[ -e $root/sys/fs/cgroup/cgroup.controllers ]]; then
+    oci=crun
+fi
 runtime=(
-    "$oci=crun|runc" conmon=conmon "catatonit=catatonit|docker-init|tini-static"  # containers
+    "$oci=$runtimes" conmon=conmon "catatonit=catatonit|docker-init|tini-static"  # containers
     skopeo=skopeo containers-storage=containers-storage                         # images
     golang-github-containers-common=/usr/share/containers/seccomp.json          # default seccomp profile, image policy
     iproute2=ip nftables=nft                                                    # tools for looking at the network

@@ -45,6 +45,15 @@ def system_name() -> str:
         return platform.system()
 
 
+def is_ubuntu() -> bool:
+    """Return whether the distribution is Ubuntu, or is based on it."""
+    try:
+        release = platform.freedesktop_os_release()
+    except OSError:
+        return False
+    return "ubuntu" in (release.get("ID"), *release.get("ID_LIKE", "").split())
+
+
 def _system(run: Path) -> Iterator[str]:
     yield f"Covey: {VERSION}, Python {platform.python_version()}"
     yield f"Time: {datetime.now(UTC).isoformat(timespec='seconds')}"

@@ -51,20 +51,26 @@ class OciProgram(Struct, frozen=True, gc=False):
 
 
 def choose_program(
-    layout: CgroupLayout, installed: Sequence[OciProgram], crun_in_use: bool | None
+    layout: CgroupLayout,
+    installed: Sequence[OciProgram],
+    crun_in_use: bool | None,
+    *,
+    on_ubuntu: bool = False,
 ) -> OciProgram:
     """Choose the OCI runtime. Raises `Unavailable` if none is suitable.
 
     Containers can only be managed by the one that created them, so the one in use is preferred (None: neither is). Else
-    crun is on cgroup v2, as it is faster, and runc on the others.
+    crun is on cgroup v2, as it is faster, and runc on the others. runc also is on Ubuntu, whose AppArmor profile for crun
+    takes the network from containers with no-new-privileges.
     """
-    crun_first = layout is CgroupLayout.V2 if crun_in_use is None else crun_in_use
+    crun_suits = layout is CgroupLayout.V2 and not on_ubuntu
+    crun_first = crun_suits if crun_in_use is None else crun_in_use
     suitable = [each for each in installed if not each.problem(layout)]
     if suitable:
         return min(suitable, key=lambda each: (not each.can_exec(layout), each.is_crun is not crun_first))
     problems = [f"{each.path} {each.problem(layout)}" for each in installed]
     raise Unavailable(
         f"no OCI runtime for this node's cgroups ({layout}) is installed; install the package "
-        + ("crun or runc" if layout is CgroupLayout.V2 else "runc")
+        + ("crun or runc" if crun_suits else "runc")
         + "".join(f"; {problem}" for problem in problems)
     )

@@ -121,6 +121,17 @@ def test_a_host_gets_the_runtime_for_its_cgroups_and_never_a_second(
     assert "Depends: runc | crun, conmon" in host.run(SCRIPT, "--control").stdout
 
 
+@pytest.mark.parametrize("release", ["ID=ubuntu", 'ID=pop\nID_LIKE="ubuntu debian"'])
+def test_ubuntu_gets_runc_even_beside_crun(tmp_path: Path, release: str) -> None:
+    host = Host(tmp_path, [], [*OFFERED, "crun"])
+    (tmp_path / "sys/fs/cgroup").mkdir(parents=True)
+    (tmp_path / "sys/fs/cgroup/cgroup.controllers").touch()
+    (tmp_path / "etc/os-release").write_text(f"{release}\n")
+    host.add_program("crun")
+    assert "Inst runc" in host.install().stdout
+    assert "Depends: runc | crun, conmon" in host.run(SCRIPT, "--control").stdout
+
+
 @pytest.mark.parametrize(
     ("address", "mirror"),
     [

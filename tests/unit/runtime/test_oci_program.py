@@ -44,6 +44,12 @@ def test_which_oci_runtime(
     assert choose_program(layout, installed, crun_in_use) is chosen
 
 
+def test_ubuntu_takes_crun_only_for_its_containers_or_for_want_of_runc() -> None:
+    assert choose_program(V2, (RUNC, CRUN), None, on_ubuntu=True) is RUNC
+    assert choose_program(V2, (RUNC, CRUN), True, on_ubuntu=True) is CRUN
+    assert choose_program(V2, (CRUN,), None, on_ubuntu=True) is CRUN
+
+
 @pytest.mark.parametrize(
     ("layout", "installed", "words"),
     [

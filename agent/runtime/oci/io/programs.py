@@ -9,6 +9,7 @@ from agent.runtime.oci.cgroups import CgroupLayout
 from agent.runtime.oci.oci_program import OciProgram, choose_program
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
+from covey.io.host_description import is_ubuntu
 from covey.io.process import ProcessResult, find_program, require_program, run
 
 
@@ -64,7 +65,7 @@ class OciPrograms:
         if self._chosen is None or _file_at(self._chosen.path) != self._file:
             paths = [path for path in map(find_program, ("runc", "crun")) if path]
             installed = await asyncio.gather(*map(_examine, paths))
-            self._chosen = choose_program(self._layout, installed, self._crun_in_use())
+            self._chosen = choose_program(self._layout, installed, self._crun_in_use(), on_ubuntu=is_ubuntu())
             self._file = _file_at(self._chosen.path)
         return self._chosen
 
