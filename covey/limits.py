@@ -601,6 +601,9 @@ ssh_idle_timeout_s = 3_600  # how long commands that log in to several hosts kee
 ssh_retry_pause_s = 10.0  # before they try again to log in to a host
 host_apt_lock_timeout_s = 600  # for another apt to end, as at the first boot of a cloud's host
 folder_listing_timeout_s = 120.0  # for a node to list the folders that an imported service binds
+host_build_memory_bytes = 300 * 1024 * 1024  # that must be free on a host that builds the package
+host_build_disk_bytes = 1024 * 1024 * 1024  # that must be free in its /var/tmp
+host_build_timeout_s = 3_600.0  # for that build, with its downloads
 host_install_timeout_s = 1_800.0  # to copy the package to a host and install it, or to install its updates
 host_reboot_timeout_s = (
     900.0  # for each wait of `cluster patch`, as for a host's return; `--timeout` changes it

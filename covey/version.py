@@ -18,10 +18,15 @@ def find_version(root: Path) -> str:
         return RELEASE
     for installed in root.glob(f"covey-{RELEASE}*.dist-info"):
         return installed.stem.removeprefix("covey-")
+    return f"{RELEASE}+g{commit[:7]}" if (commit := find_commit(root)) else RELEASE
+
+
+def find_commit(root: Path) -> str:
+    """Return the commit of a checkout or a source archive; empty if it is unknown."""
     commit = _ARCHIVED
     with suppress(OSError, UnicodeError):  # no checkout, or one that this user may not read
         commit = _head(root / ".git")
-    return f"{RELEASE}+g{commit[:7]}" if re.fullmatch(r"[0-9a-f]{40,}", commit) else RELEASE
+    return commit if re.fullmatch(r"[0-9a-f]{40,}", commit) else ""
 
 
 def _head(git: Path) -> str:

@@ -125,7 +125,5 @@ def to_do_text(left: RecoveryPlan, failed: Collection[str]) -> str:
         if left.is_manager:
             items.insert(0, f"Demote the manager now, which touches no data: covey node demote {left.node}")
         items.append(f"{when} the node: covey node rm {left.node}")
-    items.append(
-        f"Add another host: covey node add {'--role manager ' * left.is_manager}--package FILE USER@HOST"
-    )
+    items.append(f"Add another host: covey node add {'--role manager ' * left.is_manager}USER@HOST")
     return "\n".join(["", "Still to do:", *(f"- {each}" for each in items)])

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds the Debian package of this checkout, for the release of this machine. For `make deb`.
+# Builds the Debian package of this checkout, for the release of this machine. For `make deb`, and for `covey node add`,
+# which shows the steps, and takes the exit code 69 for a failed download (covey/cli/hosts/host_build.py).
 # It needs python3-venv and a package index, but no root. It prints the path of the package. See also build-for.sh.
 #
 #   [ARCH=amd64|arm64] deploy/deb/build.sh [FOLDER]    where the package goes [dist]
@@ -19,6 +20,7 @@ docs=/usr/share/doc/covey
 plugins=/usr/local/lib/covey # for packages that add commands; upgrades leave it alone
 
 fail() { printf 'build.sh: %s\n' "$*" >&2; exit 1; }
+step() { printf '[%s/5] %s\n' "$@" >&2; }
 
 command -v dpkg-deb >/dev/null || fail "there is no dpkg-deb; build the package on the Debian or Ubuntu release that it is for"
 architecture=$(target_architecture)
@@ -39,7 +41,7 @@ native=$venv # the same projects for this machine's architecture, for the steps 
 project() { "$python" -c 'import sys, tomllib; print(tomllib.load(sys.stdin.buffer)["project"][sys.argv[1]])' "$1" <pyproject.toml; }
 
 # As in 0.4.0~dev0-20260131.120000.g1234abc+debian13, which apt sorts before 0.4.0. The time is the commit's, and stands
-# before its id, so that apt takes a later one for an upgrade. covey/cli/hosts/package_file.py reads this form.
+# before its id, so that apt takes a later one for an upgrade. covey/cli/hosts/package_file.py reads and predicts this form.
 version() {
     local release commit
     IFS=+ read -r release commit < <("$python" -B -c 'from covey.version import VERSION; print(VERSION)')
@@ -48,22 +50,24 @@ version() {
 }
 
 install_python_packages() (
+    step 1 "downloading the Python packages"
     "$python" -m venv "$work/tools"
     "$python" -m venv --without-pip "$native"
     pip=("$work/tools/bin/python" -m pip -q --disable-pip-version-check --no-input)
     download=(download --no-deps --only-binary :all: --require-hashes -r requirements-host.lock -d "$work/wheels")
     install=(install --find-links wheels --only-binary :all: --no-compile 'covey[acme,etcd,notify,otel]')
-    "${pip[@]}" "${download[@]}"
+    "${pip[@]}" "${download[@]}" || exit $(($? > 128 ? $? : 69))
     if [[ $native != "$venv" ]]; then
         mapfile -t platforms < <(wheel_platforms "$architecture" "$libc" | sed 's/^/--platform=/')
         "${pip[@]}" "${download[@]}" "${platforms[@]}" ||
             fail "cannot download the wheels for $architecture with libc $libc; check that your package index has them"
     fi
+    step 2 "installing them"
     # From here on, pip sees only these wheels. Those that only build Covey's are not installed.
     unset "${!PIP_@}" PYTHONPATH
     export PIP_CONFIG_FILE=/dev/null PIP_NO_INDEX=1
     cd "$work"
-    "${pip[@]}" wheel --find-links wheels --no-deps -w wheels "$checkout"
+    COVEY_DEB_TIME=$time "${pip[@]}" wheel --find-links wheels --no-deps -w wheels "$checkout"
     "${pip[@]}" --python "$native/bin/python" "${install[@]}"
     if [[ $native != "$venv" ]]; then
         "$python" -m venv --without-pip "$venv"
@@ -164,11 +168,14 @@ unset SOURCE_DATE_EPOCH # dpkg-deb would change the times of the files, by which
 time=$(source_time)
 version=$(version)
 install_python_packages >&2
+step 3 "compiling"
 make_relocatable >&2
 check_imports
+step 4 "writing the manual"
 add_system_files
 add_documents
 add_control_files
+step 5 "compressing"
 chmod -R g-s "$tree"
 package=$work/covey_${version}_$architecture.deb
 dpkg-deb --root-owner-group -Zxz -z1 --build "$tree" "$package" >/dev/null # higher levels take minutes to save a tenth

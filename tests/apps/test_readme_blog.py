@@ -17,14 +17,13 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 def test_the_blog_of_the_readme(dev: DevAppCluster, tmp_path: Path) -> None:
     readme, file = (ROOT / "README.md").read_text(), tmp_path / "readme" / "blog.yml"
     (stack,) = re.findall(r"^```yaml\n(.*?)^```", readme, re.MULTILINE | re.DOTALL)
-    (script,) = (each["text"] for each in BLOCK.finditer(readme) if "stack deploy" in each["text"])
+    (block,) = (each["text"] for each in BLOCK.finditer(readme) if "stack deploy" in each["text"])
+    script = block[block.index("covey secret create") :]
     file.parent.mkdir()
     file.write_text(stack.replace("blog.example.com", "blog.localhost"))
     blog = Blog(dev, tmp_path, file)
     (tmp_path / "restic").mkdir()
     (blog.folder / "restic.env").write_text(f"RESTIC_REPOSITORY={tmp_path}/restic\nRESTIC_PASSWORD=test\n")
-    blog.covey("secret", "create", "backups", "restic.env")
-    blog.covey("backup", "destination", "backups")
 
     variables = blog.variables | {"PATH": f"{ROOT}/.venv/bin:{blog.variables['PATH']}"}
     done = subprocess.run(

@@ -5,13 +5,12 @@
 #   package.sh COMMIT    of a commit
 #
 # deploy/deb/build.sh runs whenever the packaging has changed. If only the code has, the changed files are put into a copy
-# of that package, which takes seconds. The copy keeps the documents and the commit id of the original.
+# of that package, which takes seconds. The copy keeps the documents, the carried source and the commit id of the original.
 . "$(dirname "${BASH_SOURCE[0]}")/cache.sh"
 code=(covey manager agent gateway node devcluster)
 packaging=(deploy/deb deploy/coveyd.service deploy/install.sh pyproject.toml requirements-host.lock covey/version.py)
 
 checksums() (cd "$source" && find "$@" -type f -exec sha256sum {} + | sort)
-make_builder() { new_system "$1" python3-venv ca-certificates; }
 
 copy_source() (
     cd "$checkout"
@@ -27,12 +26,9 @@ copy_source() (
 )
 
 build() {
-    local root=$1/root file
-    cp -a "$cache/builder" "$root"
+    local root=$1/root
+    copy_builder "$root"
     cp -a "$source" "$root/srv/covey"
-    for file in /etc/{resolv.conf,hosts,ssl/certs/ca-certificates.crt}; do # pip reaches and trusts what this machine does
-        cp -L --remove-destination "$file" "$root$file"
-    done
     in_root "$root" env -u PIP_FIND_LINKS -u ARCH PIP_CERT=/etc/ssl/certs/ca-certificates.crt COVEY_DEB_TIME="$(date +%s)" \
         /srv/covey/deploy/deb/build.sh /srv/dist
     mv "$root"/srv/dist/*.deb "$1/"
@@ -57,7 +53,7 @@ replace_code() { # The copies are hard links, so no file may be changed in place
     rm -rf --one-file-system "$root"
 }
 
-cached builder make_builder
+. "$here/builder.sh"
 mkdir -p "$checkout/build/hosts"
 source=$(mktemp -d "$checkout/build/hosts/source.XXXXXX")
 trap 'rm -rf "$source"' EXIT

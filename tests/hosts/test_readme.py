@@ -19,7 +19,7 @@ REBOOTS = int(os.environ.get("COVEY_HOSTS_REBOOTS", "2"))
 
 @pytest.fixture(scope="module", autouse=True)
 def cluster(hosts: Hosts, package: Path) -> Iterator[None]:
-    """Run the README's commands. Once all hosts serve HTTPS, publish a port too."""
+    """Once all hosts serve HTTPS, publish a port too."""
     with readme_cluster(hosts, package):
         hosts.outside.run("covey service update --publish-add 8080:80 web")
         until_recovered(hosts)

@@ -157,7 +157,7 @@ def _replace(team: Team, host: Host, to_do: str, package: Path) -> None:
     cluster = team.cluster
     team.follow(to_do, f"node demote {host.name}")
     (new,) = cluster.hosts.up(max(each.number for each in cluster.hosts) + 1, btrfs=cluster.btrfs)
-    team.follow(to_do, "node add --role manager --package", str(package), f"root@{new.address}")
+    team.follow(to_do, "node add --role manager", "--package", str(package), f"root@{new.address}")
     _replace_member(team, int(re.findall(r"start --empty etcd_etcd\.(\d)", to_do)[0]))
     team.follow(to_do, f"node rm {host.name}")
     cluster.nodes = [*cluster.nodes, new]

@@ -1,6 +1,7 @@
 """What `covey node add`, `cluster upgrade` and `cluster patch` do on hosts, through the system's `ssh`.
 
 * `package_file` reads a Debian package of Covey, without dpkg.
+* `package_supply` finds the package for each host, and `host_build` has a host build one.
 * `remote_host` looks at a host, checks that a package fits it, and installs one.
 * `volume_disk` puts the volumes of a new host on Btrfs.
 * `node_logins` finds out which node each login leads to.

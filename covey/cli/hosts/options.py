@@ -47,8 +47,8 @@ package_option = click.option(
     "packages",
     type=ParsedType("file", read_package),
     multiple=True,
-    required=True,
-    help="Debian package of Covey, as `make deb` builds it. If there are several, a host gets the first compatible one.",
+    help="Install this Debian package, as `make deb` builds it. If there are several, a host gets the first compatible "
+    "one. [default: a host builds the version of this command]",
 )
 return_timeout = click.option(
     "--timeout",

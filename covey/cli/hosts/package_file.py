@@ -4,6 +4,7 @@ import hashlib
 import io
 import re
 import tarfile
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from email.parser import HeaderParser
@@ -23,13 +24,19 @@ _VERSION = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class PackageFile:
-    """A package. `version` is the one that dpkg compares, and `covey_version` the one that its nodes report."""
+class PackageVersion:
+    """`version` is the one that dpkg compares, and `covey_version` the one that the package's nodes report."""
+
+    version: str
+    covey_version: str
+
+
+@dataclass(frozen=True, slots=True)
+class PackageFile(PackageVersion):
+    """A package on this machine."""
 
     path: Path
     digest: str
-    version: str
-    covey_version: str
     system: str
     architecture: str
     depends: str
@@ -58,8 +65,16 @@ def read_package(text: str) -> PackageFile:
     reported = f"{release}+{version['commit']}" if version["commit"] else release
     depends = " ".join(fields.get("Depends", "").split())
     return PackageFile(
-        path, digest, version[0], reported, version["system"], fields.get("Architecture", ""), depends
+        version[0], reported, path, digest, version["system"], fields.get("Architecture", ""), depends
     )
+
+
+def version_for(covey_version: str, time_s: int, system: str) -> PackageVersion:
+    """Return the version that `build.sh` gives the package of a source of that time, on a system such as `debian13`."""
+    release, _, commit = covey_version.partition("+")
+    release = re.sub(r"\.?(a|b|rc|dev)", r"~\1", release, count=1)
+    moment = time.strftime("%Y%m%d.%H%M%S", time.gmtime(time_s))
+    return PackageVersion(f"{release}-{moment}{commit and f'.{commit}'}+{system}", covey_version)
 
 
 def common_version(packages: Sequence[PackageFile]) -> str:

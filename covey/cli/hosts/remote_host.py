@@ -3,8 +3,9 @@
 import asyncio
 import shlex
 import signal
-from asyncio.subprocess import DEVNULL, PIPE
-from collections.abc import Sequence
+from asyncio.subprocess import DEVNULL, PIPE, Process
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, fields
 from typing import BinaryIO, NamedTuple, Self
 
@@ -16,7 +17,7 @@ from covey.client.ssh_logins import SSH_FAILED
 from covey.client.ssh_tunnel import SUDO_REMEDY, end_ssh, ssh_to
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 
-from .package_file import PackageFile
+from .package_file import PackageFile, PackageVersion
 
 _NO_SUDO, _IS_NEWER, _APT_IS_BUSY = 77, 78, 79
 _ERROR_BYTES_MAX = 2_000
@@ -31,6 +32,7 @@ _FACTS = """
 exec 2>/dev/null
 echo
 echo "covey:system=$(. /etc/os-release && echo "$PRETTY_NAME")"
+echo "covey:system_id=$(. /etc/os-release && echo "$ID$VERSION_ID" | LC_ALL=C tr -cd 'a-z0-9.')"
 echo "covey:hostname=$(uname -n)"
 echo "covey:boot_id=$(cat /proc/sys/kernel/random/boot_id)"
 echo "covey:ssh_client=${SSH_CONNECTION%% *}"
@@ -61,7 +63,6 @@ trap 'rm -rf "$folder"' EXIT
 """
 # A source that fails does not matter if the others have what is needed.
 _CHECK_FIT = f"""{PATIENTLY}
-[ -z "$3" ] || dpkg --compare-versions "$3" le "$2" || exit {_IS_NEWER}
 patiently "$folder/log" timeout 120 apt-get -qq update
 patiently "$folder/check" apt-get -q check  # in the midst of an installation, nothing can be planned
 planned=$(apt-get -q --simulate --no-remove --no-install-recommends satisfy "$1" 2>&1) && exit
@@ -82,12 +83,19 @@ new_units() {
         sed -nE 's,^(/usr)?/lib/systemd/system/([^/@]+\.(service|socket|timer|path))$,\2,p' | grep -vxFf "$folder/units"
 }
 """
-# A host with cgroup v2 and no runtime gets crun, as by deploy/install.sh. Else the package's dependencies decide.
+# As by deploy/install.sh, Ubuntu gets runc, and another host with cgroup v2 and no runtime gets crun. Else the package's
+# dependencies decide.
 _RUNTIME = """
-gets_crun() {
-    [ -e /sys/fs/cgroup/cgroup.controllers ] && ! command -v runc && ! command -v crun &&
-        apt-get --simulate --no-remove install crun
-} >/dev/null 2>&1
+added_runtime() {
+    ! command -v runc >/dev/null || return
+    if grep -qE '^ID(_LIKE)?=.*ubuntu' /etc/os-release; then
+        wanted=runc
+    else
+        [ -e /sys/fs/cgroup/cgroup.controllers ] && ! command -v crun >/dev/null || return
+        wanted=crun
+    fi
+    apt-get --simulate --no-remove install $wanted >/dev/null 2>&1 && echo $wanted
+}
 """
 # apt writes to a file, so that it finishes if the connection is lost. Routes and backups need what is recommended.
 _INSTALL = f"""{PATIENTLY}{_NEW_UNITS}{_RUNTIME}
@@ -96,10 +104,10 @@ echo "$1  $folder/covey.deb" | sha256sum --check --status || {{ echo "the copy i
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 options="--install-recommends -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold"
 known_units >"$folder/units"
-crun=$(gets_crun && echo crun)
-patiently "$folder/log" apt-get -qy --no-remove $options install $crun "$folder/covey.deb"
+runtime=$(added_runtime)
+patiently "$folder/log" apt-get -qy --no-remove $options install $runtime "$folder/covey.deb"
 code=$?
-[ -z "$crun" ] || apt-mark auto crun >/dev/null 2>&1  # so that it can go with Covey
+[ -z "$runtime" ] || apt-mark auto $runtime >/dev/null 2>&1  # so that it can go with Covey
 unused=$(new_units)
 if [ -n "$unused" ] && ! systemctl disable --quiet --now $unused >>"$folder/log" 2>&1; then
     echo "cannot stop the services that came with Covey; run: systemctl disable --now" $unused >>"$folder/log"
@@ -109,6 +117,7 @@ fi
 tail -n 15 "$folder/log" >&2
 exit 1
 """
+_COMPARE = f'dpkg --compare-versions "$1" le "$2" || exit {_IS_NEWER}'
 _START = "systemctl enable --quiet --now coveyd"
 _RESTART = "systemctl restart coveyd"
 
@@ -125,6 +134,7 @@ def parse_login(text: str) -> RemoteAddress:
 class RemoteHost:
     """A host as it was when `inspect` looked at it.
 
+    `system` is for people, and `system_id` as in the version of a package.
     Without apt it has no `architecture`, and without systemd no `unit_state`. `stored_cluster_id` is from the usual
     state directory, which outlasts the package. `installation` is the name of the package's newest folder, and
     `program` the path of what the unit runs, which is in such a folder. `ssh_address` is the host's end of the login, and
@@ -133,6 +143,7 @@ class RemoteHost:
 
     login: RemoteAddress
     system: str = ""
+    system_id: str = ""
     hostname: str = ""
     architecture: str = ""
     package_state: str = ""
@@ -185,16 +196,24 @@ class RemoteHost:
         """Whether an installation of the package has begun, and has not ended."""
         return bool(self._version) and self.package_state != "installed"
 
-    def has(self, package: PackageFile) -> bool:
+    def has(self, package: PackageVersion) -> bool:
         """Return whether this package is completely installed."""
         return (self.package_state, self.package_version) == ("installed", package.version)
+
+    async def has_newer(self, package: PackageVersion) -> bool:
+        """Return whether this package would be a downgrade."""
+        if not self._version:
+            return False
+        versions = self._version, package.version
+        done = await run_script(self.login, _COMPARE, *versions, timeout_s=limits.ssh_login_timeout_s)
+        return done.code == _IS_NEWER
 
     async def info(self) -> DaemonInfo:
         """Ask its coveyd."""
         async with connect_daemon(self.host) as daemon:
             return await daemon.info()
 
-    async def runs_other_code(self, package: PackageFile) -> bool:
+    async def runs_other_code(self, package: PackageVersion) -> bool:
         """Tell whether coveyd runs, but not this package's. apt restarts nothing if the host's policy-rc.d forbids it."""
         if not self.is_active:
             return False
@@ -202,13 +221,17 @@ class RemoteHost:
             return f"/{self.installation}/" not in self.program
         return (await self.info()).version != package.covey_version
 
-    async def choose(self, packages: Sequence[PackageFile]) -> PackageFile:
-        """Return the first package that apt can install here. Raises `FailedPrecondition` with the reasons otherwise."""
+    def require_apt_and_systemd(self) -> None:
+        """Raise `FailedPrecondition` if no package of Covey can work here."""
         if not self.architecture or not self.unit_state:
             raise FailedPrecondition(
                 f"{self.login} ({self.system}) has no {'systemd' if self.architecture else 'apt'}, which the package "
                 "needs; use Debian 12, Ubuntu 24.04 or newer, or install Covey there without the package"
             )
+
+    async def choose(self, packages: Sequence[PackageFile]) -> PackageFile:
+        """Return the first package that apt can install here. Raises `FailedPrecondition` with the reasons otherwise."""
+        self.require_apt_and_systemd()
         reasons = list[str]()
         for package in sorted(packages, key=lambda each: not self.has(each)):
             if not (reason := await self._misfit(package)):
@@ -225,24 +248,29 @@ class RemoteHost:
 
     async def _misfit(self, package: PackageFile) -> str:
         if package.architecture != self.architecture:
-            return f"is for {package.architecture}; build one with `make deb ARCH={self.architecture}`"
+            return (
+                f"is for {package.architecture}; leave out --package, or build one with "
+                f"`make deb ARCH={self.architecture}`"
+            )
         if self.has(package):
             return ""
-        arguments = package.depends, package.version, self._version
-        done = await run_script(self.login, _CHECK_FIT, *arguments, timeout_s=limits.host_install_timeout_s)
-        if done.code == _IS_NEWER:
+        if await self.has_newer(package):
             return f"is older than the host's {self._version}; use that version or a newer one"
-        if done.code:
-            return (
-                f"was built for {package.system}, and apt cannot install what it needs; build one for the host's "
-                f"system (`make deb FOR=debian13`), or repair its package sources. apt said:\n{done.errors}"
-            )
-        return ""
+        done = await run_script(
+            self.login, _CHECK_FIT, package.depends, timeout_s=limits.host_install_timeout_s
+        )
+        if not done.code:
+            return ""
+        remedy = "repair the host's package sources"
+        if package.system != self.system_id:
+            remedy = "leave out --package, so that a host builds one, or run `make deb` on the host's system"
+        return f"was built for {package.system}, and apt cannot install what it needs; {remedy}. apt said:\n{done.errors}"
 
-    async def bring_up(self, package: PackageFile) -> None:
+    async def bring_up(self, package: PackageVersion) -> None:
         """Have the coveyd of a package run: do what is left of installing, starting and restarting it."""
         now = self
         if not self.has(package):
+            assert isinstance(package, PackageFile)
             await self.install(package)
             now = await self.inspect(self.login)
         if not (self.is_active and now.is_active):
@@ -284,21 +312,35 @@ async def run_script(
     login: RemoteAddress, script: str, *arguments: str, timeout_s: float, given: BinaryIO | None = None
 ) -> ScriptResult:
     """Run a script as root. Raises an error with the remedy if ssh or sudo fail, or the time is over."""
-    command = ssh_to(login, shlex.join(["sh", "-c", _AS_ROOT, script, *arguments]))
+    async with started_script(login, [script, *arguments], given or DEVNULL, timeout_s) as ssh:
+        output, errors = await ssh.communicate()
+    return script_result(login, await ssh.wait(), output, errors)
+
+
+@asynccontextmanager
+async def started_script(
+    login: RemoteAddress, script_and_arguments: Sequence[str], stdin: BinaryIO | int, timeout_s: float
+) -> AsyncIterator[Process]:
+    """Yield the ssh that runs a script as root. The block is limited to `timeout_s`, and ssh ends with it."""
+    command = ssh_to(login, shlex.join(["sh", "-c", _AS_ROOT, *script_and_arguments]))
     try:
-        ssh = await asyncio.create_subprocess_exec(*command, stdin=given or DEVNULL, stdout=PIPE, stderr=PIPE)
+        ssh = await asyncio.create_subprocess_exec(*command, stdin=stdin, stdout=PIPE, stderr=PIPE)
     except OSError as error:
         raise Unavailable(f"{login}: cannot run ssh: {error.strerror}; install an ssh client") from error
     try:
         async with asyncio.timeout(timeout_s):
-            output, errors = await ssh.communicate()
+            yield ssh
     except TimeoutError:
         raise Unavailable(
             f"{login} has not finished in {timeout_s:g} s; check the host, and run this command again"
         ) from None
     finally:
         await end_ssh(ssh, signal.SIGKILL)
-    code, said = await ssh.wait(), errors[-_ERROR_BYTES_MAX:].decode(errors="replace").strip()
+
+
+def script_result(login: RemoteAddress, code: int, output: bytes, errors: bytes) -> ScriptResult:
+    """Return how a script has ended. Raises an error with the remedy if ssh, sudo or the wait for apt have failed."""
+    said = errors[-_ERROR_BYTES_MAX:].decode(errors="replace").strip()
     if code == SSH_FAILED or code < 0:
         raise Unavailable(f"{login}: {said or 'the connection was lost'}")
     if code == _NO_SUDO:

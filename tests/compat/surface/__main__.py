@@ -8,8 +8,9 @@ Users can reach every command, flag, setting and RPC, so those are added by them
 method or constant is public only once it is listed by name. What is part of a listed one is added by itself: its
 arguments, fields, members of an enumeration and base classes.
 
-An item that a release offered keeps working in all later ones, so nothing here removes one. What was added since
-the last release may still change: take its lines out by hand. The kinds of lines:
+An item that a release offered keeps working in all later ones, so nothing here removes one. A required flag may
+become optional. What was added since the last release may still change: take its lines out by hand.
+The kinds of lines:
 
     command, flag, argument, choice    of `covey` and `coveyd`
     environment, exit                  variables that are read, exit codes
@@ -54,7 +55,8 @@ def main(check: bool, names: list[str]) -> int:
         print(f"not defined in {', '.join(python_api.MODULES)}: {', '.join(missing)}")
         return 1
     now = {*commands.items(), *answers.items(), *messages.items(), *python}
-    gone, new, demanded = sorted(listed - now), sorted(now - listed), demands(listed, now)
+    gone = sorted(each for each in listed - now if each.removesuffix(", required") not in now)
+    new, demanded = sorted(now - listed), demands(listed, now)
     if gone or demanded:
         print(
             "\n".join(

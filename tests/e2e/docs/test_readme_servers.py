@@ -1,6 +1,7 @@
-"""The README's way from three hosts to an app with HTTPS. Nodes are real, ssh and apt are fakes, the CA is pebble."""
+"""The README's way to three hosts with HTTPS. Nodes are real, ssh and apt are fakes, the CA is pebble."""
 
 import os
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,7 +15,7 @@ from devcluster.fabric import Fabric
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of
 from tests.fakes.fake_hosts import FakeHosts, build_package
 from tests.support.clusters.dev_cluster import ANSWER, DevCluster, boot_hosts, remove_cluster
-from tests.support.commands.pages import BLOCK, ROOT
+from tests.support.commands.pages import ROOT
 from tests.support.networks.link_frames import frames, is_tunnel
 from tests.support.routes.acme_cluster import Ca, fetch, running_ca, until_all_serve
 from tests.support.waiting import TIMEOUT_S
@@ -38,14 +39,16 @@ def blank() -> Iterator[DevCluster]:
 
 
 def follow_the_readme(dev: DevCluster, ca: Ca, hosts: FakeHosts) -> None:
-    (script,) = (
-        each["text"] for each in BLOCK.finditer((ROOT / "README.md").read_text()) if "--init" in each[0]
+    """Run what makes the cluster, with a finished package. `tests/hosts/test_first_server.py` runs all of it."""
+    lines = re.findall(
+        r"(?m)^(?:covey node add|export COVEY_HOST|covey route acme).*", (ROOT / "README.md").read_text()
+    )
+    script = "\n".join(
+        [*lines, f"covey service create --name web --replicas 3 --route {HOST}=80 {dev.web}:1"]
     )
     ours = {
-        "dist/covey_*.deb": str(build_package(hosts.folder)),
+        "node add": f"node add --package {build_package(hosts.folder)}",
         "https://acme-v02.api.letsencrypt.org/directory": f"{ca.pebble.directory} --ca-file {ca.pebble.ca_file}",
-        "app.example.com": HOST,
-        "nginx": f"{dev.web}:1",
         "192.0.2.": "m",
     }
     for example, value in ours.items():

@@ -8,6 +8,7 @@ import re
 import subprocess
 import sys
 import sysconfig
+import tarfile
 import tomllib
 from functools import partial
 from pathlib import Path
@@ -16,6 +17,7 @@ import msgspec
 import pytest
 
 from covey.cli.hosts.package_file import read_package
+from covey.source_archive import CARRIED
 from covey.version import find_version
 from node.settings import DaemonSettings
 from tests.support import repository
@@ -101,6 +103,9 @@ def test_a_wheel_brings_what_a_host_needs(installed: Path, tmp_path: Path) -> No
     assert f"ExecStart={installed}/coveyd\n" in (tmp_path / "coveyd.service").read_text()
     (package,) = (installed.parent / "lib" / PYTHON / "site-packages").glob("covey")
     assert (package / "py.typed").exists()
+    with tarfile.open(package.parent / CARRIED) as source:
+        assert source.getmember("deploy/deb/build.sh").mode == 0o755
+        assert {"requirements-host.lock", "deploy/wheel_hook.py", "docs/index.md"} <= set(source.getnames())
 
 
 def missing_files(site: Path) -> list[str]:

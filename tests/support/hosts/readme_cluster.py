@@ -1,34 +1,22 @@
-"""The README's three hosts with HTTPS, made by its own commands. The CA is pebble."""
+"""Three hosts with HTTPS and the README's settings, from a finished package. The CA is pebble.
+
+`tests/hosts/test_first_server.py` runs the README's own commands, which take minutes longer.
+"""
 
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.support.commands.pages import BLOCK, ROOT
+from tests.support.commands.pages import ROOT
 from tests.support.hosts.served_tasks import CURL, https, until_all_serve
 from tests.support.hosts.systemd_hosts import OUTSIDE, WEB, Hosts
 from tests.support.routes.pebble import Pebble, run_pebble
 
 
-def _commands(readme: Path, ca: Pebble) -> str:
-    (script,) = (each["text"] for each in BLOCK.finditer(readme.read_text()) if "--init" in each[0])
-    ours = {
-        "https://acme-v02.api.letsencrypt.org/directory": f"{ca.directory} --ca-file {ca.ca_file}",
-        "app.example.com": "app.test",
-        "nginx": WEB,
-    }
-    for example, value in ours.items():
-        assert example in script
-        script = script.replace(example, value)
-    return script
-
-
 @contextmanager
-def readme_cluster(hosts: Hosts, package: Path, code: Path = ROOT) -> Iterator[None]:
-    """Use the README and the `covey` of `code`, and wait until all hosts serve. The CA's root is in `issuer.pem`."""
-    hosts.up(1, 2, 3)
-    (hosts.folder / "dist").symlink_to(package.parent)
+def certificate_authority(hosts: Hosts) -> Iterator[Pebble]:
+    """Run a CA that the hosts reach. The root of what it issues is in `issuer.pem`."""
     with run_pebble(
         hosts.folder / "ca",
         f"{OUTSIDE}:9400",
@@ -37,8 +25,22 @@ def readme_cluster(hosts: Hosts, package: Path, code: Path = ROOT) -> Iterator[N
         managementListenAddress=f"{OUTSIDE}:9401",
     ) as ca:
         hosts.outside.until(f"{CURL} --cacert {ca.ca_file} -o issuer.pem https://{OUTSIDE}:9401/roots/0")
-        hosts.outside.run(
-            f"unset COVEY_HOST\nexport PYTHONPATH={shlex.quote(str(code))}\n{_commands(code / 'README.md', ca)}"
-        )
+        yield ca
+
+
+@contextmanager
+def readme_cluster(hosts: Hosts, package: Path, code: Path = ROOT) -> Iterator[None]:
+    """Use the `covey` of `code`, and wait until all hosts serve `app.test`."""
+    hosts.up(1, 2, 3)
+    add = f"covey node add --package {shlex.quote(str(package))}"
+    with certificate_authority(hosts) as ca:
+        hosts.outside.run(f"""
+            export PYTHONPATH={shlex.quote(str(code))}
+            {add} --init --encrypt-networks --risky-changes refuse root@192.0.2.1
+            {add} --role manager root@192.0.2.2
+            {add} --role manager root@192.0.2.3
+            covey route acme enable --email you@example.com --agree-tos --directory {ca.directory} --ca-file {ca.ca_file}
+            covey service create --name web --replicas 3 --route app.test=80 {WEB}
+        """)
         until_all_serve(hosts, 3, https)
         yield

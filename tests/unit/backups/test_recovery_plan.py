@@ -401,7 +401,7 @@ def test_what_is_refused(cluster: LosingCluster) -> None:
 def test_a_manager_is_demoted_first_and_replaced_by_a_manager() -> None:
     text = to_do_text(RecoveryPlan("m2", is_manager=True), ())
     assert in_order(
-        text, ["covey node demote m2", "covey node rm m2", "covey node add --role manager --package"]
+        text, ["covey node demote m2", "covey node rm m2", "covey node add --role manager USER@HOST"]
     )
 
 

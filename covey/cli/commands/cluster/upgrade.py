@@ -9,7 +9,7 @@ import click
 from click import echo
 
 from covey import limits
-from covey.cli.app import OK, REFUSED, as_usage_error, print_warnings, run
+from covey.cli.app import OK, REFUSED, print_warnings, run
 from covey.cli.hosts.node_logins import find_hosts
 from covey.cli.hosts.node_return import unlocking, wait_until_back
 from covey.cli.hosts.options import (
@@ -19,7 +19,8 @@ from covey.cli.hosts.options import (
     return_timeout,
     skip_option,
 )
-from covey.cli.hosts.package_file import PackageFile, common_version
+from covey.cli.hosts.package_file import PackageFile, PackageVersion
+from covey.cli.hosts.package_supply import PackageSupply, package_supply
 from covey.cli.hosts.remote_host import RemoteHost
 from covey.cli.hosts.upgrade_order import blocking_managers, in_order, is_manager, why_not_back
 from covey.cli.interrupts import sigterm_interrupts
@@ -35,6 +36,7 @@ from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.quantity import counted
+from covey.model.states import NodeRole
 
 from .backup import passphrase_option, save_backup
 
@@ -44,7 +46,7 @@ _POLL_S = 1.0
 @dataclass(frozen=True, slots=True)
 class _HostUpgrade:
     remote: RemoteHost
-    package: PackageFile
+    package: PackageVersion
     runs_other_code: bool
 
     @property
@@ -60,7 +62,7 @@ class _HostUpgrade:
 @click.command(
     cls=PackageCommand,
     epilog=example(
-        "covey cluster upgrade --package covey.deb root@m1 root@m2 root@m3 admin@w1",
+        "covey cluster upgrade root@m1 root@m2 root@m3 admin@w1",
         "covey cluster upgrade --package covey.deb --skip w2 --backup-dir /root m1 w1",
     ),
 )
@@ -88,40 +90,53 @@ def upgrade(
 ) -> int:
     """Upgrade all hosts through ssh, one at a time. Containers keep running.
 
-    Give a login for each node, in any order: root, or a user who may use sudo without a password. All hosts are
-    checked, and the cluster is backed up. Then come the workers, the managers, and last the leader. No manager is
-    restarted while another one is unreachable, and those with autolock are unlocked.
+    Give a login for each node, in any order: root, or a user who may use sudo without a password. The hosts get the
+    version of this command, and are never downgraded. First all are checked, the packages are built, and the cluster
+    is backed up. Then come the workers, the managers, and last the leader. No manager is restarted while another one
+    is unreachable, and those with autolock are unlocked.
 
     It stops at the first host that does not come back. Run it again to continue. Hosts that do not run from the
     package are left out, and the exit code is then 1, unless --skip names them.
     """
-    version = as_usage_error(lambda: common_version(packages))
 
-    async def work() -> int:
+    async def work(supply: PackageSupply) -> int:
         hosts = await find_hosts(host, logins, skipped)
         left_out = [node_name(node) for node, remote in hosts if not remote.runs_from_package]
         print_warnings(f"{name} was not installed from the package, and is skipped" for name in left_out)
-        upgrades = {
-            node.id: await _upgrade_of(remote, packages) for node, remote in hosts if remote.runs_from_package
-        }
+        upgrades = await _prepare(host, [each for each in hosts if each[1].runs_from_package], supply)
         nodes, status = await _look(host)
         if any(each.restarts for each in upgrades.values()):
             _refuse_endangered_quorum(upgrades, nodes, status)
             file = backup_dir / time.strftime("covey-backup-%Y%m%d-%H%M%S")
             await save_backup(host, file, passphrase)
         await _upgrade_all(host, upgrades, timeout_ns)
-        echo(f"Covey {version} runs on {len(upgrades)} of {counted(len(nodes), 'node')}.")
+        echo(f"Covey {supply.version} runs on {len(upgrades)} of {counted(len(nodes), 'node')}.")
         if left_out:
             print_warnings([f"upgrade {listed(left_out)} the same way that Covey was installed there"])
         return REFUSED if left_out else OK
 
-    with one_login_per_host(), sigterm_interrupts():
-        return run(work)
+    with one_login_per_host(), sigterm_interrupts(), package_supply(packages) as supply:
+        return run(lambda: work(supply))
 
 
-async def _upgrade_of(remote: RemoteHost, packages: Sequence[PackageFile]) -> _HostUpgrade:
-    package = await remote.choose(packages)
-    return _HostUpgrade(remote, package, await remote.runs_other_code(package))
+async def _prepare(
+    host: Host, hosts: Sequence[tuple[Node, RemoteHost]], supply: PackageSupply
+) -> dict[str, _HostUpgrade]:
+    """Check all hosts, and then find or build their packages. The leader is the last manager to be asked for a build."""
+    for _, remote in hosts:
+        await supply.check(remote)
+    async with connect(host) as cluster:
+        supply.use_cluster(host, (await cluster.cluster()).id)
+        status = await cluster.status()
+    remotes = {node.id: remote for node, remote in hosts}
+    leaders = {each.node_id for each in status.managers if each.leader}
+    ids = [node.id for node, _ in hosts if node.role is NodeRole.MANAGER]
+    managers = [remotes[id] for id in sorted(ids, key=lambda id: id in leaders)]
+    upgrades = dict[str, _HostUpgrade]()
+    for id in dict.fromkeys([*ids, *remotes]):  # if no manager can build its own, no worker need try
+        package = await supply.package_for(remotes[id], managers)
+        upgrades[id] = _HostUpgrade(remotes[id], package, await remotes[id].runs_other_code(package))
+    return upgrades
 
 
 async def _look(host: Host) -> tuple[list[Node], ClusterStatus]:

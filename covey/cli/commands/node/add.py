@@ -8,7 +8,7 @@ from click import echo
 
 from covey.cli import option_headings
 from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
-from covey.cli.app import as_usage_error, print_notes, print_warnings, run
+from covey.cli.app import print_notes, print_warnings, run
 from covey.cli.cluster_options import (
     network_options,
     plaintext_warnings,
@@ -19,7 +19,8 @@ from covey.cli.hosts import volume_disk
 from covey.cli.hosts.login_address import nat_notes, preferred_address
 from covey.cli.hosts.node_return import wait_until_back
 from covey.cli.hosts.options import LOGIN, PackageCommand, package_option, return_timeout
-from covey.cli.hosts.package_file import PackageFile, common_version, is_newer
+from covey.cli.hosts.package_file import PackageFile, is_newer
+from covey.cli.hosts.package_supply import PackageSupply, package_supply
 from covey.cli.hosts.remote_host import RemoteHost
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import EnumChoice, ParsedType, example, given_options
@@ -29,8 +30,9 @@ from covey.client.host import Host
 from covey.client.node_info import node_info
 from covey.client.remote_address import RemoteAddress
 from covey.client.ssh_logins import one_login_per_host
-from covey.errors import FailedPrecondition, Unavailable
+from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.model.names import node_name
+from covey.model.objects import Node
 from covey.model.states import Availability, NodeRole
 from covey.wording.text import enum_text
 
@@ -44,8 +46,9 @@ _OF_ANY_NODE = {"advertise_address", "listen_address", "data_address", "availabi
     cls=PackageCommand,
     headings=option_headings.NODE_ADD,
     epilog=example(
-        "covey node add --init --encrypt-networks --package covey.deb root@192.0.2.1",
-        "covey -H ssh://root@192.0.2.1 node add --package covey.deb admin@192.0.2.2",
+        "covey node add --init --encrypt-networks root@192.0.2.1",
+        "covey -H ssh://root@192.0.2.1 node add admin@192.0.2.2",
+        "covey node add --package dist/covey_*.deb root@192.0.2.3",
     ),
 )
 @click.argument("login", type=LOGIN, metavar="[USER@]HOST[:PORT]")
@@ -85,11 +88,13 @@ def add(
 ) -> None:
     """Install Covey on a host through ssh, and join it to the cluster.
 
-    The login is root, or may use sudo without a password. Nothing is installed if no package fits the host, or if it
-    is in another cluster. After a failure, run the command again: it does what is left. A host that is a node of the
-    cluster already is not changed; if its Covey is older than the package, the exit code is 1.
+    The login is root, or may use sudo without a password. The host gets the version of this command. Its package is
+    built by the manager that you call, if that has the same system and is reached by ssh, and else by the host itself.
+
+    Covey is not installed if no package fits the host, or if it is in another cluster. After a failure, run the command
+    again: it does what is left. A host that is a node of the cluster already is not changed; if its Covey is older, the
+    exit code is 1.
     """
-    as_usage_error(lambda: common_version(packages))
     given = given_options(options)
     if is_first and role is NodeRole.WORKER:
         raise click.UsageError("the first host of a cluster is a manager; leave out --role")
@@ -98,16 +103,16 @@ def add(
         raise click.UsageError(
             f"{flags}: valid only with --init; leave it out, as a host that joins gets the cluster's settings"
         )
-    with one_login_per_host(), sigterm_interrupts():
+    with one_login_per_host(), sigterm_interrupts(), package_supply(packages) as supply:
         if is_first:
-            run(lambda: _create(login, packages, btrfs_bytes, timeout_ns, settings_in_fields(given)))
+            run(lambda: _create(login, supply, btrfs_bytes, timeout_ns, settings_in_fields(given)))
         else:
-            run(lambda: _join(context.obj, login, packages, role, btrfs_bytes, timeout_ns, given))
+            run(lambda: _join(context.obj, login, supply, role, btrfs_bytes, timeout_ns, given))
 
 
 async def _create(
     login: RemoteAddress,
-    packages: Sequence[PackageFile],
+    supply: PackageSupply,
     btrfs_bytes: int | None,
     timeout_ns: int,
     options: dict[str, Any],
@@ -119,16 +124,18 @@ async def _create(
         echo(f"{info.node_name} is a manager of cluster {info.cluster_id} already. Nothing was changed.")
         _warn_of_unused(remote, info, options)
         await _check_encryption(remote.host, info.node_id, is_asked="encrypt_networks" in options)
-        await _refuse_differences(remote, info, packages, btrfs_bytes)
+        await _refuse_differences(remote, info, supply.version, btrfs_bytes)
         return
     _refuse_other_cluster(remote, info, "")
-    info = await _install(remote, packages, btrfs_bytes, "")
+    info = await _install(remote, supply, [], btrfs_bytes, "")
     async with connect_daemon(remote.host) as daemon:
         preferred = preferred_address(remote, encrypt_networks="encrypt_networks" in options)
         made = await daemon.init(preferred_address=preferred, **options)
         if made.unlock_key:  # at once, because nobody has it if a later step fails
             echo(f"\n{key_text(made.unlock_key)}\n")
         info = await daemon.info()
+    supply.use_cluster(remote.host, made.cluster_id)
+    supply.keep(remote)
     print_notes([*address_notes(info), *nat_notes(remote, info)])
     print_warnings(plaintext_warnings(info.data_address, encrypt_networks=options.get("encrypt_networks")))
     await wait_until_back(remote.host, remote, info.version, timeout_ns)
@@ -143,7 +150,7 @@ async def _create(
 async def _join(
     host: Host,
     login: RemoteAddress,
-    packages: Sequence[PackageFile],
+    supply: PackageSupply,
     role: NodeRole | None,
     btrfs_bytes: int | None,
     timeout_ns: int,
@@ -159,7 +166,9 @@ async def _join(
     info = await remote.info() if remote.is_active else DaemonInfo()
     _refuse_other_cluster(remote, info, manager.cluster_id)
     if not info.cluster_id:
-        info = await _install(remote, packages, btrfs_bytes, manager.cluster_id)
+        supply.use_cluster(host, manager.cluster_id)
+        builders = await _called_manager(host, manager) if supply.builds else []
+        info = await _install(remote, supply, builders, btrfs_bytes, manager.cluster_id)
     if info.cluster_id:
         _refuse_other_membership(remote, info, {node.id for node in nodes}, role)
         await wait_until_back(host, remote, info.version, timeout_ns)
@@ -168,19 +177,14 @@ async def _join(
         )
         _warn_of_unused(remote, info, options)
         await _check_encryption(host, info.node_id)
-        await _refuse_differences(remote, info, packages, btrfs_bytes)
+        await _refuse_differences(remote, info, supply.version, btrfs_bytes)
         return
-    if namesakes := [node.id for node in nodes if node_name(node).lower() == info.node_name.lower()]:
-        print_warnings(
-            [
-                f"node {namesakes[0]} is called {info.node_name}, too, so commands need their ids. If that one is gone: "
-                f"`covey node recover {namesakes[0]}` leads to its data, and only then `covey node rm {namesakes[0]}`; "
-                "else set another node-name in /etc/covey/coveyd.toml on one of them"
-            ]
-        )
+    _warn_of_namesake(nodes, info.node_name)
     async with connect_daemon(remote.host) as daemon:
         joined = await daemon.join(token, join_address(manager), **options)
         info = await daemon.info()
+    if role is NodeRole.MANAGER:
+        supply.keep(remote)
     print_notes([*address_notes(info), *nat_notes(remote, info)])
     await wait_until_back(host, remote, info.version, timeout_ns)
     echo(f"{info.node_name} joined the cluster as a {enum_text(joined.role)}, and is ready.")
@@ -198,6 +202,28 @@ async def _manager_info(host: Host) -> DaemonInfo:
             f"{host.remote or 'this host'} is not in a cluster that a host could join; {remedy}"
         )
     return info
+
+
+async def _called_manager(host: Host, info: DaemonInfo) -> list[RemoteHost]:
+    """Return the host that the command calls, if that is a manager on which it can become root."""
+    if host.remote is None or host.remote.scheme != "ssh" or info.role is not NodeRole.MANAGER:
+        return []
+    try:
+        return [await RemoteHost.inspect(host.remote)]
+    except CoveyError as error:
+        print_notes([f"the manager cannot build packages, because {error}"])
+        return []
+
+
+def _warn_of_namesake(nodes: Sequence[Node], name: str) -> None:
+    if namesakes := [node.id for node in nodes if node_name(node).lower() == name.lower()]:
+        print_warnings(
+            [
+                f"node {namesakes[0]} is called {name}, too, so commands need their ids. If that one is gone: "
+                f"`covey node recover {namesakes[0]}` leads to its data, and only then `covey node rm {namesakes[0]}`; "
+                "else set another node-name in /etc/covey/coveyd.toml on one of them"
+            ]
+        )
 
 
 def _warn_of_unused(remote: RemoteHost, info: DaemonInfo, options: dict[str, Any]) -> None:
@@ -235,7 +261,11 @@ async def _check_encryption(host: Host, node_id: str, *, is_asked: bool = False)
 
 
 async def _install(
-    remote: RemoteHost, packages: Sequence[PackageFile], btrfs_bytes: int | None, cluster_id: str
+    remote: RemoteHost,
+    supply: PackageSupply,
+    managers: Sequence[RemoteHost],
+    btrfs_bytes: int | None,
+    cluster_id: str,
 ) -> DaemonInfo:
     """Have the coveyd of a package run on the host, and return what it says."""
     if remote.unit_command and not remote.runs_from_package:
@@ -243,9 +273,10 @@ async def _install(
             f"{remote.login} has a coveyd that is not from the package; run `covey init` or `covey join` there, or "
             "remove /etc/systemd/system/coveyd.service first"
         )
-    package = await remote.choose(packages)
+    await supply.check(remote)
     if btrfs_bytes and not remote.stored_cluster_id:
         await volume_disk.check_room(remote, btrfs_bytes)
+    package = await supply.package_for(remote, managers)
     if not remote.has(package):
         echo(f"Installing Covey {package.covey_version} on {remote.hostname} ({remote.system})")
     await remote.bring_up(package)
@@ -257,10 +288,9 @@ async def _install(
 
 
 async def _refuse_differences(
-    remote: RemoteHost, info: DaemonInfo, packages: Sequence[PackageFile], btrfs_bytes: int | None
+    remote: RemoteHost, info: DaemonInfo, version: str, btrfs_bytes: int | None
 ) -> None:
     """Raise an error if a host that is a node already lacks what was asked for."""
-    version = common_version(packages)
     if info.version != version and not is_newer(info.version, version):
         raise FailedPrecondition(
             f"{remote.login} runs Covey {info.version}, not {version}; a node is upgraded by `covey cluster upgrade`"
