@@ -16,7 +16,7 @@ micromamba create -q -y -p "$PWD/python" --override-channels -c conda-forge pyth
 python/bin/python -m venv venv
 venv/bin/pip -q install --no-deps --no-compile --only-binary :all: --require-hashes -r "$0/requirements-host.lock"
 venv/bin/pip -q install --no-index --no-compile --no-build-isolation --editable "$0[acme,etcd,notify,otel]"
-venv/bin/python -c 'import acme.client, aetcd, apprise, backports.zstd, lexicon.config, opentelemetry.sdk, re2, watchfiles'
+venv/bin/python -c 'import acme.client, aetcd, apprise, backports.zstd, lexicon, opentelemetry.sdk, re2, watchfiles'
 """
 USE = """
 PATH=$PWD/venv/bin:$PATH
