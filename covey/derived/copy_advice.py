@@ -139,11 +139,17 @@ def newer_warnings(others: Iterable[KnownCopy], taken: str, at_ns: int) -> list[
     ]
 
 
+def unused_restore(view: StoredObjects, copy: VolumeLocation | None) -> str:
+    """Return the id of what was restored in place of a copy, if no slot has had that yet; else nothing."""
+    restored = copy and view.get(VolumeLocation, location_id(copy.restored_on, copy.name))
+    return "" if restored is None or restored.claims or restored.former_claims else restored.id
+
+
 def better_left(known: KnownCopies, name: str, node_id: str) -> str:
     """Add to a text about the data that a slot has left on a node the better copies of it; empty if there are none.
 
-    Those are what is pinned, and the backups of no present data, unless `Service.lost_data` has its own text for them.
-    The node may have been removed.
+    Those are what is pinned, and the backups of no present data, unless `Service.lost_data` has its own text for them,
+    and an `unused_restore`. The node may have been removed.
     """
     listed = known.of_volume(name)
     left = [each for each in listed if each.kind == CopyKind.OLD and each.node_id == node_id]
@@ -154,7 +160,13 @@ def better_left(known: KnownCopies, name: str, node_id: str) -> str:
     better = ways_among(
         [each for each in kept if not (each.is_removed or any(e.outranks(each) for e in left))]
     )
-    return better and f"; {'but another copy may be newer' if left else 'to get it back'}: {better}"
+    unused = unused_restore(known.view, known.view.get(VolumeLocation, location_id(node_id, name)))
+    restored = "".join(
+        f"; it does not have the restored files yet: {way_back(e)}" for e in listed if e.id == unused
+    )
+    return restored + (
+        better and f"; {'but another copy may be newer' if left else 'to get it back'}: {better}"
+    )
 
 
 def newer_than_backup(known: KnownCopies, loss: LostData) -> str:

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from covey.derived.copy_advice import better_left, newer_than_backup
+from covey.derived.copy_advice import better_left, newer_than_backup, unused_restore
 from covey.derived.database_servers import database_server
 from covey.derived.lost_data import open_losses, replace_command
 from covey.derived.replica_copies import ReplicaCopies, common_mounts, left_words, replica_copies
@@ -100,7 +100,8 @@ def _scaled_down(
 
 def leavers(facts: ProblemFacts) -> Iterator[tuple[Service, VolumeLocation]]:
     """Yield each service that went on without a copy that still exists, other than by a restore, with that copy."""
-    left = [each for each in facts.view.all(VolumeLocation) if each.left_by and not each.restored_on]
+    left = [each for each in facts.view.all(VolumeLocation) if each.left_by]
+    left = [each for each in left if not each.restored_on or unused_restore(facts.view, each)]
     services = (
         {each.name: each for each in facts.view.all(Service) if not each.pending_delete} if left else {}
     )

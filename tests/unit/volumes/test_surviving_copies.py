@@ -334,6 +334,17 @@ def test_a_pin_outlasts_the_return_of_data_that_the_service_has_left(cluster: Tr
     assert f"covey trash rm {cluster.entry().id}" in cluster.problem("data-left")
 
 
+def test_a_restore_that_the_service_does_not_use_ends_no_problem(cluster: TrashCluster) -> None:
+    cluster.turn("c", NodeState.DOWN)
+    cluster.only(cluster.third)
+    cluster.write(lambda draft: start_empty(draft, cluster.id))
+    cluster.keep(8)
+    cluster.nodes[cluster.keeper].trash.clear()
+    cluster.volume(cluster.keeper, "data", used=True, restored_ns=cluster.now_ns())
+    cluster.keep(2)
+    assert f"(covey volume use data --node {cluster.keeper})" in cluster.problem("data-left")
+
+
 def test_the_copy_that_a_switch_has_left_is_named_if_its_successor_is_lost_too(cluster: TrashCluster) -> None:
     cluster.only("c", cluster.keeper)
     cluster.turn("c", NodeState.DOWN)
