@@ -71,6 +71,10 @@ class _Recovery:
         self._world, self._troubled = world, troubled
         self._taken_ns: dict[str, int] = {}  # by volume: the moment of the copy that was brought back
         self._tried = Counter[Hint]()
+        # A service runs on files of these that the operator has chosen, while another one waits.
+        self._kept = {
+            each for each in troubled if world.nodes_serving(each) and not world.has_old_files(each)
+        }
         self._read, self._began_ns = set[str](), next(iter(world.nodes.values())).now_ns()
         self.taken_along = set[str]()  # the volumes that went back to an old copy, as the advice had said
 
@@ -146,6 +150,8 @@ class _Recovery:
             return self._world.waits_for(way.volume)
         if self._completes_restore(way):
             return True
+        if way.volume in self._kept and way.hint.at_ns and (not way.plan or "--replace" in way.hint.command):
+            return False
         taken_ns = self._taken_ns.get(way.volume)
         return taken_ns is None or way.hint.at_ns > taken_ns + _CLEARLY_NEWER_NS
 
@@ -155,11 +161,10 @@ class _Recovery:
         restored = [(each.host.restored_ns.get(name, 0), each.name) for each in world.agents]
         at_ns, node = max(restored)
         is_elsewhere = not world.waits_for(name) and node not in world.nodes_serving(name)
-        return (
-            at_ns >= self._began_ns
-            and is_elsewhere
-            and way.hint.command == f"covey volume use {name} --node {node}"
+        takes_it = way.hint.command == f"covey volume use {name} --node {node}" or (
+            way.hint.command.startswith(f"covey volume backup --node {node} {name} |")
         )
+        return at_ns >= self._began_ns and is_elsewhere and takes_it
 
     async def _take(self, way: _Way) -> None:
         world, name = self._world, way.volume

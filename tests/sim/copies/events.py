@@ -147,12 +147,14 @@ async def fill_disk(world: "CopiesWorld") -> bool:
 
 async def change_leader(world: "CopiesWorld") -> bool:
     world.trace("! the leader crashes")
+    crashed_ms = world.clock.now_ms
     (manager := world.leading.manager).power_off()
     await sleep(world.clock, world.choices.choice((5, 2_000)))
     manager.boot()
     await world.until(world.has_leader)
     # A new leader waits for all nodes anew before it notices a loss.
     world.out_of_touch_ms.update({each.name: world.clock.now_ms for each in world.agents})
+    world.rows.on_new_leader(crashed_ms)
     return True
 
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from covey import limits
 from covey.model.objects import VolumeLocation
 from covey.model.specs import Retention
+from manager.dispatcher import liveness
 from manager.store.transaction import Commit
 from tests.fakes.fake_standbys import FakeVolume, Rows, TrashEntry
 from tests.sim.checkers import InvariantViolation
@@ -108,6 +109,11 @@ class WriteChecker:
                 raise InvariantViolation(f"(d) an old disk overwrites {copy}, which was newer")
         if lost := (copy.rows - self.released).difference(*(each.rows for each in self.copies(copy.volume))):
             raise InvariantViolation(f"(a) {how} deletes {copy}, the last copy of {len(lost)} writes")
+
+    def on_new_leader(self, crashed_ms: float) -> None:
+        """It gives each node two attempts to connect, before a loss that the last one had not noticed counts."""
+        if crashed_ms < self.lost_ms + _NOTICE_MS and self.lost_ms:
+            self.lost_ms = self.world.clock.now_ms + 2 * liveness._ATTEMPT_MS
 
     def on_expired(self, node: str, entry: TrashEntry, how: str) -> None:
         # "Pins" in the manual: the leader can pin an entry only once it knows of the loss, and reaches the entry's node.

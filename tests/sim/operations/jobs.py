@@ -25,8 +25,7 @@ class SchedulesGoOn(Promise):
         self._typed_ms = 0.0
 
     def on_start(self, container: RunningContainer) -> None:
-        if container.revision.spec.schedule is not None:
-            self._started_ms[image_of(container.revision.spec), container.node] = self.world.clock.now_ms
+        self._started_ms[image_of(container.revision.spec), container.node] = self.world.clock.now_ms
 
     def on_change(self, before: Told, now: Told, typed: Typed) -> None:
         was, schedule = before.asked.schedule, now.asked.schedule
