@@ -9,6 +9,7 @@ agent sends back the status of each task, and which tables are in force.
 The packages are layers, and each imports only those below it (`pyproject.toml` has the contract):
 
     calls                       what people do on a node: exec, cp, stats, volumes, images
+    history                     records what the node and its services use
     audit | metrics             compares what the node should have with what it has; counts what it does
     tasks                       decides the next step of each task. Start reading here
     logs | health               the containers' output, for managers and log drivers; their health checks

@@ -29,7 +29,8 @@ from agent.dns.names import Names
 from agent.health.health_checks import Probe
 from agent.health_ports.active_tasks import ActiveTasks
 from agent.health_ports.health_port_server import HealthPortServer
-from agent.host_changes import report_reboot_need, report_resources
+from agent.history.recorder import HistoryRecorder
+from agent.host_changes import report_reboot_need, report_resolv_conf, report_resources
 from agent.images.blobs import BlobStore
 from agent.images.cluster_blobs import ClusterBlobs
 from agent.images.image_collector import CollectorSettings, ImageCollector
@@ -65,6 +66,7 @@ from covey.io.logs import RepeatFilter
 from covey.io.waiting import aligned_s
 from covey.metrics.family import MetricFamily
 from covey.model.audit import AuditReport, summary
+from covey.model.error_limits import RouteAnswers
 from covey.model.host_files import HostFile
 from covey.model.objects import ClusterVersion, Revision
 from covey.model.registries import DEFAULTS, RegistrySettings
@@ -75,7 +77,6 @@ from covey.wire.metadata import relayed_to_leader
 from .tasks.io.file_fetcher import FileFetcher
 from .volumes.standbys import Standbys
 
-RESOLV_CONF_CHECK_S = 5.0  # how often a node looks whether its own name servers have changed
 NETWORK_REMARKS_S = 5.0  # how soon managers learn of network problems on a host
 AGENT_EVENTS_PER_TURN = 256
 
@@ -115,6 +116,7 @@ class Parts:
     registries: RegistrySettings = DEFAULTS
     proxy: Proxy | None = None
     standbys: Standbys | None = None
+    history: HistoryRecorder | None = None
 
 
 _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {
@@ -214,9 +216,7 @@ class Agent:
             self._spawn(report_conditions(sources, self._inbox.put_nowait), "conditions")
             post = self._inbox.put_nowait
             for each in proxy:
-                routes = RouteWatcher(
-                    each, self.session.tables.values, lambda answers: post(RoutesAnswered(answers))
-                )
+                routes = RouteWatcher(each, self.session.tables.values, self._count_answers)
                 self._spawn(routes.run(lambda faults: post(RouteFaultsChanged(faults))), "routes")
             if (read := self._parts.read_resources) is not None:
                 told = self.session.description.resources
@@ -230,9 +230,14 @@ class Agent:
             self._spawn(UsageSampler(self.tasks, self._inbox.put_nowait).run(), "samples")
             self._spawn(StarvationWatcher(self.tasks, usage_reader()).run(self._inbox.put_nowait), "limits")
             self._spawn(self._health_ports.run(), "health ports")
-            self._spawn(self._follow_resolv_conf(), "resolv.conf")
+            self._spawn(report_resolv_conf(self._parts.resolv_conf, post), "resolv.conf")
             while True:
                 await self._process_events()
+
+    def _count_answers(self, answers: tuple[RouteAnswers, ...]) -> None:
+        self._inbox.put_nowait(RoutesAnswered(answers))
+        if self._parts.history:
+            self._parts.history.count_answers(answers)
 
     async def _make_room(self) -> bool:
         """Remove images because there is no space for another one. Returns whether there is more now."""
@@ -266,6 +271,7 @@ class Agent:
             registries=parts.registries,
             proxy=parts.proxy,
             standbys=parts.standbys,
+            history=parts.history,
             start_holds=self._action_runner.start_holds,
         )
 
@@ -301,6 +307,9 @@ class Agent:
             task_events.StateRestored(self._stored.assigned, self._stored.task_states, observed)
         )
         self._observer.take_over()
+        if self._parts.history:
+            self._parts.history.take_over(self._stored.task_states)
+            self._spawn(self._parts.history.run(), "usage history")
         await self._kept.adopt()
         restore, *rest = effects
         assert isinstance(restore, task_events.RestoreNetworks), "networks are restored before anything else"
@@ -341,6 +350,8 @@ class Agent:
         for event in events:
             self._statemachine.handle(event)
             self._observer.observe(event)
+            if self._parts.history:
+                self._parts.history.observe(event)
         self._log_connection()
 
     def _log_connection(self) -> None:
@@ -456,16 +467,6 @@ class Agent:
                 reported = current
                 self._inbox.put_nowait(current)
             await asyncio.sleep(aligned_s(NETWORK_REMARKS_S))
-
-    async def _follow_resolv_conf(self) -> None:
-        """Tell the tasks what the node's resolv.conf says, whenever that changes."""
-        read = ""
-        while True:
-            with suppress(OSError):  # it is being replaced
-                if (text := self._parts.resolv_conf.read_text(errors="replace")) != read:
-                    read = text
-                    self._inbox.put_nowait(task_events.ResolvConfRead(text))
-            await asyncio.sleep(aligned_s(RESOLV_CONF_CHECK_S))
 
     async def _report_tunnel_keys(self) -> None:
         """Tell the managers the public keys of this node's tunnels, whenever they change."""

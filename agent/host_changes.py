@@ -1,4 +1,4 @@
-"""Watches what a node has told of its host: its addresses, processors and memory, and whether it needs a reboot.
+"""Watches what a node has told of its host: its addresses, name servers, resources, and whether it needs a reboot.
 
 coveyd follows the addresses that it may follow (`node/host_addresses.py`), and restarts the agent then. Any other
 address that the host has lost is a condition.
@@ -15,6 +15,7 @@ from pathlib import Path
 
 from agent.session.description import resources_of
 from agent.session.events import RebootNeedChanged, ResourcesChanged
+from agent.tasks.events import ResolvConfRead
 from covey.io.interfaces import is_local
 from covey.io.waiting import aligned_s
 from covey.model.address_conditions import address_conditions
@@ -25,6 +26,7 @@ from covey.model.specs import Resources
 ADDRESS_CHECK_S = 0.5
 ADDRESS_GRACE_S = 4.0  # for a DHCP client to put an address back, and for coveyd to follow another one
 RESOURCES_CHECK_S = 5.0
+RESOLV_CONF_CHECK_S = 5.0
 REBOOT_CHECK_S = 30.0
 # A hypervisor's balloon changes the memory all the time, and each report is a write to the log.
 MEMORY_CHANGE_MIN = 0.02
@@ -105,3 +107,14 @@ async def report_reboot_need(read: Callable[[], bool], post: Callable[[RebootNee
             told = not told
             post(RebootNeedChanged(told))
         await asyncio.sleep(aligned_s(REBOOT_CHECK_S))
+
+
+async def report_resolv_conf(path: Path, post: Callable[[ResolvConfRead], None]) -> None:
+    """Tell the tasks what the node's resolv.conf says, whenever that changes."""
+    read = ""
+    while True:
+        with suppress(OSError):  # it is being replaced
+            if (text := path.read_text(errors="replace")) != read:  # noqa: ASYNC240
+                read = text
+                post(ResolvConfRead(text))
+        await asyncio.sleep(aligned_s(RESOLV_CONF_CHECK_S))

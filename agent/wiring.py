@@ -17,10 +17,14 @@ from random import SystemRandom
 from msgspec.structs import replace
 
 from agent.agent import Agent, Parts
+from agent.calls.usage_operations import fullest_disk
 from agent.condition_reporter import KnownConditions
 from agent.device_watcher import DeviceWatcher
 from agent.disk_watcher import DiskWatcher
 from agent.dns.feed_client import DnsFeed
+from agent.history.history_file import HistoryFile
+from agent.history.readings import Readings
+from agent.history.recorder import HistoryRecorder
 from agent.host_changes import AddressWatch, needs_reboot, read_capacity, read_resources
 from agent.images.blobs import BlobStore
 from agent.images.collection import CollectionPolicy
@@ -28,6 +32,7 @@ from agent.images.image_collector import CollectorSettings
 from agent.images.policy_watcher import PolicyWatcher
 from agent.images.store.skopeo_images import SkopeoImages
 from agent.local_server import LocalServer
+from agent.metrics.agent_metrics import usage_reader
 from agent.mount_watcher import MountWatcher
 from agent.network.io.sysctl import has_ipv6
 from agent.network.netlink_networks import NetlinkNetworks
@@ -134,7 +139,7 @@ def _proxy(config: NodeConfig, networking: NodeNetworking) -> NodeProxy:
 
 async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: str) -> None:
     """Run the agent until SIGTERM, with what the probe of the network has found."""
-    rng, local = SystemRandom(), LocalServer()
+    rng, local, tasks = SystemRandom(), LocalServer(), _node_tasks(config)
     database = Database(config.state / "agent" / "tasks.db", config.cluster_id, limits.agent_reserved_bytes)
     try:
         stored = database.load()
@@ -145,10 +150,7 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
             _open_parts(config, networking, tunnels) as (runtime, networks, prober),
             DnsFeed(config.dns_socket, rng, coveyd=os.getppid()) as names,
         ):
-            images = SkopeoImages(
-                config.state / "images", config.run, config.registries, config.signature_policy
-            )
-            await images.open()
+            images = await _open_images(config)
             policy, mount_watcher = PolicyWatcher(config.signature_policy, config.run), MountWatcher(runtime)
             watchers = KnownConditions(names.conditions), DeviceWatcher(config), mount_watcher
             parts = Parts(
@@ -173,8 +175,9 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
                 registries=config.registries,
                 proxy=_proxy(config, networking),
                 standbys=runtime.standbys,
+                history=_history(config, tasks),
             )
-            agent = Agent(parts, _session(config, networking, stored, rng), _node_tasks(config), stored)
+            agent = Agent(parts, _session(config, networking, stored, rng), tasks, stored)
             try:
                 async with serving_metrics(config.metrics_socket("agent"), agent.read_metrics):
                     await _run_until_signal(agent)
@@ -182,6 +185,18 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
                 await images.close()
     finally:
         await database.close()
+
+
+async def _open_images(config: NodeConfig) -> SkopeoImages:
+    images = SkopeoImages(config.state / "images", config.run, config.registries, config.signature_policy)
+    await images.open()
+    return images
+
+
+def _history(config: NodeConfig, tasks: NodeTasks) -> HistoryRecorder:
+    readings = Readings(usage_reader(), lambda: fullest_disk(config.state / "images").free)
+    file = HistoryFile(config.state / "agent" / "usage.db", config.usage_history_ns // 10**9)
+    return HistoryRecorder(tasks, readings, file, is_on=config.usage_history_ns > 0)
 
 
 def _note_clone(file: Path, reason: str) -> None:

@@ -174,6 +174,7 @@ MOVES_BACK = Feature(8, "--move-back")  # it needs `NodeReboot.moves`
 VOLUME_CREATION_TIMES = _feature(VolumeLocation, "created_ns", "the creation times of volumes")
 FOLDER_COPIES = _feature(VolumeLocation, "copied_from", "copies of folders", FeatureScope.NODE)
 SUBFOLDER_COPIES = Feature(8, "copies of a folder in a volume", FeatureScope.NODE)
+USAGE_HISTORY = Feature(8, "the usage history", FeatureScope.NODE)
 RISKY_CHANGES = _feature(ClusterSpec, "refuse_risky_changes", "--risky-changes")
 CLUSTER_IMAGES = Feature(
     KINDS_SINCE[ClusterImage], "images that the cluster keeps", FeatureScope.MANAGERS | FeatureScope.NODE

@@ -221,6 +221,15 @@ archive_header_bytes_max = 1024 * 1024  # for the name and the attributes of one
 archive_depth_max = 500  # folders within folders: each that is being copied is open
 usage_period_ms_min = 200  # between two readings of what tasks use
 usage_period_ms = 1_000  # of `covey stats` and Docker's API
+usage_history_ns = 7 * 86_400 * 10**9  # how long a node keeps its usage history, by default
+usage_history_range_s_max = 90 * 86_400  # of that setting, and of one request
+usage_history_period_s = 15  # between two samples
+usage_history_minutes_kept_s = 25 * 3_600  # older history has steps of ten minutes or more
+usage_history_bytes_max = 50_000_000  # of its files on a node; the oldest of the short steps give way
+usage_history_free_bytes_min = 100_000_000  # nothing is recorded on a disk with less
+usage_history_points_max = 2_200  # in one series; a longer range gets longer steps
+usage_history_services_max = 150  # a node lists so many with most CPU time, and so many with most memory
+usage_history_answer_s = 15.0  # for a node to send its history
 port_connect_s = 5.0  # for a program in a task to accept a forwarded connection
 archive_pieces_max = 100_000  # of a sparse file; above that, it is copied whole
 

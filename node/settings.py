@@ -147,6 +147,10 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
         "How long removed volumes and files of containers stay in the trash; 0 turns it off [{default}].",
         into="trash_retention_ns",
     )] = f"{limits.trash_retention_ns // 3_600_000_000_000}h"
+    usage_history: Annotated[str, Setting(
+        "How long the node keeps the history of its usage; 0 turns that off, and deletes it [{default}].",
+        into="usage_history_ns",
+    )] = f"{limits.usage_history_ns // 3_600_000_000_000}h"
     log_level: Annotated[str, Setting(
         "Log level: debug, info, warning or error; and for parts, as in info,manager.raft=debug [{default}].",
     )] = "info"
@@ -188,6 +192,19 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     def trash_retention_ns(self) -> int:
         """How long the trash keeps its entries; 0 means that it is off."""
         return _age("--trash-retention", self.trash_retention)
+
+    @property
+    def usage_history_ns(self) -> int:
+        """How long the usage history is kept; 0 means that it is off."""
+        kept_ns, hours_max = (
+            _age("--usage-history", self.usage_history),
+            limits.usage_history_range_s_max // 3_600,
+        )
+        if kept_ns and not 1 <= kept_ns / 3.6e12 <= hours_max:
+            raise InvalidArgument(
+                f"--usage-history {self.usage_history!r} is not 0, or from 1h to {hours_max}h"
+            )
+        return kept_ns
 
     @property
     def container_log(self) -> LogConfig:
@@ -330,7 +347,7 @@ def _check(settings: DaemonSettings) -> None:
     if settings.memory and settings.memory_bytes < limits.memory_bytes_min:
         raise InvalidArgument(f"--memory {settings.memory!r} is less than {limits.memory_bytes_min} bytes")
     _check_images(settings)
-    _ = settings.trash_retention_ns
+    _ = settings.trash_retention_ns, settings.usage_history_ns
     if settings.gateway_subnet:
         _check_gateway_subnet(settings.gateway_subnet)
     _ = (

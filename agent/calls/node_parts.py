@@ -5,6 +5,7 @@
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
+from agent.history.recorder import HistoryRecorder
 from agent.images.blobs import BlobStore
 from agent.images.cluster_blobs import ClusterBlobs
 from agent.images.image_collector import ImageCollector
@@ -51,6 +52,7 @@ class NodeParts:
     registries: RegistrySettings = DEFAULTS
     proxy: Proxy | None = None
     standbys: Standbys | None = None
+    history: HistoryRecorder | None = None
     start_holds: StartHolds = field(default_factory=StartHolds)
 
     def owner_of(self, task_id: str) -> str:

@@ -6,12 +6,14 @@ import asyncio
 import os
 import time
 from collections.abc import AsyncGenerator, Iterator, Sequence
+from contextlib import aclosing
 from functools import partial
 from pathlib import Path
 
 from agent.images.collection import DiskSpace
 from agent.images.image_collector import disk_space
 from agent.metrics.agent_metrics import usage_reader
+from agent.metrics.host_usage import TICK_NS, busy_cpu_ns, cpu_ticks, memory_used_bytes
 from agent.runtime.runtime import HOST_NETNS
 from agent.tasks.lifecycle import ContainerPhase
 from covey import limits
@@ -22,12 +24,6 @@ from covey.v1.usage_pb2 import ContainerUsage, HostUsage, UsageSamples
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
 
-_PROC_STAT = Path("/proc/stat")
-_PROC_MEMINFO = Path("/proc/meminfo")
-_IDLE_STATES = slice(3, 5)  # idle, and waiting for I/O
-_TICK_NS = 1_000_000_000 // os.sysconf("SC_CLK_TCK")
-_STATES = 8  # columns of /proc/stat before those of guests, which are part of others (proc(5))
-
 
 class UsageOperations:
     """What calls can learn of the resources that containers use."""
@@ -37,7 +33,16 @@ class UsageOperations:
 
     def operations(self) -> Operations:
         """List the operations."""
-        return {"read_usage": self.read}
+        return {"read_usage": self.read} | (
+            {"read_usage_history": self.read_history} if self._node.history else {}
+        )
+
+    async def read_history(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Send what the node has recorded."""
+        assert self._node.history is not None
+        async with aclosing(self._node.history.read(call.request.read_usage_history)) as series:
+            async for each in series:
+                yield NodeCallResponse(usage_series=each)
 
     async def read(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send what running containers use, once or again and again."""
@@ -75,13 +80,13 @@ class UsageOperations:
 
 def _read(known: "Sequence[partial[ContainerUsage]]", images: Path | None) -> UsageSamples:
     """Read the figures of containers and, with the directory of the `images`, those of the host."""
-    ticks = [int(each) for each in _PROC_STAT.read_text().split(maxsplit=_STATES + 1)[1 : _STATES + 1]]
+    ticks = cpu_ticks()
     return UsageSamples(
         at_ns=time.time_ns(),
         containers=[read() for read in known],
         cpus=os.cpu_count() or 1,
         memory_bytes=os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"),
-        node_cpu_ns=sum(ticks) * _TICK_NS,
+        node_cpu_ns=sum(ticks) * TICK_NS,
         host=_host_usage(ticks, images) if images else None,
     )
 
@@ -93,11 +98,10 @@ def fullest_disk(images: Path) -> DiskSpace:
 
 
 def _host_usage(ticks: Sequence[int], images: Path) -> HostUsage:
-    kib = {words[0]: int(words[1]) for words in map(str.split, _PROC_MEMINFO.read_text().splitlines())}
     fullest = fullest_disk(images)
     return HostUsage(
-        busy_cpu_ns=(sum(ticks) - sum(ticks[_IDLE_STATES])) * _TICK_NS,
-        memory_used_bytes=(kib["MemTotal:"] - kib["MemAvailable:"]) * 1024,
+        busy_cpu_ns=busy_cpu_ns(ticks),
+        memory_used_bytes=memory_used_bytes(),
         disk_bytes=fullest.total,
         disk_free_bytes=fullest.free,
     )

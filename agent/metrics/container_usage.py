@@ -28,6 +28,7 @@ class UsageReader:
         self._detail_readers = [(tree.mount, _read_details_v2) for tree in trees if tree.v2]
         self._pids_mounts = [tree.mount for tree in trees if tree.v2 or "pids" in tree.controllers]
         self._cpu_mount, self._memory_mount = _mount_of(trees, "cpu"), _mount_of(trees, "memory")
+        self._cpuacct_mount = next((tree.mount for tree in trees if "cpuacct" in tree.controllers), "")
         for tree in trees:
             self._readers += [(tree.mount, _V1[name]) for name in tree.controllers if name in _V1]
             details = [name for name in tree.controllers if name in _DETAILS_V1]
@@ -49,6 +50,14 @@ class UsageReader:
             used.update(_network(_read(f"{self._proc}/{pid}/net/dev")))
             used.update(_connections(_read(f"{self._proc}/{pid}/net/stat/nf_conntrack")))
         return used
+
+    def read_cpu_s(self, pid: int, container_id: str) -> float | None:
+        """Return only the `cpu_s` of `read`, from one file."""
+        cgroup = self._find_cgroup(pid, container_id)
+        if self._cpuacct_mount:
+            return dict(_read_cpuacct(self._cpuacct_mount + cgroup)).get("cpu_s")
+        stat = _read(f"{self._cpu_mount}{cgroup}/cpu.stat")
+        return _field(stat, "usage_usec") / 1e6 if stat else None
 
     def read_details(self, pid: int, container_id: str) -> dict[str, float]:
         """Return what only Docker's API tells: `cache_bytes`, `cpu_user_s` and `cpu_system_s`."""

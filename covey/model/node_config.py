@@ -66,6 +66,7 @@ class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     container_log: LogConfig = LogConfig()
     trash_retention_ns: int = limits.trash_retention_ns
     blocked_subnets: tuple[str, ...] = ()
+    usage_history_ns: int = limits.usage_history_ns
 
     @property
     def control_address(self) -> str:

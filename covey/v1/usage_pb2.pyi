@@ -85,3 +85,50 @@ class ContainerUsage(_message.Message):
     name: str
     throttled_ns: int
     def __init__(self, task_id: _Optional[str] = ..., service_name: _Optional[str] = ..., slot: _Optional[int] = ..., cpu_ns: _Optional[int] = ..., cpu_user_ns: _Optional[int] = ..., cpu_system_ns: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., memory_cache_bytes: _Optional[int] = ..., memory_limit_bytes: _Optional[int] = ..., pids: _Optional[int] = ..., pids_limit: _Optional[int] = ..., received_bytes: _Optional[int] = ..., sent_bytes: _Optional[int] = ..., read_bytes: _Optional[int] = ..., written_bytes: _Optional[int] = ..., name: _Optional[str] = ..., throttled_ns: _Optional[int] = ...) -> None: ...
+
+class ReadUsageHistory(_message.Message):
+    __slots__ = ("since_s", "until_s", "step_s", "services", "all_services")
+    SINCE_S_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_S_FIELD_NUMBER: _ClassVar[int]
+    STEP_S_FIELD_NUMBER: _ClassVar[int]
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    ALL_SERVICES_FIELD_NUMBER: _ClassVar[int]
+    since_s: int
+    until_s: int
+    step_s: int
+    services: _containers.RepeatedScalarFieldContainer[str]
+    all_services: bool
+    def __init__(self, since_s: _Optional[int] = ..., until_s: _Optional[int] = ..., step_s: _Optional[int] = ..., services: _Optional[_Iterable[str]] = ..., all_services: _Optional[bool] = ...) -> None: ...
+
+class UsageSeries(_message.Message):
+    __slots__ = ("service_name", "start_s", "step_s", "sampled_ms", "metrics", "problem", "omitted_services")
+    class MetricsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: UsageValues
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[UsageValues, _Mapping]] = ...) -> None: ...
+    SERVICE_NAME_FIELD_NUMBER: _ClassVar[int]
+    START_S_FIELD_NUMBER: _ClassVar[int]
+    STEP_S_FIELD_NUMBER: _ClassVar[int]
+    SAMPLED_MS_FIELD_NUMBER: _ClassVar[int]
+    METRICS_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    OMITTED_SERVICES_FIELD_NUMBER: _ClassVar[int]
+    service_name: str
+    start_s: int
+    step_s: int
+    sampled_ms: _containers.RepeatedScalarFieldContainer[int]
+    metrics: _containers.MessageMap[str, UsageValues]
+    problem: str
+    omitted_services: int
+    def __init__(self, service_name: _Optional[str] = ..., start_s: _Optional[int] = ..., step_s: _Optional[int] = ..., sampled_ms: _Optional[_Iterable[int]] = ..., metrics: _Optional[_Mapping[str, UsageValues]] = ..., problem: _Optional[str] = ..., omitted_services: _Optional[int] = ...) -> None: ...
+
+class UsageValues(_message.Message):
+    __slots__ = ("sums", "peaks")
+    SUMS_FIELD_NUMBER: _ClassVar[int]
+    PEAKS_FIELD_NUMBER: _ClassVar[int]
+    sums: _containers.RepeatedScalarFieldContainer[int]
+    peaks: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, sums: _Optional[_Iterable[int]] = ..., peaks: _Optional[_Iterable[int]] = ...) -> None: ...

@@ -19,6 +19,7 @@ VIEWER_NODE_CALLS = (
     "watch_containers",
     "read_container_log",
     "read_usage",
+    "read_usage_history",
     "read_route_traffic",
     "read_route_log",
     "list_volumes",

@@ -5,6 +5,7 @@ Positions are percentages of the drawing's width and height, so that it fits any
 
 import math
 from collections.abc import Callable, Iterable, Sequence
+from datetime import UTC, datetime
 from typing import NamedTuple
 
 from covey.model.quantity import elapsed_text
@@ -51,6 +52,16 @@ class TimeAxis(NamedTuple):
             for ms in self._steps()
         ]
 
+    def marks_by_clock(self) -> list[AxisMark]:
+        """Return a few round times of day in UTC, and the date at midnight."""
+        step_s, marks = self._steps().step // 1000, list[AxisMark]()
+        for at_s in range(-(-self.begin_ns // 10**9 // step_s) * step_s, self.end_ns // 10**9 + 1, step_s):
+            time = datetime.fromtimestamp(at_s, UTC)
+            marks.append(
+                AxisMark(self.at(at_s * 10**9), f"{time:%H:%M}" if at_s % 86_400 else f"{time:%b %d}")
+            )
+        return marks
+
     def _steps(self) -> range:
         span_ms = max(self.end_ns - self.begin_ns, 0) // 1_000_000
         days_ms = (span_ms // (_TICKS_MAX * 86_400_000) + 1) * 86_400_000
@@ -63,7 +74,7 @@ def _round_time(ms: int) -> str:
 
 
 class PlotLine(NamedTuple):
-    """The samples of one task: times and values. `style` are its classes."""
+    """The samples of one task or metric: times and values. `style` are its classes."""
 
     name: str
     style: str
@@ -86,8 +97,12 @@ def plot(
     label: Callable[[float], str],
     *,
     binary: bool = False,
+    step_ns: int = 0,
 ) -> Plot:
-    """Lay out lines from zero upwards. A level so high that the lines would be flat is left out."""
+    """Lay out lines from zero upwards. A level so high that the lines would be flat is left out.
+
+    With `step_ns`, each sample is the value for so long from its time on.
+    """
     highest = max((value for line in lines for _, value in line.samples), default=0)
     shown = [(name, value) for name, value in levels if 0 < value <= highest * 10]
     top = max([highest, 2**20 if binary else 1, *(value * 1.05 for _, value in shown)])
@@ -104,9 +119,16 @@ def plot(
             before_ns = at_ns
         return "".join(parts)
 
+    def stairs(samples: Sequence[tuple[int, float]]) -> str:
+        end_ns, parts = 0, list[str]()
+        for at_ns, value in samples:
+            parts.append(f"{'V' if at_ns == end_ns else f'M{axis.at(at_ns):g} '}{height(value):g}")
+            parts.append(f"H{axis.at(end_ns := at_ns + step_ns):g}")
+        return "".join(parts)
+
     return Plot(
-        [(line, path(line.samples)) for line in lines],
-        axis.marks_back(),
+        [(line, (stairs if step_ns else path)(line.samples)) for line in lines],
+        axis.marks_by_clock() if step_ns else axis.marks_back(),
         [AxisMark(height(number * step), label(number * step)) for number in range(steps + 1)],
         [AxisMark(height(value), f"{name} {label(value)}") for name, value in shown],
     )

@@ -12,6 +12,7 @@ from covey.client.views import ClusterStatus
 from covey.errors import InvalidArgument
 
 from ..read_model import StateTables
+from .history_reader import HistoryReader
 from .node_readings import NodeReadings
 from .usage_recorder import UsageRecorder
 
@@ -48,6 +49,7 @@ class Visit:
     query: Mapping[str, str]
     form: Mapping[str, str]
     readings: NodeReadings = field(default_factory=NodeReadings, kw_only=True)
+    history: HistoryReader[Any] = field(default_factory=HistoryReader[Any], kw_only=True)
     memory: dict[str, Any] = field(default_factory=dict[str, Any], kw_only=True)
     """What the page has put here when it was last made for this reader."""
 

@@ -30,6 +30,7 @@ from covey.model.states import ClientRole
 from gateway.http_server import has_left
 
 from . import access
+from .history_reader import HistoryReader
 from .live_cluster import LiveCluster
 from .node_readings import NodeReadings
 from .page import FileRoute, Html, PageRoute, SeeOther, StreamRoute, Visit
@@ -108,12 +109,14 @@ class _Site:
         self.token = token
         self._usage = UsageRecorder(cluster)
         self._readings = NodeReadings()
+        self._history = HistoryReader[object]()
         self._root = f"/{token}/"
 
     async def forget(self) -> None:
         """End all calls to nodes, and drop what they have sent."""
         await self._usage.stop()
         await self._readings.stop()
+        await self._history.stop()
 
     async def forget_when_refused(self) -> None:
         while True:
@@ -162,6 +165,7 @@ class _Site:
             *(cluster.tables, cluster.status, cluster.client, time.time_ns(), self._read_only),
             usage=self._usage,
             readings=self._readings,
+            history=self._history,
             path=[part for part in request.url.parts[2:] if part],
             match=request.match_info,
             query=request.query,

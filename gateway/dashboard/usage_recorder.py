@@ -1,4 +1,4 @@
-"""Records what tasks use, for the plots. The cluster keeps no history of that, so it begins when somebody looks."""
+"""Records what single tasks use, for the live plots. Nodes keep only sums, so it begins when somebody looks."""
 
 # shell: follows the nodes of the tasks that somebody looks at
 

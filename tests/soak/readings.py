@@ -37,6 +37,7 @@ _BOUNDS = {
     "snapshots": limits.snapshots_kept + 1,  # one may be being written
     "agent database bytes": 4 * limits.agent_reserved_bytes
     + 4 * MIB,  # sqlite's write-ahead log has up to 4 MiB
+    "usage history bytes": limits.usage_history_bytes_max,
     "recent logs bytes": len(_MODULES) * limits.recent_log_bytes,
     "container log bytes": LOG_BYTES * (LOG_FILES + limits.container_log_overrun),
     "gone addresses": _NETWORKS_MAX * limits.gone_addresses_max,
@@ -133,7 +134,8 @@ def _of_kernel(paths: ClusterPaths, node: str, tasks: Set[str]) -> Counter[str]:
 
 def _of_disk(paths: ClusterPaths, node: str, tasks: Set[str], details: Details) -> dict[str, int]:
     """Files and their bytes, apart from what has a bound, and without the database and the containers of `tasks`."""
-    counts = dict.fromkeys(("files", "disk bytes", "agent database bytes", "recent logs bytes"), 0)
+    kinds = ("files", "disk bytes", "agent database bytes", "usage history bytes", "recent logs bytes")
+    counts = dict.fromkeys(kinds, 0)
     counts |= dict.fromkeys(("Raft log bytes", "snapshots") if node.startswith("m") else (), 0)
     logs, details.files[node] = Counter[str](), Counter()
     for parts, found in _files(paths, node):
@@ -154,6 +156,8 @@ def _of_disk(paths: ClusterPaths, node: str, tasks: Set[str], details: Details) 
                 counts["snapshots"] += 1
             case ("state", "agent", name) if name.startswith("tasks.db"):
                 counts["agent database bytes"] += found.st_size
+            case ("state", "agent", name) if name.startswith("usage.db"):
+                counts["usage history bytes"] += found.st_size
             case ("run", "logs", _):
                 counts["recent logs bytes"] += found.st_size
             case _:

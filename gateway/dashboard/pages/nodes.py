@@ -88,12 +88,12 @@ async def nodes(visit: Visit) -> Html:
 
 async def node(visit: Visit) -> Html:
     """Show a node with its conditions and tasks. Its disk is measured only when the page is opened."""
-    item = _visited_node(visit)
+    item = visited_node(visit)
     if not visit.memory.get("measured"):
         visit.memory["measured"] = True
         await visit.readings.measure_disks(visit.client, [item], visit.now_ns)
     use = (await visit.readings.use(visit.client, [item], tasks=True)).get(item.id, NodeUse())
-    item, disk = _visited_node(visit), visit.readings.disks.get(item.id)
+    item, disk = visited_node(visit), visit.readings.disks.get(item.id)
     (shown,) = _shown_nodes(visit, [item])
     sizes = _task_sizes(disk.usage) if disk and disk.usage else {}
     rows = [
@@ -126,7 +126,8 @@ async def node(visit: Visit) -> Html:
     )
 
 
-def _visited_node(visit: Visit) -> Node:
+def visited_node(visit: Visit) -> Node:
+    """Return the node that the address names."""
     if (item := visit.tables.node.get(visit.match["id"])) is None:
         raise NotFound(f"there is no node with the id {visit.match['id']!r}; it may have been removed")
     return item

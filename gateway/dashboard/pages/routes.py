@@ -18,6 +18,7 @@ from . import (
     stored_files,
     timeline,
     usage,
+    usage_history,
     volumes,
 )
 
@@ -25,6 +26,7 @@ ROUTES: tuple[PageRoute | StreamRoute | FileRoute, ...] = (
     # the cluster
     PageRoute("", overview.overview),
     PageRoute("map", cluster_map.cluster_map),
+    PageRoute("usage", usage_history.cluster_usage, rest_s=1.0),
     PageRoute("stacks", services.stacks),
     PageRoute("stacks/{name}", services.stack),
     PageRoute("stacks/{name}/releases/{number}", releases.release, rest_s=1.0),
@@ -33,6 +35,7 @@ ROUTES: tuple[PageRoute | StreamRoute | FileRoute, ...] = (
     PageRoute("schedules", schedules.schedules),
     PageRoute("nodes", nodes.nodes),
     PageRoute("nodes/{id}", nodes.node),
+    PageRoute("nodes/{id}/usage", usage_history.node_usage, rest_s=1.0),
     PageRoute("networks", networks.networks),
     PageRoute("networks/{name}", networks.network, rest_s=1.0),
     PageRoute("volumes", volumes.volumes, rest_s=1.0),

@@ -1,6 +1,6 @@
 """What the tasks of a service use, or one task, as plots. Pure, but for the recorder."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 
 from covey import limits
 from covey.client.usage import TaskUsage
@@ -15,14 +15,17 @@ from ..charts import PlotLine, TimeAxis, plot
 from ..page import Html, Visit
 from .service_view import visited_service
 from .states import tasks_of
+from .usage_history import service_usage
 
 _COLOURS = 6
 _TASKS = 2 * _COLOURS  # on one page; the second half is dashed
 _SHORTEST_NS = 60_000_000_000
 
 
-def usage(visit: Visit) -> Html:
-    """Show the processor and the memory of running tasks, and of those that ran in the last minutes."""
+def usage(visit: Visit) -> Html | Awaitable[Html]:
+    """Show the processor and the memory of tasks as they are now; with a `range`, the history of the service."""
+    if visit.query.get("range") and "task" not in visit.match:
+        return service_usage(visit)
     view, task_id = visited_service(visit), visit.match.get("task", "")
     service_id, spec = view.detail.service.id, view.detail.stable.spec
     paged = visit.paged(_running(visit.tables, service_id, task_id), _TASKS)

@@ -165,7 +165,10 @@ def _filled(kind: Descriptor) -> Message:
     message = GetMessageClass(kind)()
     for field in kind.fields:
         if field.message_type and field.message_type.GetOptions().map_entry:
-            getattr(message, field.name)[ANY] = _value(field.message_type.fields_by_name["value"])
+            if (value := field.message_type.fields_by_name["value"]).message_type:
+                getattr(message, field.name)[ANY].CopyFrom(_filled(value.message_type))
+            else:
+                getattr(message, field.name)[ANY] = _value(value)
         elif field.message_type and field.is_repeated:
             getattr(message, field.name).append(_filled(field.message_type))
         elif field.message_type:

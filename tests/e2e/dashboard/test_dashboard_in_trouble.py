@@ -33,7 +33,7 @@ LISTS: tuple[str, ...] = (
     "routes",
     "volumes",
 )
-LISTS += ("images", "secrets", "events")
+LISTS += ("images", "secrets", "events", "usage")
 MARKUP = "'><img src=x id=planted>"
 
 # It takes ssh's arguments, and keeps all that the manager sends.

@@ -291,6 +291,7 @@ def test_a_viewer_reads_logs_and_usage_and_gets_no_action(dev: DevCluster, tmp_p
         assert "start program" in get("/timeline")
         dev.until("the line", lambda: "| hello" in get("/logs/download"))
         dev.until("figures", lambda: "iB / " in get("/usage"))
+        dev.until("the history", lambda: "CPU: mean" in get("/usage?range=5m"))
         form = f"version={detail(dev, 'web').service.meta.version}&replicas=2"
         assert "is read-only" in get("/scale", "-d", form, "-H", f"Origin: {reading.origin}")
     assert detail(dev, "web").desired == 1

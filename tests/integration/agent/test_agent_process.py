@@ -56,7 +56,7 @@ def test_a_network_that_fails_at_the_start_is_tried_again(tmp_path: Path) -> Non
 
 
 def test_tasks_follow_the_nodes_name_servers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.agent.RESOLV_CONF_CHECK_S", 0.05)
+    monkeypatch.setattr("agent.host_changes.RESOLV_CONF_CHECK_S", 0.05)
 
     async def story(node: Node, manager: FakeManager) -> None:
         async with node.agent():

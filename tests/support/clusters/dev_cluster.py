@@ -152,7 +152,7 @@ class DevCluster:
         self.until_agents_answer()
 
     @contextmanager
-    def having(self, node: str, **settings: list[str]) -> Iterator[None]:
+    def having(self, node: str, **settings: str | list[str]) -> Iterator[None]:
         """Give a node other settings for a while."""
         before = (self.paths.home(node) / "coveyd.toml").read_text()
         new = {name.replace("_", "-"): json.dumps(value) for name, value in settings.items()}

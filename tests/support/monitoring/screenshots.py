@@ -9,8 +9,10 @@ Those of the docs have the font Inter (Debian's fonts-inter). Without it, the da
 import os
 import re
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from playwright.sync_api import Page, expect
 
@@ -18,12 +20,13 @@ from devcluster import nodes
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.managers import several_managers
 from tests.support.monitoring.dashboard import open_browser, run_dashboard
+from tests.support.monitoring.usage_week import bad_night, give_history, write_week
 
 ROOT = Path(__file__).parents[3]
 IMAGES = ROOT / "docs/images"
 LISTS = (
     *("", "map", "stacks", "services", "schedules", "nodes", "networks", "routes", "volumes?sizes=1"),
-    *("images", "secrets", "events"),
+    *("images", "secrets", "events", "usage?range=5m"),
 )
 DESK, PHONE = {"width": 1280, "height": 720}, {"width": 390, "height": 800}
 
@@ -89,6 +92,7 @@ def take(page: Page, path: str, file: Path, *, whole: bool = True) -> None:
         expect(page.locator("main")).not_to_contain_text(
             re.compile(r"CPU\s*\u2013[^%]{0,40}Memory\s*\d|Busiest CPU\s*\u2013")
         )
+    expect(page.locator("main")).not_to_contain_text("Asking the nodes")
     page.screenshot(path=file, full_page=whole, animations="disabled")
 
 
@@ -96,6 +100,23 @@ def take_all(page: Page, paths: list[str], folder: Path, prefix: str) -> None:
     for path in paths:
         name = "".join(each if each.isalnum() else "-" for each in path[:24]) or "overview"
         take(page, path, folder / f"{prefix}-{name}.png")
+
+
+def take_history(dev: DevCluster, page: Page, folder: Path | None) -> None:
+    """The week of w2 is made up."""
+    with TemporaryDirectory() as temporary:
+        week, now_s = Path(temporary, "week.db"), int(time.time())
+        write_week(week, ("db", "report", "web"), now_s, bad_night((now_s - 7 * 3_600) // 600 * 600))
+        give_history(dev, "w2", week)
+    dev.create("report", "--limit-memory=512M", "--limit-cpu=2", f"{dev.web}:1")
+    paths = ["services/report/usage?range=24h", "usage?range=7d", f"{node_path(dev, 'w2')}/usage?range=7d"]
+    if not folder:
+        take(page, paths[0], IMAGES / "dashboard-usage.png", whole=False)
+        return
+    for name, size in (("dark", DESK), ("phone", PHONE), ("light", DESK)):
+        page.emulate_media(color_scheme="dark" if name == "dark" else "light")
+        page.set_viewport_size(size)
+        take_all(page, paths, folder, f"history-{name}")
 
 
 def main(folder: Path | None) -> None:
@@ -114,6 +135,8 @@ def main(folder: Path | None) -> None:
         else:
             take(page, "services/web/timeline", IMAGES / "dashboard-timeline.png", whole=False)
             take(page, "nodes", IMAGES / "dashboard-node.png", whole=False)
+        take_history(dev, page, folder)
+        dev.covey("service", "rm", "report")
         break_services(dev)
         page.goto("")
         expect(page.locator("#problems")).to_contain_text("mailer: failing")

@@ -75,7 +75,7 @@ def test_the_calls_to_nodes_of_viewers() -> None:
     requests = [NodeCallRequest(), *(NodeCallRequest(**{name: value}) for name, value in empty.items())]
     allowed = {r.WhichOneof("kind") for r in requests if allows(authorize, NodeCallsService.call_node, r)}
     assert allowed == {
-        *("list_containers", "watch_containers", "read_container_log", "read_usage"),
+        *("list_containers", "watch_containers", "read_container_log", "read_usage", "read_usage_history"),
         *(
             "list_volumes",
             "list_trash",

@@ -1,13 +1,14 @@
 """`covey stats`."""
 
 import json
+import time
 from collections.abc import Callable, Sequence
 
 import click
 from msgspec.structs import asdict
 from rich.text import Text
 
-from covey.cli.app import print_warnings, run
+from covey.cli.app import as_usage_error, print_notes, print_warnings, run
 from covey.cli.find_task import find_task
 from covey.cli.options import example, no_trunc, output_format
 from covey.cli.show.screen import Screen
@@ -16,25 +17,52 @@ from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.usage import TaskUsage, UsageWatch
-from covey.errors import NotFound
+from covey.client.usage_history import Usage, read_history
+from covey.errors import NotFound, Unavailable
+from covey.gotemplate import Fields
 from covey.model.names import node_name
 from covey.model.objects import Task
+from covey.parse import amounts
+from covey.wording import usage_history as wording
+from covey.wording.text import table
 from covey.wording.usage import FIELD_HEADERS, usage_fields, usage_table
 
 
-@click.command(epilog=example("covey stats web", "covey stats --no-stream --format json"))
+@click.command(
+    epilog=example("covey stats web", "covey stats --no-stream --format json", "covey stats --since 12h")
+)
 @click.argument("targets", nargs=-1, metavar="[SERVICE|TASK]...")
 @click.option("--no-stream", is_flag=True, help="Print the statistics once, and exit.")
+@click.option(
+    "--since",
+    help="Print the history of services since this time: 12h for twelve hours ago, or a date such as "
+    "2030-01-31T12:00:00Z. Without a service, also that of the nodes and the cluster.",
+)
 @output_format
 @no_trunc
 @click.pass_obj
 def stats(
-    host: Host, targets: tuple[str, ...], no_stream: bool, form: str | ListTemplate, no_trunc: bool
+    host: Host,
+    targets: tuple[str, ...],
+    no_stream: bool,
+    since: str | None,
+    form: str | ListTemplate,
+    no_trunc: bool,
 ) -> None:
     """Show the resource usage of running tasks: of services, of single tasks, or of the whole cluster.
 
     The table is refreshed each second. One busy processor is 100 %. JSON has one line for each task.
+
+    With --since, the table has the mean, the peak and the time of the peak, and JSON has one line with all points for
+    each service or node.
     """
+    if since is not None:
+        now_ns = time.time_ns()
+        since_ns = as_usage_error(lambda: amounts.since_ns(since, now_ns))
+        if since_ns > now_ns:
+            raise click.UsageError(f"--since {since!r} is in the future; a date without a zone is in UTC")
+        run(lambda: _print_history(host, targets, since_ns // 10**9, now_ns // 10**9, form))
+        return
 
     def text(figures: Sequence[TaskUsage]) -> str:
         if isinstance(form, ListTemplate):
@@ -57,6 +85,48 @@ def stats(
                 await watch.stop()
 
     run(work)
+
+
+async def _print_history(
+    host: Host, targets: Sequence[str], since_s: int, until_s: int, form: str | ListTemplate
+) -> None:
+    async with open_manager(host) as channel:
+        cluster = ClusterClient(channel)
+        names = {each: await _service_name(cluster, each) for each in targets}
+        wanted = [name or target for target, name in names.items()]  # a removed service keeps its history
+        nodes = sorted(await cluster.nodes(), key=node_name)
+        history = await read_history(channel, nodes, since_s, until_s, wanted or None)
+    if history.total is None:
+        raise Unavailable("\n".join(history.problems))
+    print_warnings(history.problems)
+    if unknown := [target for target, name in names.items() if not name and target not in history.services]:
+        raise NotFound(
+            f"there is no service {unknown[0]!r}, and no history of one in this range; "
+            "--since takes services, not tasks"
+        )
+    print_notes(f"{name} has no history in this range" for name in wanted if name not in history.services)
+    shown = list[tuple[str, str, Usage]]()
+    if not targets:
+        shown.append(("cluster", "", history.total))
+        shown += [("node", node_name(n), history.nodes[n.id]) for n in nodes if n.id in history.nodes]
+    shown += [("service", name, usage) for name, usage in history.services.items()]
+    rows = (row for each in shown for row in wording.history_rows(*each))
+    if isinstance(form, ListTemplate):
+        click.echo(form.render((Fields(**row) for row in rows), wording.FIELD_HEADERS), nl=False)
+    elif form == "json":
+        for each in shown:
+            click.echo(json.dumps(wording.history_json(*each), ensure_ascii=False))
+    else:
+        click.echo(table(list(wording.FIELD_HEADERS.values()), (list(row.values()) for row in rows)))
+        if history.total.step_s > 60:
+            print_notes([f"PEAK AT is the beginning of a step of {history.total.step_s // 60} minutes"])
+
+
+async def _service_name(cluster: ClusterClient, target: str) -> str:
+    try:
+        return (await cluster.get_service(target)).service.name
+    except NotFound:
+        return ""
 
 
 async def _follow(watch: UsageWatch, text: Callable[[Sequence[TaskUsage]], str], *, redrawn: bool) -> None:

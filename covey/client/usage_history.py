@@ -1,0 +1,171 @@
+"""Asks the nodes for their usage history, and adds it up: for `covey stats --since` and the dashboard."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from itertools import groupby
+from typing import NamedTuple
+
+from covey import limits
+from covey.feature_level import USAGE_HISTORY
+from covey.model.names import node_name
+from covey.model.objects import Node
+from covey.model.states import NodeState
+from covey.usage_metrics import DISK_FREE, EVENTS, STEPS_S, UsageMetric
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.usage_pb2 import ReadUsageHistory, UsageSeries
+from covey.version_gate import older
+from covey.wire.channel import Channel
+
+from .all_nodes import NodeAnswer, ask_nodes
+
+
+class UsagePoint(NamedTuple):
+    """A metric from `at_s` on, in its unit. `total` is the increase of a counter: CPU seconds, bytes or events."""
+
+    at_s: int
+    mean: float
+    peak: float
+    total: float
+
+
+class Usage:
+    """What a node, a service or the cluster has used: the sum of `parts`, which have the same steps.
+
+    `recorded_ms` says for how much of each step any node has recorded.
+    """
+
+    def __init__(self, parts: Sequence[UsageSeries], recorded_ms: Sequence[int]) -> None:
+        self._parts, self._recorded_ms = parts, recorded_ms
+        self.start_s, self.step_s = parts[0].start_s, parts[0].step_s
+
+    def has(self, metric: UsageMetric) -> bool:
+        """Tell whether a metric was ever above 0. The free space of several disks is not added up."""
+        is_sum = metric is DISK_FREE and len(self._parts) > 1
+        return not is_sum and any(metric.name in each.metrics for each in self._parts)
+
+    def summary(self, metric: UsageMetric) -> UsagePoint | None:
+        """Return the figures of the whole range, with the time of the peak; None if nothing is recorded."""
+        point = self._point(metric, *self._columns(metric))
+        return point and point._replace(at_s=self.start_s + point.at_s * self.step_s)
+
+    def points(self, metric: UsageMetric, step_s: int = 0) -> Iterator[UsagePoint]:
+        """Yield the steps that are recorded, or longer ones."""
+        step_s, columns = max(step_s, self.step_s), self._columns(metric)
+        for at_s in range(self.start_s - self.start_s % step_s, self._end_s, step_s):
+            first = (at_s - self.start_s) // self.step_s
+            part = slice(max(first, 0), first + step_s // self.step_s)
+            if point := self._point(metric, *(each[part] for each in columns)):
+                yield UsagePoint(at_s, *point[1:])
+
+    def gaps(self) -> list[tuple[int, int]]:
+        """List the times without samples that lie between times with samples."""
+        runs, at_s = list[tuple[int, int, bool]](), self.start_s
+        for is_sampled, steps in groupby(self._sampled_ms, bool):
+            runs.append((at_s, at_s := at_s + len(list(steps)) * self.step_s, is_sampled))
+        return [(begin_s, end_s) for begin_s, end_s, is_sampled in runs[1:-1] if not is_sampled]
+
+    @property
+    def _end_s(self) -> int:
+        return self.start_s + len(self._recorded_ms) * self.step_s
+
+    @cached_property
+    def _sampled_ms(self) -> list[int]:
+        """Right for tasks that run side by side, and for one that moves to another node within a step."""
+        return list(map(min, _added([each.sampled_ms for each in self._parts]), self._recorded_ms))
+
+    def _columns(self, metric: UsageMetric) -> tuple[Sequence[int], Sequence[int], Sequence[int]]:
+        times_ms = self._recorded_ms if metric in EVENTS else self._sampled_ms
+        values = [each.metrics[metric.name] for each in self._parts if metric.name in each.metrics]
+        if not values:
+            return times_ms, [0] * len(times_ms), [0] * len(times_ms)
+        return times_ms, _added([each.sums for each in values]), _added([each.peaks for each in values])
+
+    @staticmethod
+    def _point(
+        metric: UsageMetric, times_ms: Sequence[int], sums: Sequence[int], peaks: Sequence[int]
+    ) -> UsagePoint | None:
+        """Its `at_s` is the place of the peak in the lists."""
+        if not (seconds := sum(times_ms) / 1000):
+            return None
+        if metric is DISK_FREE:
+            peak, place = min((each, place) for place, each in enumerate(peaks) if times_ms[place])
+        else:
+            peak = max(peaks)
+            place = peaks.index(peak) if peak else next(place for place, ms in enumerate(times_ms) if ms)
+        total, period_s = sum(sums), 1 if metric.is_level else limits.usage_history_period_s
+        shown_total = 0 if metric.is_level else total / 1e6 if metric.unit == "percent" else total
+        return UsagePoint(place, total / seconds / metric.scale, peak / period_s / metric.scale, shown_total)
+
+
+def _added(columns: Sequence[Sequence[int]], add: Callable[[Iterable[int]], int] = sum) -> list[int]:
+    lists = [
+        list(each[:]) for each in columns
+    ]  # a slice of a message's field is much faster than its iterator
+    return lists[0] if len(lists) == 1 else list(map(add, zip(*lists, strict=True)))
+
+
+class UsageHistory(NamedTuple):
+    """`total` is the sum of the nodes; None if none has answered. `problems` name those with missing figures.
+
+    `nodes` are by id and `services` by name. `hosts` has for each service the ids of the nodes that ran its tasks.
+    """
+
+    total: Usage | None
+    nodes: Mapping[str, Usage]
+    services: Mapping[str, Usage]
+    hosts: Mapping[str, Sequence[str]]
+    problems: Sequence[str]
+
+
+async def read_history(
+    channel: Channel,
+    nodes: Sequence[Node],
+    since_s: int,
+    until_s: int,
+    services: Sequence[str] | None,
+    points_max: int = limits.usage_history_points_max,
+) -> UsageHistory:
+    """Ask for the history of some services, or with None of all, in the shortest steps that all nodes have."""
+    since_s = max(since_s, until_s - limits.usage_history_range_s_max)
+    step_s = next((each for each in STEPS_S if until_s - since_s <= each * points_max), STEPS_S[-1])
+    asked = ReadUsageHistory(
+        since_s=since_s, until_s=until_s, step_s=step_s, services=services, all_services=services is None
+    )
+    reasons = {node.id: _why_not_asked(node) for node in nodes}
+    answers, left = dict[str, NodeAnswer](), [node for node in nodes if not reasons[node.id]]
+    for _ in STEPS_S:
+        request = NodeCallRequest(read_usage_history=asked)
+        for each in await ask_nodes(channel, left, request, most_s=limits.usage_history_answer_s):
+            answers[each.node.id], reasons[each.node.id] = each, str(each.error or "")
+        steps = {id: each.responses[0].usage_series.step_s for id, each in answers.items() if each.responses}
+        asked.step_s = max(steps.values(), default=0)
+        left = [answers[id].node for id, step_s in steps.items() if step_s < asked.step_s]
+    problems = [f"no usage history from node {node_name(n)}: {reasons[n.id]}" for n in nodes if reasons[n.id]]
+    return _merged([each for each in answers.values() if each.responses], problems)
+
+
+def _why_not_asked(node: Node) -> str:
+    if node.status.state is NodeState.DOWN:
+        return "it is down"
+    return "it runs an earlier release; upgrade it" if older(USAGE_HISTORY, [node]) else ""
+
+
+def _merged(answers: Sequence[NodeAnswer], problems: list[str]) -> UsageHistory:
+    own = {each.node.id: each.responses[0].usage_series for each in answers}
+    parts, hosts = dict[str, list[UsageSeries]](), dict[str, list[str]]()
+    for answer in answers:
+        if problem := own[answer.node.id].problem:
+            problems.append(f"node {answer.name} does not record its usage: {problem}")
+        if omitted := own[answer.node.id].omitted_services:
+            problems.append(f"node {answer.name} has left out the {omitted:,} services that used least")
+        for series in (each.usage_series for each in answer.responses[1:]):
+            parts.setdefault(series.service_name, []).append(series)
+            hosts.setdefault(series.service_name, []).extend([answer.node.id] * any(series.sampled_ms))
+    recorded_ms = _added([each.sampled_ms for each in own.values()], max)
+    return UsageHistory(
+        Usage(list(own.values()), recorded_ms) if own else None,
+        {id: Usage([each], each.sampled_ms[:]) for id, each in own.items()},
+        {name: Usage(parts[name], recorded_ms) for name in sorted(parts)},
+        hosts,
+        problems,
+    )

@@ -1,0 +1,208 @@
+"""What the cluster, a node or a service has used in a range of time."""
+
+# shell: asks the nodes for their history, and a manager for releases
+
+import asyncio
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from covey import limits
+from covey import usage_metrics as metrics
+from covey.client.cluster import ClusterClient
+from covey.client.usage_history import Usage, UsageHistory, UsagePoint, read_history
+from covey.errors import CoveyError, InvalidArgument
+from covey.model.names import node_name
+from covey.model.objects import Node, Release, Revision
+from covey.model.quantity import first_few
+from covey.model.stacks import stack_of
+from covey.model.states import ReleaseKind
+from covey.wording.usage_history import minute_text, total_text, value_text
+
+from ..charts import TimeAxis
+from ..history_plots import HistoryPlot, UsageEvent, event_marks, history_plots, task_events
+from ..page import Html, Visit
+from .nodes import visited_node
+from .service_view import visited_service
+from .states import by_name, ordered_nodes
+
+RANGES = {
+    "5m": (300, 60),
+    "1h": (3_600, 60),
+    "6h": (21_600, 60),
+    "24h": (86_400, 300),
+    "7d": (604_800, 1_800),
+}
+"""The seconds of each range, and of one step in its plots."""
+_DEFAULT = "24h"
+_TABLE_POINTS = 200  # for each service in a table; the plots have only one series, and get more
+_ROWS = 15  # of services, nodes and events
+_GAPS = 200
+_SECOND = 10**9
+_COLUMNS = {
+    "cpu": (metrics.CPU,),
+    "memory": (metrics.MEMORY,),
+    "network": (metrics.RECEIVED, metrics.SENT),
+    "disk": (metrics.READ, metrics.WRITTEN),
+    "restarts": (metrics.RESTARTS,),
+}
+_NOTHING = UsagePoint(0, 0, 0, 0)
+
+
+class UsageRow(NamedTuple):
+    """A service or a node in a table. `cells` has the figures as text, and `sizes` by what columns are sorted."""
+
+    id: str
+    name: str
+    cells: Mapping[str, str]
+    sizes: Mapping[str, float]
+
+
+class ShownHistory(NamedTuple):
+    """What the template needs. `gaps` are the place, the width and the text of each time that a node lacks."""
+
+    problems: Sequence[str] = ()
+    step_s: int = 0
+    plots: Sequence[HistoryPlot] = ()
+    marks: Sequence[tuple[float, str, str]] = ()
+    gaps: Sequence[tuple[float, float, str]] = ()
+    events: Sequence[tuple[str, UsageEvent]] = ()
+    services: Sequence[UsageRow] = ()
+    nodes: Sequence[UsageRow] = ()
+
+
+async def cluster_usage(visit: Visit) -> Html:
+    """Show the sums of all nodes, and the services and nodes that used most."""
+    return Html("usage.html", **await _values(visit, ordered_nodes(visit.tables)))
+
+
+async def node_usage(visit: Visit) -> Html:
+    """Show a node, and the services that used most on it."""
+    node = visited_node(visit)
+    return Html("node_usage.html", node=node, **await _values(visit, [node]))
+
+
+async def service_usage(visit: Visit) -> Html:
+    """Show the sums of a service's tasks. Any node may have had some."""
+    values = await _values(visit, ordered_nodes(visit.tables), visited_service(visit).name)
+    return Html("service/usage_history.html", view=visited_service(visit), **values)
+
+
+async def _values(visit: Visit, nodes: Sequence[Node], service: str = "") -> dict[str, object]:
+    if (chosen := visit.query.get("range") or _DEFAULT) not in RANGES:
+        raise InvalidArgument(f"range: {chosen!r} is not one of {', '.join(RANGES)}")
+    revisions = [each for each in visit.tables.revision.values() if service in ("", each.spec.name)]
+    shown: ShownHistory | None
+    if len(nodes) > limits.dashboard_page_rows:
+        shown = ShownHistory(
+            [f"the history of more than {limits.dashboard_page_rows} nodes is only shown node by node"]
+        )
+    else:
+        client, period_s = visit.client(), min(RANGES[chosen][1], 240) / 4
+        key = (visit.match.get("id"), service, chosen)
+        shown = await visit.history.read(
+            key, period_s, lambda: _read(client, nodes, service, revisions, visit.now_ns, *RANGES[chosen])
+        )
+
+    def most(rows: Sequence[UsageRow]) -> Sequence[UsageRow]:
+        by_peak = sorted(rows, key=lambda row: (-row.sizes["cpu"], by_name(row.name)))
+        columns = {name: lambda row, name=name: row.sizes[name] for name in (*_COLUMNS, "time")}
+        return visit.ordered(by_peak, **columns)[:_ROWS]
+
+    return {
+        "chosen": chosen,
+        "history": shown,
+        "services": most(shown.services if shown else ()),
+        "nodes": most(shown.nodes if shown else ()),
+        "existing": {each.name for each in visit.tables.service.values() if not each.pending_delete},
+    }
+
+
+async def _read(
+    client: ClusterClient,
+    nodes: Sequence[Node],
+    service: str,
+    revisions: Sequence[Revision],
+    now_ns: int,
+    range_s: int,
+    step_s: int,
+) -> ShownHistory:
+    until_s = now_ns // _SECOND
+    since_s, axis = until_s - range_s, TimeAxis(now_ns - range_s * _SECOND, now_ns)
+    reads = [read_history(client.channel, nodes, since_s, until_s, [service] if service else [])]
+    if not service:
+        reads.append(read_history(client.channel, nodes, since_s, until_s, None, _TABLE_POINTS))
+    answers, (releases, unread) = await asyncio.gather(asyncio.gather(*reads), _releases(client, revisions))
+    own, others = answers[0], {} if service else answers[-1].services
+    problems = list(dict.fromkeys(problem for each in answers for problem in each.problems))
+    usage = own.services.get(service) if service else own.total
+    if usage is None or usage.summary(metrics.REQUESTS) is None:
+        return ShownHistory(problems)
+    marked = {service} if service else {name for name, ids in answers[-1].hosts.items() if ids}
+    events = [*_release_events(releases, revisions, marked), *task_events(usage, others)]
+    events = sorted((each for each in events if each.at_s >= usage.start_s), reverse=True)
+    names, step_s = {node.id: node_name(node) for node in nodes}, max(step_s, usage.step_s)
+    return ShownHistory(
+        [*problems, *unread],
+        step_s,
+        list(history_plots(usage, axis, step_s)),
+        event_marks(events, axis),
+        list(_gaps(own, own.hosts[service] if service else own.nodes, names, axis))[-_GAPS:],
+        [(minute_text(each.at_s), each) for each in events[:_ROWS]],
+        [_row(name, name, each) for name, each in others.items()],
+        [_row(id, names[id], each) for id, each in own.nodes.items() if len(nodes) > 1 and not service],
+    )
+
+
+async def _releases(client: ClusterClient, revisions: Sequence[Revision]) -> tuple[list[Release], list[str]]:
+    """Return those of the stacks of these revisions, and why some are missing."""
+    found = list[Release]()
+    try:
+        async with asyncio.timeout(limits.usage_history_answer_s):
+            for stack in sorted({stack_of(each.spec.labels) for each in revisions} - {""}):
+                found += await client.stack_history(stack)
+    except (CoveyError, TimeoutError) as error:
+        return found, [f"releases are not marked: {str(error) or 'no manager has answered in time'}"]
+    return found, []
+
+
+def _release_events(
+    releases: Sequence[Release], revisions: Sequence[Revision], services: Collection[str]
+) -> Iterator[UsageEvent]:
+    """Yield the releases that have changed these services, and their revisions that no release has made."""
+    released = set[tuple[str, int]]()
+    for release in (each for each in releases if each.kind is not ReleaseKind.IMAGE_CHANGE):
+        if changed := [each for each in release.services if each.changed and each.name in services]:
+            released.update((each.service_id, each.revision) for each in changed)
+            what = f"{'rollback, ' * (release.kind is ReleaseKind.ROLLBACK)}release {release.number} of {release.stack}"
+            text = f"{what}: {first_few([each.name for each in changed])}"
+            yield UsageEvent(release.started_at_ns // _SECOND, "release", text)
+    for each in revisions:
+        is_marked = each.spec.name in services and each.spec.one_off is None
+        if is_marked and (each.service_id, each.number) not in released:
+            text = f"revision {each.number} of {each.spec.name}"
+            yield UsageEvent(each.meta.created_at_ns // _SECOND, "release", text)
+
+
+def _gaps(
+    history: UsageHistory, ids: Collection[str], names: Mapping[str, str], axis: TimeAxis
+) -> Iterator[tuple[float, float, str]]:
+    for begin_s, end_s, id in sorted((*gap, each) for each in ids for gap in history.nodes[each].gaps()):
+        text = f"no figures from {names[id]} from {minute_text(begin_s)} to {minute_text(end_s)}"
+        yield *axis.bar(begin_s * _SECOND, end_s * _SECOND), text
+
+
+def _row(id: str, name: str, usage: Usage) -> UsageRow:
+    cells, sizes = dict[str, str](), dict[str, float]()
+    for column, (metric, *more) in _COLUMNS.items():
+        points = [usage.summary(each) or _NOTHING for each in (metric, *more) if usage.has(each)] or [
+            _NOTHING
+        ]
+        if column in ("cpu", "memory"):
+            sizes[column], cells[column] = points[0].peak, value_text(metric, points[0].peak)
+            cells[f"{column}_at"] = minute_text(points[0].at_s)[5:] if points[0].peak else ""
+        else:
+            sizes[column] = sum(each.total for each in points)
+            cells[column] = total_text(metric, sizes[column])
+        if column == "cpu":
+            sizes["time"], cells["time"] = points[0].total, total_text(metric, points[0].total)
+    return UsageRow(id, name, cells, sizes)

@@ -1,0 +1,141 @@
+"""The histories of several nodes are added up, and drawn."""
+
+import asyncio
+import dataclasses
+import re
+from collections.abc import AsyncGenerator, AsyncIterator
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from covey import usage_metrics as metrics
+from covey.client.cluster import ClusterClient
+from covey.client.usage_history import UsageHistory, read_history
+from covey.errors import InvalidArgument, Unavailable
+from covey.model import objects as o
+from covey.model.stacks import NAMESPACE_LABEL
+from covey.model.states import NodeState
+from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+from covey.v1.usage_pb2 import UsageSeries
+from covey.wording.usage_history import history_json, history_rows
+from gateway.dashboard.pages import usage, usage_history
+from gateway.read_model import StateTables
+from tests.unit.gateway.test_dashboard_pages import WEB, html_of, tables_with, visit_of
+
+START = 20_000 * 86_400
+MEMORY = 2**20
+
+
+class Nodes:
+    """`web` runs on `a` for two minutes, and after three more on `b`. `a` is off meanwhile, and `hangs` fails."""
+
+    def __init__(self, step_of_b: int = 60) -> None:
+        self.step_of_b = step_of_b
+
+    async def exchange(
+        self, _: Any, requests: AsyncIterator[NodeCallRequest], *__: Any, **___: Any
+    ) -> AsyncGenerator[NodeCallResponse, None]:
+        request = await anext(requests)
+        asked, is_a = request.read_usage_history, request.node_id == "a"
+        if request.node_id == "hangs":
+            raise Unavailable("it does not answer")
+        step_s = max(asked.step_s, 60 if is_a else self.step_of_b)
+        minutes = {
+            "": {*range(10)} - ({2, 3, 4} if is_a else set()),
+            "web": {0, 1} if is_a else {*range(5, 10)},
+        }
+        for name in ("", "web") if asked.all_services or asked.services else ("",):
+            series = UsageSeries(service_name=name, start_s=asked.since_s // step_s * step_s, step_s=step_s)
+            for at_s in range(series.start_s, asked.until_s + 1, step_s):
+                ran = [each for each in minutes[name] if at_s <= START + 60 * each < at_s + step_s]
+                series.sampled_ms.append(60_000 * len(ran))
+                values = {"memory": (60 * MEMORY * len(ran), MEMORY * bool(ran))}
+                values |= {"cpu": (6 * 10**6 * len(ran), 15 * 10**6 if 6 in ran else 15 * 10**5 * bool(ran))}
+                values |= {"restarts": (int(5 in ran and not is_a),) * 2}
+                for metric, (total, peak) in values.items():
+                    series.metrics[metric].sums.append(total)
+                    series.metrics[metric].peaks.append(peak)
+            yield NodeCallResponse(usage_series=series)
+
+
+def node(id: str, state: NodeState = NodeState.READY, level: int = 8) -> o.Node:
+    return o.Node(id, status=o.NodeStatus(state), description=o.NodeDescription(id, feature_level=level))
+
+
+NODES = (node("a"), node("b"), node("hangs"), node("off", NodeState.DOWN), node("old", level=7))
+
+
+def history_of(channel: Any) -> UsageHistory:
+    return asyncio.run(read_history(channel, NODES, START, START + 599, None))
+
+
+def test_a_service_has_no_points_while_no_node_had_its_tasks_and_missing_nodes_are_named() -> None:
+    history = history_of(Nodes())
+    web = history.services["web"]
+    assert [(each.at_s - START) // 60 for each in web.points(metrics.CPU)] == [0, 1, 5, 6, 7, 8, 9]
+    assert web.summary(metrics.CPU) == (START + 360, 10, 100, 42)
+    assert (history.nodes["a"].gaps(), history.nodes["b"].gaps()) == ([(START + 120, START + 300)], [])
+    assert [each.removeprefix("no usage history from node ") for each in history.problems] == [
+        "hangs: it does not answer",
+        "off: it is down",
+        "old: it runs an earlier release; upgrade it",
+    ]
+    assert [list(each.values())[2:] for each in history_rows("service", "web", web)] == [
+        ["CPU", "10%", "100%", "2024-10-04 00:06", "42.0s"],
+        ["memory", "1MiB", "1MiB", "2024-10-04 00:00", ""],
+        ["restarts", "", "", "2024-10-04 00:05", "1"],
+    ]
+    found: Any = history_json("service", "web", web)["metrics"]
+    assert found["cpu"]["points"][3] == {"at": "2024-10-04T00:06:00Z", "mean": 10, "peak": 100, "total": 6}
+
+
+def test_all_nodes_send_the_longest_step_of_one_and_a_task_that_moves_counts_once_in_the_mean() -> None:
+    web = history_of(Nodes(step_of_b=600)).services["web"]
+    assert (web.step_s, [each.mean for each in web.points(metrics.MEMORY)]) == (600, [MEMORY])
+
+
+def page(handler: Any, id: str = "", **query: str) -> str:
+    channel: Any = Nodes()
+    visit = visit_of(StateTables(node={each.id: each for each in NODES}), {"id": id}, **query)
+    now_ns = (START + 599) * 10**9
+    return html_of(handler, dataclasses.replace(visit, client=lambda: ClusterClient(channel), now_ns=now_ns))
+
+
+def test_an_outage_is_a_gap_and_the_page_names_services_restarts_and_silent_nodes() -> None:
+    text = page(usage_history.node_usage, "a", range="1h")
+    assert {path.count("M") for path in re.findall(r'd="([^"]*)"><title>CPU', text)} == {2}
+    text = page(usage_history.cluster_usage, range="1h", sort="-memory")
+    assert "no figures from a from 2024-10-04 00:02 to 2024-10-04 00:05" in text
+    assert all(each in text for each in ("1 restart: web", "from node hangs: it does not answer", "removed"))
+    assert "Nothing is recorded" in page(usage_history.node_usage, "old")
+
+
+@pytest.mark.parametrize("range", usage_history.RANGES)
+def test_every_range_is_drawn(range: str) -> None:
+    assert "CPU: mean" in page(usage_history.cluster_usage, range=range)
+    with pytest.raises(InvalidArgument, match="is not one of 5m, 1h"):
+        page(usage_history.cluster_usage, range=f"{range}x")
+
+
+def test_the_page_of_a_service_marks_its_releases_and_its_other_revisions() -> None:
+    class Manager(ClusterClient):
+        async def stack_history(self, name: str) -> list[o.Release]:
+            changed = (o.ReleasedService("web", "s", 7, changed=True),)
+            return [o.Release(stack=name, number=4, started_at_ns=(START + 300) * 10**9, services=changed)]
+
+    channel: Any = Nodes()
+    tables = tables_with([], replace(WEB, labels={NAMESPACE_LABEL: "shop"}))
+    tables.node = {each.id: each for each in NODES}
+    (first,) = tables.revision.values()
+    for number in (7, 8):
+        made = o.Meta(created_at_ns=(START + 60 * number) * 10**9)
+        tables.revision[f"r{number}"] = replace(first, id=f"r{number}", number=number, meta=made)
+    visit = visit_of(tables, {"name": "web"}, range="1h")
+    visit = dataclasses.replace(visit, client=lambda: Manager(channel), now_ns=(START + 599) * 10**9)
+    text = html_of(usage.usage, visit)
+    assert all(
+        each in text for each in ("release 4 of shop: web", "revision 8 of web", "1 restart", ">Live<")
+    )
+    assert "revision 7 of" not in text
+    assert "no figures from a" in text
