@@ -1,6 +1,7 @@
 """The README's application serves by HTTPS, and its backups bring it back."""
 
 import re
+import secrets
 import subprocess
 from pathlib import Path
 
@@ -23,7 +24,9 @@ def test_the_blog_of_the_readme(dev: DevAppCluster, tmp_path: Path) -> None:
     file.write_text(stack.replace("blog.example.com", "blog.localhost"))
     blog = Blog(dev, tmp_path, file)
     (tmp_path / "restic").mkdir()
-    (blog.folder / "restic.env").write_text(f"RESTIC_REPOSITORY={tmp_path}/restic\nRESTIC_PASSWORD=test\n")
+    (blog.folder / "restic.env").write_text(
+        f"RESTIC_REPOSITORY={tmp_path}/restic\nRESTIC_PASSWORD={secrets.token_hex(24)}\n"
+    )
 
     variables = blog.variables | {"PATH": f"{ROOT}/.venv/bin:{blog.variables['PATH']}"}
     done = subprocess.run(

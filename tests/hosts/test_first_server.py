@@ -4,6 +4,7 @@ The CA is pebble, backups go to h4 by SFTP, and the images are made of Debian's 
 """
 
 import re
+import secrets
 import shlex
 import time
 from collections.abc import Iterator
@@ -72,7 +73,8 @@ def reader(hosts: Hosts, cluster: HostCluster) -> Iterator[Reader]:
         }
         made = Reader(anna, ours)
         made.write("ca.pem", ca.ca_file.read_text())
-        made.write("restic.env", f"RESTIC_PASSWORD=test\n{cluster.backup_storage(hosts.folder)}")
+        storage = cluster.backup_storage(hosts.folder)
+        made.write("restic.env", f"RESTIC_PASSWORD={secrets.token_hex(24)}\n{storage}")
         yield made
 
 
