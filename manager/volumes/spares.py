@@ -222,9 +222,12 @@ def note_restored_entries(draft: Draft, node_id: str) -> None:
         lost = draft.get(VolumeLocation, pinned_copy_id(gone))
         if lost is not None and lost.id != copy.id:
             draft.put(copies.with_restored_to(lost, gone.files_ns))
+        is_other = files_of(draft.base.get(VolumeLocation, copy.id) or copy) != gone.pinned_for
+        # An entry goes only after its restore, so the restored files may have a backup already.
+        series = series_with(draft.all(BackupSeries), copy.lineage)
         if not copy.claims:
             draft.put(copies.with_moment(copy, gone.files_ns))
-        elif copy.lineage and files_of(draft.base.get(VolumeLocation, copy.id) or copy) != gone.pinned_for:
+        elif copy.lineage and is_other and all(each.good_at_ns < copy.restored_ns for each in series):
             note_replaced(draft, copy.lineage)  # its slots had gone on with other data
             draft.put(copies.with_lineage(copy, ""))
 

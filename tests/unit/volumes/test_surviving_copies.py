@@ -10,7 +10,7 @@ from covey.derived.known_copies import KnownCopies
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.assignments import ReportedTrash, TrashReport
 from covey.model.conditions import DISK_LOW
-from covey.model.objects import Meta, Node, NodeCondition, SpareCopy
+from covey.model.objects import BackupSeries, BackupSource, Meta, Node, NodeCondition, SpareCopy
 from covey.model.states import NodeState
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
@@ -20,6 +20,7 @@ from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
 from manager.standbys.sets import node_fault
 from manager.store.draft import Draft
+from manager.volumes.copies import with_lineage
 from manager.volumes.data_notes import left_notes
 from manager.volumes.inventory import write_inventory
 from manager.volumes.spares import update_pins
@@ -343,6 +344,22 @@ def test_a_restore_that_the_service_does_not_use_ends_no_problem(cluster: TrashC
     cluster.volume(cluster.keeper, "data", used=True, restored_ns=cluster.now_ns())
     cluster.keep(2)
     assert f"(covey volume use data --node {cluster.keeper})" in cluster.problem("data-left")
+
+
+def test_a_backup_of_restored_files_counts_although_their_entry_goes_later(cluster: TrashCluster) -> None:
+    cluster.set_standby(cluster.id, 0)
+    cluster.keep(4)
+    cluster.turn("c", NodeState.DOWN)
+    cluster.volume(cluster.keeper, "data", used=True, restored_ns=cluster.now_ns())
+    cluster.keep(4)
+    source = BackupSource("db", "1", "data", "new")
+    series = BackupSeries("db.1.data", source=source, good_id="a", good_at_ns=cluster.now_ns())
+    cluster.write(lambda draft: draft.put(with_lineage(cluster.location(cluster.keeper, "data"), "new")))
+    cluster.write(lambda draft: draft.put(series))
+    cluster.nodes[cluster.keeper].trash.clear()
+    cluster.report_volumes(cluster.keeper)
+    assert cluster.location(cluster.keeper, "data").lineage == "new"
+    assert not cluster.tables.get(BackupSeries, series.id).is_removed
 
 
 def test_the_copy_that_a_switch_has_left_is_named_if_its_successor_is_lost_too(cluster: TrashCluster) -> None:
