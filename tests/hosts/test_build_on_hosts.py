@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.hosts.served_tasks import no_request_lost, port, until_all_serve, until_serves
-from tests.support.hosts.systemd_hosts import WEB, Hosts, Shell, build_package
+from tests.support.hosts.systemd_hosts import UNTIL_S, WEB, Hosts, Shell, build_package
 from tests.support.hosts.workstation import GIT_URL, build_leftovers, use_index, workstation
 from tests.support.releases import released
 from tests.support.waiting import wait_until_none
@@ -38,7 +38,7 @@ def versions(hosts: Hosts) -> list[str]:
 
 
 def assert_untouched(hosts: Hosts) -> None:
-    wait_until_none("what the build has left", lambda: build_leftovers(hosts[1]))
+    wait_until_none("what the build has left", lambda: build_leftovers(hosts[1]), UNTIL_S, str)
     assert versions(hosts) == ["0.7.0", "0.7.0"]
 
 
