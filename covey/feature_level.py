@@ -189,6 +189,7 @@ LAST_ADDRESSES = _feature(
 DRAINS_KEEP_MEMBERS = Feature(6, "drains that wait for missing replicas")
 ROUTE_CERTIFICATES = Feature(KINDS_SINCE[RouteCertificate], "certificates for routes")
 DNS_CHALLENGES = _feature(Cluster, "dns_secret_id", "--dns")
+ADDRESS_RECORDS = _feature(Cluster, "address_records", "covey route dns", FeatureScope.ALL_NODES)
 STAND_INS = _feature(RouteCertificate, "stand_in", f"the label {CERTIFICATE_LABEL}={UNTIL_ACME}")
 
 

@@ -652,6 +652,17 @@ acme_dns_removals_max = 175  # attempts to remove a record, which take a week
 acme_orders_burst = 100  # of the whole cluster
 acme_order_interval_s = 60  # between orders, once the burst is used up
 
+# --- address records in DNS --------------------------------------------------------------------------
+dns_names_max = 10  # whose records the leader keeps; others can be CNAMEs of these
+dns_addresses_max = 32  # of each family; further nodes are not published
+dns_ttl_s = 60  # of the records, unless their zone or its provider needs another
+dns_withdraw_ms = 30_000  # a node is down for so long before its addresses are removed
+dns_return_ms = 120_000  # and healthy for so long before they are added again
+dns_check_ms = 30_000  # between two queries of the name servers, while the records are right
+dns_write_test_ms = 86_400_000  # between two tests that the provider takes changes
+dns_late_call_ms = 600_000  # a former address is remembered for so long, in case a late call adds it again
+dns_probe_timeout_s = 3.0  # for a node to reach `/covey-health` on another
+
 # --- scheduled backups -------------------------------------------------------------------------------
 backup_time_limit_ns = 6 * 3_600 * 10**9  # of an attempt, unless the service has its own
 backup_overdue_ns = 15 * 60 * 10**9  # after a due time without a good backup

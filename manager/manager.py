@@ -33,6 +33,7 @@ from covey.wire.method import Binding, Method
 from covey.wire.services import RaftService
 from covey.wire.tls import LoadIdentity
 from manager.allocator.allocator import Allocator
+from manager.api.address_records.record_server import RecordServer
 from manager.api.audit.cluster_audit_server import ClusterAuditServer
 from manager.api.backup.backup_server import BackupServer
 from manager.api.backup.series_server import SeriesServer
@@ -172,6 +173,7 @@ class _Manager:
             self._standbys.read_times,
         )
         self._switches = SwitchServer(store, self._standbys.leading_loop, self._backups.restore)
+        self._address_records = RecordServer(store, self._node_calls.call_for_manager)
         self._status = self._status_server()
         self._notifications = Notifications(
             store, config.node_id, self._status.problems, self._describe_managers, self._ask_status
@@ -225,6 +227,7 @@ class _Manager:
         bindings += [*self._logins.bindings(), *self._rotation.bindings(), *self._backups.bindings()]
         bindings += [
             *CertificateServer(self._store, self._config.node_id).bindings(),
+            *self._address_records.bindings(),
             *self._standbys.bindings(),
             *self._switches.bindings(),
         ]
@@ -339,6 +342,7 @@ class _Manager:
                 parts.create_task(self._switches.run(), name="switches")
                 issuing = IssuingLoop(self._store, dispatcher.has_all_applied_ingress)
                 parts.create_task(issuing.run(), name="certificates of routes")
+                parts.create_task(self._address_records.run(), name="address records")
                 parts.create_task(self._audit.run_periodically(), name="audits")
                 parts.create_task(self._one_offs.expire_leases(), name="leases of single containers")
                 parts.create_task(self._notifications.run(), name="notifications")

@@ -8,6 +8,7 @@ import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 
+from agent.proxy.io.health_probe import probe_health
 from agent.proxy.proxy import Proxy
 from agent.volumes.io.bind_sources import BindSources
 from covey import limits
@@ -58,6 +59,13 @@ class RouteOperations:
                 yield NodeCallResponse(route_log=each)
 
 
+async def _probe_route_health(call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+    """Fail unless the proxy at an address is ready. A node that serves no routes can ask that too."""
+    probe = call.request.probe_route_health
+    await probe_health(probe.address, probe.port)
+    yield NodeCallResponse(data=b"")
+
+
 class PathOperations:
     """What calls can learn of the node's own files."""
 
@@ -97,6 +105,7 @@ def all_operations(node: NodeParts) -> Operations:
         **ExecOperations(node).operations(),
         **PathOperations().operations(),
         **PortOperations(node).operations(),
+        "probe_route_health": _probe_route_health,
         **(RouteOperations(node.proxy).operations() if node.proxy else {}),
         **(StandbyOperations(node, node.standbys).operations() if node.standbys else {}),
         **StartOperations(node.start_holds, service_of).operations(),

@@ -52,7 +52,7 @@ NODE_ADD: Headings = {
     OTHER_OPTIONS: "timeout",
 }
 NODE_UPDATE: Headings = {
-    COMMON: "availability label-* role routes plan",
+    COMMON: "availability label-* role routes dns-address plan",
     "Drains": "drain-deadline move-volumes detach accept-risk",
 }
 CLUSTER_RESTORE: Headings = {

@@ -186,6 +186,45 @@ class AwaitedBackup(Part, frozen=True):
     lineage: Annotated[str, Option(since=5)] = ""
 
 
+class NodeAddress(Part, frozen=True):
+    """An address that Covey may add to the records of names, or remove. `state` is an `AddressState`.
+
+    It `is_tested` once another node has reached it, or if it needs no test. Until then, `error` says why that fails.
+    """
+
+    address: str = ""
+    node_id: str = ""
+    node_name: str = ""
+    state: str = ""
+    is_tested: bool = False
+    error: str = ""
+
+
+class PublishedName(Part, frozen=True):
+    """A name whose address records the leader keeps, with the `addresses` and the TTL that its name servers last gave.
+
+    Answers with an earlier, longer TTL may be cached until `cached_until_ns`. It `is_settled` if nothing was left to
+    change. `error` is in Covey's words; `detail` is in the provider's, without credentials.
+    """
+
+    name: str = ""
+    addresses: tuple[str, ...] = ()
+    ttl_s: int = 0
+    cached_until_ns: int = 0
+    is_settled: bool = False
+    error: str = ""
+    detail: str = ""
+    failing_since_ns: int = 0
+
+
+class AddressRecords(Part, frozen=True):
+    """The records that point names at the nodes (`covey.model.address_records`). The secret has their zones."""
+
+    secret_id: str = ""
+    names: tuple[PublishedName, ...] = ()
+    addresses: tuple[NodeAddress, ...] = ()
+
+
 class Cluster(Part, frozen=True):
     """The cluster itself. There is one such object, and its id is the id of the cluster."""
 
@@ -211,6 +250,7 @@ class Cluster(Part, frozen=True):
     """The ids of the managers that could send no notifications if they led. Empty while notifications are off."""
     awaited_backups: Annotated[tuple[AwaitedBackup, ...], Option(since=4)] = ()
     dns_secret_id: Annotated[str, Option(since=5)] = ""  # has the zones whose hosts ACME proves by DNS
+    address_records: Annotated[AddressRecords | None, Option(since=8)] = None
 
 
 class TunnelKey(Part, frozen=True):

@@ -15,6 +15,7 @@ def paused_work(cluster: Cluster) -> list[str]:
         "notifications": bool(cluster.spec.notify_secret),
         "backups": bool(cluster.backups.secret_id),
         "DNS challenges": bool(cluster.dns_secret_id),
+        "changes of address records": cluster.address_records is not None,
     }
     return [name for name, is_set in is_set_up.items() if is_set and cluster.is_paused]
 

@@ -771,6 +771,9 @@ class NodeSpec(Spec, frozen=True):
 
     With `routes_denied`, the node gets no keys of routes, and serves none. An update allows them with False; None keeps
     it as it is.
+
+    `dns_address` is what the node is published with in DNS: addresses with commas between them, or `none`. An update
+    returns to the node's public addresses with `auto`; None keeps it as it is.
     """
 
     labels: dict[str, str] = {}
@@ -780,6 +783,7 @@ class NodeSpec(Spec, frozen=True):
         limits.drain_deadline_ns
     )
     routes_denied: Annotated[bool | None, Option(since=4, label="--routes")] = None
+    dns_address: Annotated[str | None, Option(since=8, label="--dns-address", managers_only=True)] = None
 
 
 class IpamConfig(Spec, frozen=True):

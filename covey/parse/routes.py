@@ -72,6 +72,11 @@ def trusted_proxies(text: str) -> tuple[str, ...]:
     return () if text.strip().lower() == "none" else tuple(dict.fromkeys(map(subnet, _words(text))))
 
 
+def host_name(text: str) -> str:
+    """Parse a name or a wildcard, as in a route."""
+    return _host(text.strip())
+
+
 def _words(text: str) -> list[str]:
     return [word for word in _SEPARATORS.split(text) if word]
 

@@ -56,6 +56,7 @@ FINDERS: tuple[Finder, ...] = (
     service_data.split_files,
     routes.failing,
     routes.certificates,
+    routes.address_records,
     routes.blocked_networks,
     backups.of_series,
     backups.findings,

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.stable_revision import stable_revision
 from covey.model.access import access_in_force
+from covey.model.address_records import unpublished_nodes
 from covey.model.canaries import settings_revision_id
 from covey.model.names import listed, node_name
 from covey.model.node_troubles import trouble_name
@@ -118,6 +119,29 @@ def _left_records(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 each.detail,
                 began_at_ns=each.ordered_at_ns,
             )
+
+
+def address_records(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Find the names whose records the leader cannot keep, and the nodes that it cannot publish."""
+    if (records := facts.cluster.address_records) is None or facts.cluster.is_paused:
+        return
+    for each in records.names:
+        if each.error:
+            yield ClusterProblem(
+                f"dns-records:{each.name}",
+                ProblemKind.DNS_RECORDS,
+                ProblemSeverity.WARNING,
+                f"The address records of {each.name} cannot be kept",
+                f"{each.name}: {each.error}",
+                "until that is fixed, the name may point at hosts that are down; see `covey route dns show`",
+                each.detail,
+                began_at_ns=each.failing_since_ns,
+            )
+    for number, text in enumerate(unpublished_nodes(records, facts.nodes)):
+        title = "Not all nodes are published in DNS"
+        yield ClusterProblem(
+            f"dns-address:{number}", ProblemKind.DNS_ADDRESS, ProblemSeverity.ADVICE, title, text
+        )
 
 
 def blocked_networks(facts: ProblemFacts) -> Iterator[ClusterProblem]:

@@ -75,7 +75,7 @@ class TunnelTurn(_message.Message):
     def __init__(self, generation: _Optional[int] = ..., since_ns: _Optional[int] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation", "unlock_keys", "rebalance", "unheard_nodes", "backups", "is_paused", "managers_without_apprise", "awaited_backups", "dns_secret_id")
+    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation", "unlock_keys", "rebalance", "unheard_nodes", "backups", "is_paused", "managers_without_apprise", "awaited_backups", "dns_secret_id", "address_records")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -95,6 +95,7 @@ class Cluster(_message.Message):
     MANAGERS_WITHOUT_APPRISE_FIELD_NUMBER: _ClassVar[int]
     AWAITED_BACKUPS_FIELD_NUMBER: _ClassVar[int]
     DNS_SECRET_ID_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_RECORDS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: _specs_pb2.ClusterSpec
@@ -114,7 +115,54 @@ class Cluster(_message.Message):
     managers_without_apprise: _containers.RepeatedScalarFieldContainer[str]
     awaited_backups: _containers.RepeatedCompositeFieldContainer[AwaitedBackup]
     dns_secret_id: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ..., unlock_keys: _Optional[_Union[UnlockKeys, _Mapping]] = ..., rebalance: _Optional[_Union[RebalanceRun, _Mapping]] = ..., unheard_nodes: _Optional[_Iterable[str]] = ..., backups: _Optional[_Union[BackupSettings, _Mapping]] = ..., is_paused: _Optional[bool] = ..., managers_without_apprise: _Optional[_Iterable[str]] = ..., awaited_backups: _Optional[_Iterable[_Union[AwaitedBackup, _Mapping]]] = ..., dns_secret_id: _Optional[str] = ...) -> None: ...
+    address_records: AddressRecords
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ..., unlock_keys: _Optional[_Union[UnlockKeys, _Mapping]] = ..., rebalance: _Optional[_Union[RebalanceRun, _Mapping]] = ..., unheard_nodes: _Optional[_Iterable[str]] = ..., backups: _Optional[_Union[BackupSettings, _Mapping]] = ..., is_paused: _Optional[bool] = ..., managers_without_apprise: _Optional[_Iterable[str]] = ..., awaited_backups: _Optional[_Iterable[_Union[AwaitedBackup, _Mapping]]] = ..., dns_secret_id: _Optional[str] = ..., address_records: _Optional[_Union[AddressRecords, _Mapping]] = ...) -> None: ...
+
+class AddressRecords(_message.Message):
+    __slots__ = ("secret_id", "names", "addresses")
+    SECRET_ID_FIELD_NUMBER: _ClassVar[int]
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    secret_id: str
+    names: _containers.RepeatedCompositeFieldContainer[PublishedName]
+    addresses: _containers.RepeatedCompositeFieldContainer[NodeAddress]
+    def __init__(self, secret_id: _Optional[str] = ..., names: _Optional[_Iterable[_Union[PublishedName, _Mapping]]] = ..., addresses: _Optional[_Iterable[_Union[NodeAddress, _Mapping]]] = ...) -> None: ...
+
+class PublishedName(_message.Message):
+    __slots__ = ("name", "addresses", "ttl_s", "cached_until_ns", "is_settled", "error", "detail", "failing_since_ns")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    TTL_S_FIELD_NUMBER: _ClassVar[int]
+    CACHED_UNTIL_NS_FIELD_NUMBER: _ClassVar[int]
+    IS_SETTLED_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    DETAIL_FIELD_NUMBER: _ClassVar[int]
+    FAILING_SINCE_NS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    ttl_s: int
+    cached_until_ns: int
+    is_settled: bool
+    error: str
+    detail: str
+    failing_since_ns: int
+    def __init__(self, name: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., ttl_s: _Optional[int] = ..., cached_until_ns: _Optional[int] = ..., is_settled: _Optional[bool] = ..., error: _Optional[str] = ..., detail: _Optional[str] = ..., failing_since_ns: _Optional[int] = ...) -> None: ...
+
+class NodeAddress(_message.Message):
+    __slots__ = ("address", "node_id", "node_name", "state", "is_tested", "error")
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_NAME_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    IS_TESTED_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    address: str
+    node_id: str
+    node_name: str
+    state: str
+    is_tested: bool
+    error: str
+    def __init__(self, address: _Optional[str] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., state: _Optional[str] = ..., is_tested: _Optional[bool] = ..., error: _Optional[str] = ...) -> None: ...
 
 class AwaitedBackup(_message.Message):
     __slots__ = ("service", "place", "source", "volume", "node_id", "node_name", "now_on", "lineage")

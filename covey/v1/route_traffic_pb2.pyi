@@ -83,3 +83,11 @@ class RouteRequest(_message.Message):
     task: str
     cause: str
     def __init__(self, at_ns: _Optional[int] = ..., client: _Optional[str] = ..., method: _Optional[str] = ..., host: _Optional[str] = ..., path: _Optional[str] = ..., status: _Optional[int] = ..., size: _Optional[int] = ..., duration_ms: _Optional[int] = ..., task: _Optional[str] = ..., cause: _Optional[str] = ...) -> None: ...
+
+class ProbeRouteHealth(_message.Message):
+    __slots__ = ("address", "port")
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    address: str
+    port: int
+    def __init__(self, address: _Optional[str] = ..., port: _Optional[int] = ...) -> None: ...

@@ -693,7 +693,7 @@ class JoinedTask(_message.Message):
     def __init__(self, service_id: _Optional[str] = ..., place: _Optional[str] = ..., task_id: _Optional[str] = ...) -> None: ...
 
 class NodeSpec(_message.Message):
-    __slots__ = ("labels", "role", "availability", "drain_deadline_ns", "routes_denied")
+    __slots__ = ("labels", "role", "availability", "drain_deadline_ns", "routes_denied", "dns_address")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -706,12 +706,14 @@ class NodeSpec(_message.Message):
     AVAILABILITY_FIELD_NUMBER: _ClassVar[int]
     DRAIN_DEADLINE_NS_FIELD_NUMBER: _ClassVar[int]
     ROUTES_DENIED_FIELD_NUMBER: _ClassVar[int]
+    DNS_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     labels: _containers.ScalarMap[str, str]
     role: _types_pb2.NodeRole
     availability: _types_pb2.Availability
     drain_deadline_ns: int
     routes_denied: bool
-    def __init__(self, labels: _Optional[_Mapping[str, str]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., drain_deadline_ns: _Optional[int] = ..., routes_denied: _Optional[bool] = ...) -> None: ...
+    dns_address: str
+    def __init__(self, labels: _Optional[_Mapping[str, str]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., drain_deadline_ns: _Optional[int] = ..., routes_denied: _Optional[bool] = ..., dns_address: _Optional[str] = ...) -> None: ...
 
 class IpamConfig(_message.Message):
     __slots__ = ("subnet", "ip_range", "gateway", "reserved")

@@ -67,6 +67,12 @@ def check_route(route: HttpRoute) -> None:
     check_bounds(route)
 
 
+def check_host(host: str) -> None:
+    """Check a name or a wildcard that routes could have."""
+    if problem := _host_problem(host, may_be_wildcard=True):
+        raise InvalidArgument(f"{host[:300]!r} {problem}")
+
+
 def route_fault(route: HttpRoute) -> str:
     """Say what is wrong with the host, the path or the options of a route, and what to do; empty if nothing is."""
     if problem := _host_problem(route.host, may_be_wildcard=True):

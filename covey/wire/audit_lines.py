@@ -73,7 +73,7 @@ _SHOWN = re.compile(
     r"|stack"
     r"|address|path|port|slot|revision|force|rotate|revoke|prune|repair|verified|revoke_clients|service|node|(dns_)?secret"
     r"|refuse_risky_changes|closed_ingress|autolock|(new_node_)?routes_denied|trusted_proxies|allow_from"
-    r"|strict_confinement"
+    r"|strict_confinement|dns_address"
 )
 _OPENED = ("spec", "move", "certificate", "image", "endpoint", "routes")
 _PLAIN = re.compile(r"[\w./:@+-]+", re.ASCII)

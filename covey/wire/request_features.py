@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from google.protobuf.message import Message
 
 from covey.feature_level import (
+    ADDRESS_RECORDS,
     CLIENT_CERTIFICATES,
     CLUSTER_IMAGES,
     CREATED_STOPPED,
@@ -34,7 +35,7 @@ from covey.feature_level import (
     newest,
 )
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec
-from covey.v1 import backups_pb2, cluster_images_pb2, route_certificates_pb2
+from covey.v1 import address_records_pb2, backups_pb2, cluster_images_pb2, route_certificates_pb2
 from covey.v1 import control_pb2 as pb
 
 from .codec import from_message
@@ -55,6 +56,7 @@ _FEATURES_OF_REQUESTS: Mapping[type[Message], Feature] = {
     pb.MoveStandbysRequest: STANDBY_MOVES,
     pb.ChangeOneOffRequest: SINGLE_CONTAINERS,
     pb.StartServiceEmptyRequest: VOLUME_LOCATIONS,
+    address_records_pb2.EnableDnsRecordsRequest: ADDRESS_RECORDS,
     backups_pb2.PlanRecoveryRequest: NODE_RECOVERY,
     backups_pb2.RequestSwitchesRequest: STORED_SWITCHES,
     pb.SpareDependentsRequest: REWINDS,

@@ -6,6 +6,7 @@ Those of `Control` are many, and have a file of their own.
 from typing import Any
 
 from covey.v1 import (
+    address_records_pb2,
     backups_pb2,
     bootstrap_pb2,
     ca_pb2,
@@ -196,6 +197,18 @@ class RouteCertificatesService:
     )
 
 
+class DnsRecordsService:
+    """The address records that the leader keeps in DNS."""
+
+    name = "covey.v1.DnsRecords"
+    enable_dns_records = ServerStream(
+        address_records_pb2.EnableDnsRecordsRequest, address_records_pb2.EnableDnsRecordsResponse, OPERATORS
+    )
+    disable_dns_records = Unary(
+        address_records_pb2.DisableDnsRecordsRequest, address_records_pb2.DisableDnsRecordsResponse, OPERATORS
+    )
+
+
 class BackupsService:
     """Scheduled backups. Viewers only see what the store knows: all else works with the destination's keys."""
 
@@ -289,6 +302,7 @@ SERVICES = (
     NodeCallBrokerService,
     ClusterImagesService,
     RouteCertificatesService,
+    DnsRecordsService,
     BackupsService,
     NodeCaService,
     StoreKeepingService,

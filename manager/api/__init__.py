@@ -7,7 +7,7 @@ agents, registries or a CA is here. A subject is one module, or a package with a
 * `audit` and `status` say how the cluster is; `autoscaling` what the autoscaler has calculated.
 * `backup` writes the state to a file. `feed` streams its changes, `logs` the output of containers.
 * `node_calls` passes `exec`, `cp` and their like on to agents; `images` the images that the cluster keeps.
-* `standbys` keeps the standby copies of volumes.
+* `standbys` keeps the standby copies of volumes, `address_records` the records in DNS that point at the nodes.
 * `registries` asks registries, and has the cluster's logins there.
 * `autolock`, `certificates` (of routes), `remote_access` (of people) and `root_rotation` have keys and certificates.
 * `pipelines` keeps the calls of a pipeline within its stack.

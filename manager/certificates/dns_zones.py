@@ -1,4 +1,4 @@
-"""The zones in the secret of `covey route acme enable --dns`, and the checks that keep that secret on the managers.
+"""The zones in a secret for challenges or address records, and the checks that keep that secret on the managers.
 
 Errors name lines, zones and Covey's own keys, never a value: any of them may be a token in the wrong place.
 """
@@ -32,12 +32,14 @@ _LOGIN_KEY = re.compile("key|token|secret|pass|user")
 _KEY_OPTIONS = ("server", "key_name", "key_secret")
 # These run programs or write files on the leader; `ddns` takes a refused update for a success.
 _UNFIT_PROVIDERS = ("auto", "localzone", "ddns")
+_LEAST_TTLS_S = {"gandi": 300, "godaddy": 600, "desec": 3_600}
 
 
 class DnsZone(Struct, frozen=True):
     """A zone, and how it is changed. Without `name_servers`, those of its NS records are asked.
 
-    A record must be on all of them within `timeout_ns`. The CA is asked `delay_ns` after that.
+    A record must be on all of them within `timeout_ns`. The CA is asked `delay_ns` after that. `ttl_s` is for the
+    records of challenges.
     """
 
     name: str
@@ -47,6 +49,7 @@ class DnsZone(Struct, frozen=True):
     ttl_s: int
     delay_ns: int
     timeout_ns: int
+    address_ttl_s: int = limits.dns_ttl_s
 
     def __repr__(self) -> str:
         """Leave out the credentials."""
@@ -66,7 +69,7 @@ def read_zones(spec: StoredFileSpec, data: bytes) -> tuple[DnsZone, ...]:
                 "it has no zone to write to; add [example.com], and below it provider = NAME"
             )
     except InvalidArgument as error:
-        raise InvalidArgument(f"secret {spec.name} cannot be used for DNS challenges: {error}") from None
+        raise InvalidArgument(f"secret {spec.name} cannot be used for DNS: {error}") from None
     return zones
 
 
@@ -104,6 +107,7 @@ def _zone(header: str, keys: dict[str, str]) -> DnsZone:
     try:
         provider = keys.pop("provider", "").lower()
         servers = tuple(keys.pop("name_servers", "").replace(",", " ").split())
+        address_ttl_s = _seconds(dict(keys), "ttl", _LEAST_TTLS_S.get(provider, limits.dns_ttl_s), 86_400)
         # Many providers refuse a short TTL, and answer from many places under one address.
         ttl_s = _seconds(keys, "ttl", {RFC_2136: 60, "desec": 3_600}.get(provider, 600), 86_400)
         delay_s = _seconds(keys, "delay", 0 if provider == RFC_2136 else 30, DELAY_S_MAX)
@@ -113,7 +117,7 @@ def _zone(header: str, keys: dict[str, str]) -> DnsZone:
             split_server(server)
     except InvalidArgument as error:
         raise InvalidArgument(f"zone {name}: {error}") from None
-    return DnsZone(name, provider, keys, servers, ttl_s, delay_s * 10**9, timeout_s * 10**9)
+    return DnsZone(name, provider, keys, servers, ttl_s, delay_s * 10**9, timeout_s * 10**9, address_ttl_s)
 
 
 def _seconds(keys: dict[str, str], key: str, default: int, most: int) -> int:
@@ -171,6 +175,22 @@ def zone_of(zones: Iterable[DnsZone], name: str) -> DnsZone | None:
     return max(found, key=lambda zone: len(zone.name), default=None)
 
 
+def writable_zone(zones: Iterable[DnsZone], name: str, secret: str) -> DnsZone:
+    """Return the zone in which the address records of a name are changed. Raises `InvalidArgument`."""
+    zone = zone_of(zones, name)
+    if zone is None or zone.provider == CNAME:
+        raise InvalidArgument(
+            f"secret {secret} has no zone with a provider for {name}; add one, or leave the name out of "
+            "`covey route dns enable`"
+        )
+    return zone
+
+
+def _published_names(view: View, file_id: str) -> list[str]:
+    found = (cluster.address_records for cluster in view.all(Cluster))
+    return [name.name for each in found if each and each.secret_id == file_id for name in each.names]
+
+
 def dns_secret_id(view: View) -> str:
     """Return the id of the secret with the zones; empty if all hosts are proved by HTTP."""
     return next((cluster.dns_secret_id for cluster in view.all(Cluster)), "")
@@ -200,9 +220,11 @@ def challenge_records(view: View) -> list[ChallengeRecord]:
 
 
 def is_dns_secret(view: View, file_id: str) -> bool:
-    """Tell whether a secret is in use for challenges, or for removing their records."""
-    return file_id == dns_secret_id(view) or any(
-        each.secret_id == file_id for each in challenge_records(view)
+    """Tell whether a secret is in use for address records, for challenges, or for removing their records."""
+    return (
+        file_id == dns_secret_id(view)
+        or bool(_published_names(view, file_id))
+        or any(each.secret_id == file_id for each in challenge_records(view))
     )
 
 
@@ -210,6 +232,8 @@ def check_dns_change(view: View, file_id: str, spec: StoredFileSpec, data: bytes
     """Refuse a change after which the secret could not be read, or a record not be removed."""
     if is_dns_secret(view, file_id):
         zones = read_zones(spec, data)
+        for name in _published_names(view, file_id):
+            writable_zone(zones, name, spec.name)
         kept = [old.name for old in zones_in(view, file_id) if any(_is_same_place(old, new) for new in zones)]
         _check_records(view, file_id, spec.name, kept)
 
@@ -227,6 +251,11 @@ def check_dns_removal(view: View, file: StoredFile) -> None:
         raise FailedPrecondition(
             f"secret {file.spec.name} has the zones for DNS challenges; first repeat your `covey route acme enable`, "
             "with another secret or with --dns none"
+        )
+    if _published_names(view, file.id):
+        raise FailedPrecondition(
+            f"secret {file.spec.name} has the zones for address records; first run `covey route dns disable`, or "
+            "enable it with another secret"
         )
     _check_records(view, file.id, file.spec.name, [])
 

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from covey.derived.copy_state import has_local_data
 from covey.derived.lost_data import last_standbys_on, services_needing
 from covey.errors import Conflict, FailedPrecondition, NotFound
+from covey.model.address_records import AUTO, dns_address_setting
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node, NodeReboot, VolumeLocation
 from covey.model.specs import NodeSpec
@@ -49,7 +50,8 @@ def update_node(
             _check_demotion(draft, node, group)
     is_denied = node.spec.routes_denied if spec.routes_denied is None else spec.routes_denied
     # None is from a client that does not know the setting.
-    spec = replace(spec, routes_denied=is_denied or None)
+    stated = node.spec.dns_address if spec.dns_address is None else dns_address_setting(spec.dns_address)
+    spec = replace(spec, routes_denied=is_denied or None, dns_address=None if stated == AUTO else stated)
     if reboot is None and not ends_reboot and spec.availability is node.spec.availability:
         reboot = node.reboot
     changed = replace(node, spec=spec, reboot=reboot)

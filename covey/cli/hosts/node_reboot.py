@@ -1,4 +1,4 @@
-"""The reboot of one node: check, move services to their standbys, drain, reboot, and wait until all serves again.
+"""The reboot of one node: check, withdraw from DNS, move services to standbys, drain, reboot, and wait for the services.
 
 The cluster stores a `NodeReboot` before the first change, and forgets it at the very end. All that follows can be
 repeated, so a second run calls `finish` for a node that has one.
@@ -26,6 +26,7 @@ from covey.model.states import Availability
 from covey.wording.nodes import end_reboot_command
 
 from .any_manager import AnyManager
+from .dns_withdrawal import DnsWithdrawal
 from .moved_services import with_move
 from .node_return import wait_until_back
 from .reboot_rules import (
@@ -61,6 +62,11 @@ class Rebooter:
     moves: list[RebootMove] = field(default_factory=list[RebootMove])
     _tried_back: set[RebootMove] = field(default_factory=set[RebootMove])
 
+    @property
+    def dns(self) -> DnsWithdrawal:
+        """The waits for address records."""
+        return DnsWithdrawal(self.managers, self.timeout_ns)
+
     def refusals(self, state: ClusterState, node: Node, remote: RemoteHost) -> list[str]:
         """Say why a node must not be rebooted now, each time with the remedy."""
         found = [f"{each}; see `covey cluster status`" for each in quorum_obstacles(state, node)]
@@ -82,6 +88,7 @@ class Rebooter:
 
     async def reboot(self, node: Node, remote: RemoteHost, serving: Mapping[str, int]) -> None:
         """Reboot a node. `serving` is what has to serve afterwards."""
+        await self.dns.until_published()  # the last reboot may have been given up
         state = await self.check(node, remote)
         node, name = state.node(node), node_name(node)
         print_warnings(f"while {name} reboots, {each}" for each in quorum_pauses(state, node))
@@ -128,6 +135,8 @@ class Rebooter:
         name, has_rebooted = node_name(node), remote.boot_id != reboot.boot_id
         if own := _own_machine(node, remote) * (not has_rebooted):
             raise _refusal(node, own)
+        if not has_rebooted:
+            await self._withdraw(node, reboot)
         if not has_rebooted and node.spec.availability is not Availability.DRAIN:
             await self._drain(node, remote, reboot)
         state = await self.managers.look() if has_rebooted else await self._until_drained(node, reboot)
@@ -147,7 +156,16 @@ class Rebooter:
         await self.until_serving(node, reboot.serving)
         if self.moves_back:
             await self._move_back(node, reboot)
+        await self.dns.until_published()
         await self._end(node, reboot)
+
+    async def _withdraw(self, node: Node, reboot: NodeReboot) -> None:
+        """Before the drain, so that services with data do not wait for the TTL too. If it fails, give the reboot up."""
+        try:
+            await self.dns.until_withdrawn(node)
+        except FailedPrecondition:
+            await self._end(node, reboot)
+            raise
 
     async def _move_back(self, node: Node, reboot: NodeReboot) -> None:
         """Try each move back once. A node that was paused is still active, so it can take its services."""

@@ -65,6 +65,7 @@ def update_spec(spec: ServiceSpec, given: GivenOptions) -> ServiceSpec:
 def update_node_spec(spec: NodeSpec, given: GivenOptions) -> NodeSpec:
     """Return a node's spec with the given options applied."""
     fields = {"role": "role", "availability": "availability", "drain_deadline": "drain_deadline_ns"}
+    fields["dns_address"] = "dns_address"
     new = {field: given[option] for option, field in fields.items() if option in given}
     if "routes" in given:
         new["routes_denied"] = given["routes"] == "deny"

@@ -16,7 +16,8 @@ from covey.model.names import node_name
 from covey.model.objects import Service
 from covey.model.routes import route_settings, unserved_texts
 from covey.model.states import EndpointState
-from covey.problems.routes import failing, failing_key
+from covey.problems.routes import address_records, failing, failing_key
+from covey.wording.address_records import published_texts
 
 from ...read_model import StateTables
 from ..page import Html, Visit
@@ -47,7 +48,8 @@ async def http_routes(visit: Visit) -> Html:
     certificates = await RouteCertificates(visit.client().channel).statuses() if routed else {}
     if routed and meter.is_due(visit.now_ns):
         meter.add(await read_route_traffic(visit.client().channel, nodes), visit.now_ns)
-    problems = {each.key: each for each in failing(facts_of(tables, visit.now_ns))}
+    facts = facts_of(tables, visit.now_ns)
+    problems = {each.key: each for each in (*failing(facts), *address_records(facts))}
     rows = [
         ShownRoute(
             each,
@@ -68,6 +70,7 @@ async def http_routes(visit: Visit) -> Html:
         access={each.id: access_in_force(each, tables.revision.get) for each in routed},
         problems=list(problems.values())[: limits.dashboard_overview_services],
         unserved=[*unserved_texts(nodes), *withheld_route_texts(nodes, services)] if routed else [],
+        published=published_texts(facts.cluster),
         silent=[node_name(each.node) for each in meter.readings.values() if each.error],
     )
 

@@ -27,7 +27,7 @@ from manager.certificates.calls import (
 from manager.certificates.dns_zones import CNAME, RFC_2136, DnsZone
 
 from . import name_servers
-from .dns_provider import NOT_BEGUN
+from .dns_provider import FAILED, NOT_BEGUN
 
 CHANGE_TIMEOUT_S = 120  # for a provider to add or remove a record
 
@@ -99,24 +99,34 @@ async def _look(zone: DnsZone, record: ChallengeRecord) -> tuple[list[str], list
 
 async def _change(zone: DnsZone, action: str, name: str = "", value: str = "") -> tuple[str, bool]:
     """Return why a change has failed, or nothing; and whether it was certainly not made."""
-    request = {"zone": zone, "action": action, "name": name, "value": value, "parent": os.getpid()}
     try:
         if zone.provider == RFC_2136:
             await name_servers.update(zone, action, name, value)
-            return "", False
+        else:
+            await call_provider(zone, action=action, name=name, value=value)
+    except Unavailable as error:
+        return str(error), isinstance(error, name_servers.UpdateRefused)
+    return "", False
+
+
+async def call_provider(zone: DnsZone, **request: object) -> list[str]:
+    """Have `dns_provider.py` serve a request; return the addresses that it lists. Errors have no credentials."""
+    try:
         done = await process.run(
             [sys.executable, "-P", "-B", str(_PROVIDER)],
             timeout_s=CHANGE_TIMEOUT_S,
             env=web_environment(),
-            stdin=msgspec.json.encode(request),
+            stdin=msgspec.json.encode({**request, "zone": zone, "parent": os.getpid()}),
         )
     except process.ProcessTimeout:
-        return f"{zone.provider} does not answer within {CHANGE_TIMEOUT_S} s", False
-    except Unavailable as error:
-        return str(error), isinstance(error, name_servers.UpdateRefused)
-    if done.code not in (0, NOT_BEGUN):  # its traceback may quote a token
-        return f"the process that calls {zone.provider} exited with code {done.code}", False
-    return without_credentials(done.stdout.decode(errors="replace"), zone), done.code == NOT_BEGUN
+        raise Unavailable(f"{zone.provider} does not answer within {CHANGE_TIMEOUT_S} s") from None
+    output = done.stdout.decode(errors="replace")
+    if done.code == 0:
+        return output.split()
+    if done.code not in (FAILED, NOT_BEGUN):  # its traceback may quote a token
+        raise Unavailable(f"the process that calls {zone.provider} exited with code {done.code}")
+    kind = name_servers.UpdateRefused if done.code == NOT_BEGUN else Unavailable
+    raise kind(without_credentials(output, zone))
 
 
 def without_credentials(text: str, zone: DnsZone) -> str:

@@ -33,7 +33,8 @@ class UpdateRefused(Unavailable):
     """The server has certainly changed nothing."""
 
 
-async def _servers(zone: DnsZone) -> Sequence[str]:
+async def servers_of(zone: DnsZone) -> Sequence[str]:
+    """Return the authoritative servers of a zone."""
     if zone.name_servers:
         return zone.name_servers
     try:
@@ -79,27 +80,32 @@ def _words(error: Exception) -> str:
     )
 
 
-async def _ask(server: str, name: str, kind: str) -> list[str] | Unavailable:
+async def query(server: str, name: str, kind: str) -> list[tuple[str, str, int]]:
+    """Return type, value and TTL of the records of a name in a server's answer. A CNAME may be among them."""
     try:
         answer = await _exchange(server, dns.message.make_query(name, kind, flags=0))
     except dns.exception.DNSException as error:
-        return Unavailable(f"{name}: {error}")
-    except Unavailable as error:
-        return error
+        raise Unavailable(f"{name}: {error}") from None
     if not answer.flags & dns.flags.AA or answer.rcode() not in (dns.rcode.NOERROR, dns.rcode.NXDOMAIN):
-        return Unavailable(f"{server} is not authoritative for {name} ({dns.rcode.to_text(answer.rcode())})")
-    wanted = dns.name.from_text(name), dns.rdatatype.from_text(kind)
+        raise Unavailable(f"{server} is not authoritative for {name} ({dns.rcode.to_text(answer.rcode())})")
     return [
-        each.to_text().strip('"')
+        (dns.rdatatype.to_text(found.rdtype), each.to_text().strip('"'), found.ttl)
         for found in answer.answer
-        if (found.name, found.rdtype) == wanted
+        if found.name == dns.name.from_text(name)
         for each in found
     ]
 
 
+async def _ask(server: str, name: str, kind: str) -> list[str] | Unavailable:
+    try:
+        return [value for found, value, _ in await query(server, name, kind) if found == kind]
+    except Unavailable as error:
+        return error
+
+
 async def ask_all(zone: DnsZone, name: str, kind: str) -> dict[str, list[str] | Unavailable]:
     """Return for each server of a zone its values under a name, or why it has not answered."""
-    servers = await _servers(zone)
+    servers = await servers_of(zone)
     return dict(
         zip(servers, await asyncio.gather(*(_ask(each, name, kind) for each in servers)), strict=True)
     )
@@ -132,16 +138,30 @@ async def locate(zones: Sequence[DnsZone], host: str) -> tuple[DnsZone, str]:
 
 
 async def update(zone: DnsZone, action: str, name: str, value: str) -> None:
-    """`add` or `remove` one value. To `check` the key, an empty update is sent."""
-    options = zone.options
-    key = dns.tsig.Key(options["key_name"], options["key_secret"], options["key_algorithm"])
-    message = dns.update.UpdateMessage(zone.name, keyring=key)
+    """`add` or `remove` one value of a TXT record. To `check` the key, an empty update is sent."""
+    message = new_update(zone)
     if action == "add":
         message.add(f"{name}.", zone.ttl_s, "TXT", f'"{value}"')
     elif action == "remove":
         message.delete(f"{name}.", "TXT", f'"{value}"')
-    code = (await _exchange(options["server"], message)).rcode()
+    await send_update(zone, message)
+
+
+def new_update(zone: DnsZone) -> dns.update.UpdateMessage:
+    """Return an empty update with the key of a zone."""
+    options = zone.options
+    key = dns.tsig.Key(options["key_name"], options["key_secret"], options["key_algorithm"])
+    return dns.update.UpdateMessage(zone.name, keyring=key)
+
+
+async def send_update(zone: DnsZone, message: dns.update.UpdateMessage) -> bool:
+    """Send an update. Returns False if one of its prerequisites does not hold, so that nothing was changed."""
+    server = zone.options["server"]
+    code = (await _exchange(server, message)).rcode()
+    if message.prerequisite and code in (dns.rcode.NXDOMAIN, dns.rcode.NXRRSET):
+        return False
     if code != dns.rcode.NOERROR:
         raise (Unavailable if code == dns.rcode.SERVFAIL else UpdateRefused)(
-            f"{options['server']} answers the update of {zone.name} with {dns.rcode.to_text(code)}"
+            f"{server} answers the update of {zone.name} with {dns.rcode.to_text(code)}"
         )
+    return True

@@ -356,5 +356,6 @@ async def _reset_nodes(client: ClusterClient) -> bool:
     """Give all nodes the settings of a new one, but for their roles."""
     for node in await client.nodes():
         if node.spec != (new := NodeSpec(role=node.spec.role)):
-            await client.update_node(node.id, node.meta.version, replace(new, routes_denied=False))
+            new = replace(new, routes_denied=False, dns_address=node.spec.dns_address and "auto")
+            await client.update_node(node.id, node.meta.version, new)
     return True

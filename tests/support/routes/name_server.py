@@ -34,19 +34,25 @@ class NameServer:
         with closing(sqlite3.connect(self.database, timeout=30)) as connection, connection:
             return [row[0] for row in connection.execute(statement, values)]
 
-    def add(self, name: str, kind: str, content: str) -> None:
+    def add(self, name: str, kind: str, content: str, ttl_s: int = 60) -> None:
         zone = next(number for number, each in enumerate(ZONES, 1) if name.endswith(each))
         self.sql(
-            "insert into records (domain_id, name, type, content, ttl) values (?, ?, ?, ?, 60)",
+            "insert into records (domain_id, name, type, content, ttl) values (?, ?, ?, ?, ?)",
             zone,
             name,
             kind,
             content,
+            ttl_s,
         )
 
     def texts(self) -> list[str]:
         """All TXT records, read from the server's database."""
         return self.sql("select name || ' ' || content from records where type = 'TXT' order by 1")
+
+    def addresses(self, name: str) -> list[str]:
+        """The A and AAAA records of a name with their TTLs, read from the server's database."""
+        found = "select content || ' ' || ttl from records where name = ? and type like 'A%' and not disabled"
+        return self.sql(f"{found} order by 1", name)
 
     def section(self, zone: str, provider: str = "rfc2136", **keys: str) -> str:
         """A zone as the secret of `--dns` has it."""

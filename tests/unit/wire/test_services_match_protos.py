@@ -14,6 +14,7 @@ KINDS = {
     (True, True): Bidirectional,
 }
 FILES = (
+    "address_records",
     "backups",
     "control",
     "dispatcher",

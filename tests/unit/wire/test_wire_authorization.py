@@ -11,6 +11,7 @@ from covey.wire.services import (
     ClusterImagesService,
     ControlService,
     DispatcherService,
+    DnsRecordsService,
     LogsService,
     NodeCallsService,
     NodeDaemonService,
@@ -45,7 +46,7 @@ def test_operators_may_do_to_the_cluster_what_root_on_a_manager_may() -> None:
     allowed = {method.path for method in all_methods() if Role.OPERATOR in method.roles}
     services = (ControlService.name, LogsService.name, NodeCallsService.name, ClusterImagesService.name)
     wanted = {method.path for method in all_methods() if method.service in services}
-    others = (RouteCertificatesService.name, BackupsService.name)
+    others = (RouteCertificatesService.name, DnsRecordsService.name, BackupsService.name)
     wanted |= {method.path for method in all_methods() if method.service in others}
     wanted -= {ClusterImagesService.list_held_images.path, ClusterImagesService.report_blobs.path}
     assert allowed == wanted - {ControlService.issue_server_certificate.path}

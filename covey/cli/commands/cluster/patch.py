@@ -107,6 +107,8 @@ def patch(
     Give a login for each node, as for `covey cluster upgrade`. The leader comes last. Covey's package and Debian's
     release stay as they are.
 
+    With `covey route dns`, a host is first withdrawn from DNS, and the next one only once it is published again.
+
     A host is drained for its reboot. Before that, a service moves to its standby, if that is up to date and has all its
     data. Other tasks with data there wait for the host, and --plan names the services that will be down. A service
     that has moved stays there unless you give --move-back; the result has the commands that return it.
@@ -271,6 +273,7 @@ async def _print_plan(rebooter: Rebooter, patches: Sequence[_HostPatch]) -> int:
         if needs_reboot or packages:
             plan = await rebooter.managers.call(partial(plan_reboot, node_id=node.id))
             moves, unused = await rebooter.managers.call(partial(plan_standby_moves, node_id=node.id))
+            lines += await rebooter.dns.plan(node)
             lines += [*(f"before the reboot, move {move_text(state, move)}" for move in moves), *unused]
             returns = (
                 PlannedMove(to_node_id=e.first_node_id, service_ids=e.service_ids)

@@ -47,6 +47,7 @@ from covey.errors import FailedPrecondition, Unavailable
 from covey.feature_level import FEATURE_LEVEL, Feature
 from covey.gotemplate import Template
 from covey.model.address import tell_manager_command
+from covey.model.address_records import dns_address_setting
 from covey.model.conditions import ConditionInEffect, in_effect
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Task
@@ -301,6 +302,13 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
     type=click.Choice(["allow", "deny"]),
     help="Whether the node serves routes. A denied node receives none of their private keys, "
     "and deletes those that it has.",
+)
+@click.option(
+    "--dns-address",
+    type=ParsedType("address", dns_address_setting),
+    metavar="ADDRESS[,ADDRESS]",
+    help="What `covey route dns` publishes for the node: an IPv4 address, an IPv6 address or both; "
+    "none; or auto, its public addresses.",
 )
 @click.option("--role", type=EnumChoice(NodeRole), help="Role of the node: worker or manager.")
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the drain of a node that has volumes.")

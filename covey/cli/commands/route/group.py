@@ -19,8 +19,10 @@ from covey.gotemplate import Fields
 from covey.model.route_certificates import problem_text
 from covey.model.routes import unserved_texts
 from covey.wording import text
+from covey.wording.address_records import published_texts
 
 from .certificates import acme, ca, renew
+from .dns import dns
 from .logs import logs
 
 _HEADERS = {
@@ -34,10 +36,10 @@ _HEADERS = {
 
 @click.group(cls=DockerCompatGroup)
 def route() -> None:
-    """Show routes, and manage their certificates. Add routes to services with --route."""
+    """Show routes, and manage their certificates and DNS records. Add routes to services with --route."""
 
 
-for _command in (acme, ca, logs, renew):
+for _command in (acme, ca, dns, logs, renew):
     route.add_command(_command)
 
 
@@ -55,9 +57,10 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
     async def work() -> tuple[list[RouteDetail], list[str]]:
         async with connect(host) as cluster:
             routes = await list_routes(cluster)
-            return routes, await _unserved(cluster) if routes else []
+            notes = await _unserved(cluster) if routes else []
+            return routes, [*notes, *published_texts(await cluster.cluster())]
 
-    found, unserved = run(work)
+    found, notes = run(work)
     shown = [
         each
         for each in found
@@ -72,7 +75,7 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
         headers = _HEADERS | ({"Options": "OPTIONS"} if any(each.options for each in shown) else {})
         rows = ([fields[name] for name in headers] for fields in map(_fields, shown))
         echo(text.table(tuple(headers.values()), rows))
-        print_notes([*certificate_notes(shown), *unserved])
+        print_notes([*certificate_notes(shown), *notes])
 
 
 def certificate_notes(routes: Iterable[RouteDetail]) -> list[str]:

@@ -1,0 +1,73 @@
+"""Texts about the address records that the leader keeps in DNS."""
+
+from collections.abc import Iterable, Mapping
+
+from covey import limits
+from covey.model.address_records import AddressState, in_order
+from covey.model.names import listed
+from covey.model.objects import AddressRecords, Cluster, NodeAddress, PublishedName
+from covey.model.pause import RESUME_COMMAND
+from covey.model.quantity import duration_text
+
+_STATES: Mapping[str, str] = {
+    AddressState.PUBLISHED: "published",
+    AddressState.LAST: "published; its host reboots, but no other can replace it",
+    AddressState.UNTESTED: "not yet reached by another node",
+    AddressState.RETURNING: f"withdrawn until it has been healthy for {duration_text(limits.dns_return_ms * 10**6)}",
+    AddressState.REBOOTING: "withdrawn for a reboot",
+    AddressState.DOWN: "withdrawn: the node is down",
+    AddressState.NO_ROUTES: "withdrawn: the node cannot serve routes",
+    AddressState.KEPT_OUT: "withdrawn: --dns-address none",
+    AddressState.FORMER: "withdrawn: no node has it any more",
+}
+
+
+def state_text(address: NodeAddress) -> str:
+    """Say what the leader does with an address, and why."""
+    return _STATES.get(address.state, address.state)
+
+
+def ttl_text(seconds: int) -> str:
+    """Format a TTL."""
+    return duration_text(seconds * 10**9)
+
+
+def addresses_text(records: AddressRecords, addresses: Iterable[str]) -> str:
+    """List addresses with their nodes."""
+    nodes = {each.address: each.node_name for each in records.addresses}
+    texts = [f"{each} ({nodes[each]})" if each in nodes else each for each in in_order(addresses)]
+    return ", ".join(texts) or "no address"
+
+
+def served_text(records: AddressRecords, name: PublishedName) -> str:
+    """Say what the name servers give for a name."""
+    ttl = f", with a TTL of {ttl_text(name.ttl_s)}" * bool(name.addresses)
+    return f"the name servers of {name.name} give {addresses_text(records, name.addresses)}{ttl}"
+
+
+def error_text(name: PublishedName) -> str:
+    """Say why the records of a name cannot be kept."""
+    return f"{name.name}: {name.error}" + f" ({name.detail})" * bool(name.detail)
+
+
+def published_texts(cluster: Cluster) -> list[str]:
+    """Say for each name what is published, and what is wrong."""
+    if (records := cluster.address_records) is None:
+        return []
+    if cluster.is_paused:
+        return [
+            f"the records of {listed([each.name for each in records.names])} are not kept before `{RESUME_COMMAND}`"
+        ]
+    errors = [error_text(each) for each in records.names if each.error]
+    return [*(served_text(records, each) for each in records.names), *errors]
+
+
+def foreign_texts(records: AddressRecords) -> list[str]:
+    """Warn of the addresses that Covey never removes."""
+    own = {each.address for each in records.addresses}
+    return [
+        f"{each.name} also has {listed(others)}, which Covey does not publish and never removes; if that is a node, "
+        "state it: covey node update --dns-address ADDRESS NODE"
+        for each in records.names
+        if (others := [address for address in each.addresses if address not in own])
+    ]

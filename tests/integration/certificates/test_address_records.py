@@ -1,0 +1,183 @@
+"""Rounds for address records at a real name server: by RFC 2136, by its API, and by mocks of two providers."""
+
+import asyncio
+import os
+from collections.abc import Iterator
+from typing import TypeVar
+
+import pytest
+
+from covey.errors import Unavailable
+from covey.model.address_records import WantedAddresses
+from covey.model.objects import PublishedName
+from covey.model.specs import StoredFileSpec
+from manager.api.address_records.dns_calls import make_call
+from manager.api.address_records.record_loop import drive
+from manager.api.address_records.rounds import (
+    CallProvider,
+    ConfirmLead,
+    NameKeeper,
+    RecordCall,
+    RecordsFault,
+    RecordSteps,
+    ask_servers,
+    call_provider,
+    checked_list,
+)
+from manager.certificates.dns_zones import DnsZone, read_zones
+from tests.support.routes.name_server import NameServer, run_name_server
+from tests.support.routes.provider_mocks import (
+    PROXY_ADDRESS,
+    READ_TOKEN,
+    WRITE_TOKEN,
+    ZONE,
+    Providers,
+    run_providers,
+)
+
+pytestmark = pytest.mark.programs
+
+T = TypeVar("T")
+HOST = f"127.54.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"
+A, B, C, SIX, FOREIGN = "192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::1", "198.51.100.9"
+LEXICON = ("powerdns", "cloudflare", "hetzner")
+SLOW = pytest.mark.campaign  # each call starts a process
+PROVIDERS = ["rfc2136", *(pytest.param(each, marks=SLOW) for each in LEXICON)]
+
+
+@pytest.fixture(scope="module")
+def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Providers]:
+    folder = tmp_path_factory.mktemp("dns")
+    with run_name_server(folder, HOST, 5300) as server, run_providers(folder, server) as providers:
+        yield providers
+
+
+@pytest.fixture(autouse=True)
+def server(started: Providers, monkeypatch: pytest.MonkeyPatch) -> NameServer:
+    started.server.sql("delete from records where type is not 'SOA'")
+    started.requests.clear()
+    started.proxied.clear()
+    for name, value in started.environment.items():
+        monkeypatch.setenv(name, value)
+    return started.server
+
+
+def zone_at(server: NameServer, provider: str, **keys: str) -> DnsZone:
+    keys = ({"auth_token": WRITE_TOKEN} if provider in LEXICON[1:] else {}) | keys
+    return read_zones(StoredFileSpec(name="zones"), server.section(ZONE, provider, **keys).encode())[0]
+
+
+def wanting(*present: str, absent: tuple[str, ...] = ()) -> WantedAddresses:
+    return WantedAddresses(frozenset(present), frozenset(absent), frozenset(present))
+
+
+def run(zone: DnsZone, steps: RecordSteps[T], wanted: WantedAddresses | None = None) -> T:
+    async def make(call: RecordCall) -> object:
+        return wanted if isinstance(call, ConfirmLead) else await make_call(zone, call)
+
+    return asyncio.run(drive(steps, make))
+
+
+def keep(zone: DnsZone, name: str, wanted: WantedAddresses, rounds: int = 1) -> PublishedName:
+    keeper = NameKeeper(stored := PublishedName(name), zone, 0)
+    for _ in range(rounds):
+        run(zone, keeper.round(wanted, 0), wanted)
+        stored = keeper.finish(stored, 0, 1)
+    return stored
+
+
+def check(zone: DnsZone, name: str) -> frozenset[str]:
+    return run(zone, checked_list(name, zone, run(zone, ask_servers(name)), None))
+
+
+@pytest.mark.parametrize(
+    ("provider", "name"),
+    [
+        pytest.param(provider, name, marks=[SLOW] * (provider != "rfc2136" and name != ZONE))
+        for provider in ("rfc2136", *LEXICON)
+        for name in (ZONE, f"www.{ZONE}", f"*.{ZONE}")
+    ],
+)
+def test_a_round_adds_removes_and_lowers_the_ttl_and_leaves_all_else(
+    server: NameServer, provider: str, name: str
+) -> None:
+    for each in (A, B):
+        server.add(name, "A", each, 3600)
+    server.add(f"mail.{ZONE}", "A", B, 3600)
+    stored = keep(zone_at(server, provider), name, wanting(A, C, SIX, absent=(B,)))
+    assert server.addresses(name) == [f"{A} 60", f"{C} 60", f"{SIX} 60"]
+    assert server.addresses(f"mail.{ZONE}") == [f"{B} 3600"]
+    assert (stored.addresses, stored.ttl_s, stored.is_settled) == ((A, C, SIX), 60, True)
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_foreign_and_last_addresses_stay(server: NameServer, provider: str) -> None:
+    for each in (A, B, FOREIGN):
+        server.add(ZONE, "A", each)
+    zone = zone_at(server, provider)
+    keep(zone, ZONE, wanting(absent=(A, B)))
+    assert len(server.addresses(ZONE)) == 3
+    keep(zone, ZONE, wanting(A, absent=(B,)))
+    assert server.addresses(ZONE) == [f"{A} 60", f"{FOREIGN} 60"]
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_a_name_below_a_wildcard_gets_records_of_its_own(server: NameServer, provider: str) -> None:
+    for each in (A, FOREIGN):
+        server.add(f"*.{ZONE}", "A", each)
+    zone, name = zone_at(server, provider), f"www.{ZONE}"
+    assert check(zone, name) == frozenset()
+    keep(zone, name, wanting(A, B))
+    assert server.addresses(name) == [f"{A} 60", f"{B} 60"]
+    assert server.addresses(f"*.{ZONE}") == [f"{A} 60", f"{FOREIGN} 60"]
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_the_write_test_leaves_nothing_and_fails_without_rights(server: NameServer, provider: str) -> None:
+    server.add(ZONE, "A", A)
+    run(zone_at(server, provider), call_provider(CallProvider(ZONE, "test")))
+    assert (server.texts(), server.addresses(ZONE)) == ([], [f"{A} 60"])
+    keys = {"key_name": "stranger"} if provider == "rfc2136" else {"auth_token": READ_TOKEN}
+    with pytest.raises(RecordsFault, match="does not take a test change") as refused:
+        run(zone_at(server, provider, **keys), call_provider(CallProvider(ZONE, "test")))
+    assert refused.value.detail
+    assert READ_TOKEN not in refused.value.detail
+
+
+def test_a_name_behind_a_proxy_is_refused_and_never_written(server: NameServer, started: Providers) -> None:
+    server.add(ZONE, "A", PROXY_ADDRESS, 300)
+    started.proxied[ZONE], zone = A, zone_at(server, "cloudflare")
+    with pytest.raises(RecordsFault, match=f"give {PROXY_ADDRESS}, but the provider lists {A}; turn a proxy"):
+        check(zone, ZONE)
+    assert not keep(zone, ZONE, wanting(A, B)).is_settled
+    assert {each.split()[0] for each in started.requests} == {"GET"}
+
+
+def test_at_rest_the_provider_is_not_called(server: NameServer, started: Providers) -> None:
+    server.add(ZONE, "A", A)
+    assert keep(zone_at(server, "hetzner"), ZONE, wanting(A, absent=(B,)), rounds=3).is_settled
+    assert started.requests == []
+
+
+def test_a_cname_is_refused(server: NameServer) -> None:
+    server.add(f"www.{ZONE}", "CNAME", ZONE)
+    with pytest.raises(RecordsFault) as refused:
+        check(zone_at(server, "rfc2136"), f"www.{ZONE}")
+    assert refused.value.detail == f"www.{ZONE} is a CNAME; remove that record, or give its target, {ZONE}"
+
+
+def test_a_late_update_does_not_remove_what_has_become_the_last_address(server: NameServer) -> None:
+    server.add(ZONE, "A", B)
+    late = CallProvider(ZONE, "remove", frozenset({B}), expected=frozenset({A, B}))
+    with pytest.raises(Unavailable, match="changed meanwhile"):
+        asyncio.run(make_call(zone_at(server, "rfc2136"), late))
+    assert server.addresses(ZONE) == [f"{B} 60"]
+
+
+@SLOW
+def test_a_disabled_record_replaces_no_address(server: NameServer) -> None:
+    for each in (A, B):
+        server.add(ZONE, "A", each)
+    server.sql("update records set disabled = 1 where content = ?", A)
+    keep(zone_at(server, "powerdns"), ZONE, wanting(A, absent=(B,)))
+    assert server.addresses(ZONE) == [f"{A} 60"]
