@@ -48,11 +48,10 @@ async def find_current(chosen: ChosenNodes, name: str) -> FoundCopy:
     """Find the copies of a volume, and the one that counts. Raises an error if that is not clear."""
     copies = await chosen.copies(name)
     current, all_copies = copies.current(name), copies.named(name)
-    known = {each.node_id for each in all_copies}
     warnings = [
         f"cannot check whether {node_name(node)} also has the volume: {error}"
         for node, error in checked(copies.answers).problems
-        if node.id not in known
+        if copies.locations is None  # else the managers know what it has
     ]
     notes = list[str]()
     if current is not None and len(all_copies) > 1:

@@ -16,6 +16,7 @@ from covey.cli.show.templates import ListTemplate
 from covey.client.host import Host
 from covey.client.trash import (
     TrashItem,
+    TrashListing,
     find_entry,
     find_to_restore,
     list_trash,
@@ -114,7 +115,7 @@ def restore(
         failed = False
         async with connect_for_nodes(host, nodes) as (cluster, chosen):
             listing = await list_trash(cluster, chosen)
-            print_warnings(listing.warnings)
+            _warn_unless_found(listing, entries)
             items = [find_to_restore(listing.items, each, listing.silent) for each in entries]
             volumes = plan_restores(items, into)
             await restarts.begin(cluster, volumes=list(volumes.values()))
@@ -148,7 +149,7 @@ def rm(host: Host, entries: Sequence[str], every: bool, force: bool, nodes: Sequ
     async def work() -> None:
         async with connect_for_nodes(host, nodes) as (cluster, chosen):
             listing = await list_trash(cluster, chosen)
-            print_warnings(listing.warnings)
+            _warn_unless_found(listing, entries)
             items = (
                 listing.items
                 if every
@@ -165,3 +166,9 @@ def rm(host: Host, entries: Sequence[str], every: bool, force: bool, nodes: Sequ
             raise SomeFailedError
 
     run(work)
+
+
+def _warn_unless_found(listing: TrashListing, entries: Sequence[str]) -> None:
+    """The nodes that cannot be read do not matter if all entries were found by their ids."""
+    if not entries or not {each.id for each in listing.items}.issuperset(entries):
+        print_warnings(listing.warnings)

@@ -208,3 +208,25 @@ def test_advice_brings_together_the_volumes_that_a_switch_has_parted(dev: DevClu
     until_on(dev, "w2", "worker")
     assert files(dev, "worker") == ["first"]
     assert dev.covey("exec", "worker", "ls", "/scratch").split() == ["job"]
+
+
+@pytest.mark.campaign
+def test_a_recovery_fails_while_a_volume_without_a_backup_is_awaited(dev: DevCluster, tmp_path: Path) -> None:
+    """The node that is down also causes no warning in commands that do not need it."""
+    set_destination(dev, tmp_path)
+    dev.covey("service", "update", "--standby", "off", "--backup", "@yearly keep-last=5", "db")
+    dev.covey("backup", "run", "db", timeout_s=300)
+    dev.covey("service", "update", "--accept-risk", "--mount-add", "source=media,target=/data/media", "db")
+    nodes.power_loss(dev.paths, "w1")
+    dev.until("the loss", lambda: problems(dev, "node-down"))
+    assert "covey volume copy-folder" in dev.refused("service", "recover", "db")
+
+    dev.covey("volume", "create", "--node", "m1", "spare")
+    dev.create("writer", "--constraint", "node.role==manager", "--mount", "source=spare,target=/d", dev.tools)
+    dev.covey("exec", "writer", "touch", "/d/file")
+    dev.covey("service", "stop", "writer")
+    dev.covey("volume", "backup", "--node", "m1", "-o", str(tmp_path / "spare.tar"), "spare")
+    dev.covey("volume", "restore", "--force", "--node", "m1", "spare", str(tmp_path / "spare.tar"))
+    assert "w1" not in run(dev, "volume", "revert", "spare")
+    entry = dev.covey("trash", "ls", "--quiet", "--node", "m1").split()[0]
+    assert "w1" not in run(dev, "trash", "restore", entry)

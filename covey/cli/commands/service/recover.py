@@ -1,5 +1,7 @@
 """`covey service recover`: does for one service what `covey node recover` does for all of a node."""
 
+from collections.abc import Awaitable, Callable
+
 import click
 
 from covey.cli.app import SomeFailedError, run
@@ -11,6 +13,7 @@ from covey.client.backups import BackupClient
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.derived.recovery_plan import RecoveryPlan
+from covey.errors import FailedPrecondition
 
 from ..node.recover import cancel_recovery, carry_out, confirm_plan, wait_for_switched
 from ..node.switches import cancel_option, watch_earlier
@@ -55,4 +58,15 @@ def recover(host: Host, name: str, yes: bool, cancel: bool, planned: bool, no_re
     with restarts.reporting():
         if run(lambda: carry_out(host, plan, name)) or skipped:
             raise SomeFailedError
+        if open_steps := run(lambda: _open_steps(ask)):
+            raise click.ClickException("\n".join([f"{name} still lacks data", *open_steps]))
         wait_for_switched(host, plan, ())
+
+
+async def _open_steps(ask: Callable[[], Awaitable[RecoveryPlan]]) -> list[str]:
+    """Say what a recovery has left for the user, such as a second volume without a backup."""
+    try:
+        left = await ask()
+    except FailedPrecondition:  # nothing of it is on a lost node any more
+        return []
+    return [f"{each.slot}: {each.skipped}" for each in left.steps if each.skipped and not each.is_note]

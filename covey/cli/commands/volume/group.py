@@ -280,7 +280,12 @@ def inspect(
         if missing:
             raise NotFound(
                 f"there is no volume {missing[0]} on {listed(nodes) if nodes else 'any node that answers'}; "
-                f"`covey volume inspect --pretty {missing[0]}` lists its copies, and how to bring them back"
+                + (
+                    "the list above has"
+                    if readable
+                    else f"`covey volume inspect --pretty {missing[0]}` lists"
+                )
+                + " its copies, and how to bring them back"
             )
 
     run(work)
