@@ -197,7 +197,7 @@ class KnownCopies:
         left = {(each.service, each.slot) for each in copy.former_claims}
         owners = (each.id for each in current if any((e.service, e.slot) in left for e in each.claims))
         if copy.retirement is not None:
-            found, use = replace(found, obstacle=found.obstacle or UNDER_WAY), "covey trash ls"
+            found, use = replace(found, obstacle=found.obstacle or UNDER_WAY), self._restore_by_name(copy)
         elif joining := self._joining(copy.node_id, current):
             use = joining
         else:
@@ -250,13 +250,22 @@ class KnownCopies:
             command = f"covey service recover {self.writer_of(source)}"
         else:
             command = f"covey node recover {self._names.typed(row.standby.source_node_id)}"
+        is_replaced = has_replaced_files(self.view, row, self._equal_at.get(row.id, 0))
+        if is_replaced and source is not None and is_out_of_reach(self.view, source):
+            command += f" && {self._restore_by_name(row)}"  # the recovery takes the backup, and sets it aside
+        elif is_replaced and source is not None:
+            command = self._while_stopped(f"covey volume revert {row.name}", [source])
         return replace(
             self._on_node(row.id, row.name, CopyKind.STANDBY, row.node_id),
             at_ns=self._equal_at.get(row.id) or row.standby.equal_at_ns,
             command=command,
             owner_id=source_id,
-            is_removed=has_replaced_files(self.view, row, self._equal_at.get(row.id, 0)),
+            is_removed=is_replaced,
         )
+
+    def _restore_by_name(self, copy: VolumeLocation) -> str:
+        """Return what restores a copy once it is in the trash. Its entry has no id until then."""
+        return f"covey trash restore --node {self._names.typed(copy.node_id)} {copy.name}"
 
     def _spare(self, spare: SpareCopy, current: Sequence[VolumeLocation]) -> KnownCopy:
         there = [each for each in current if each.node_id == spare.node_id]

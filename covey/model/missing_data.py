@@ -92,7 +92,7 @@ def waiting_text(
 ) -> str:
     """Say why a task waits, and the ways out. `obstacle` is what is wrong with the node, and `remedy` fixes that.
 
-    `if_lost` is the `restore_advice` for a node that is down.
+    `if_lost` is the `restore_advice` for a node that is down, or for files that have gone back in time.
     """
     volume, node = missing.volume, missing.node_name
     begin = _waits(wait_ns)
@@ -105,7 +105,9 @@ def waiting_text(
     archive = f"(covey volume restore --node NODE {volume} FILE)"
     empty = f"start empty (covey service start --empty {service})"
     if node_is_up:
-        hint = ", or ".join(filter(None, (remedy, move, f"restore a backup elsewhere {archive}", empty)))
+        hint = ", or ".join(
+            filter(None, (remedy, if_lost or move, f"restore a backup elsewhere {archive}", empty))
+        )
     else:
         restore = if_lost or f"there is no scheduled backup, so restore an archive {archive}"
         joint = "then" if if_lost.endswith(REPLACE_MEMBER) else "or"

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from covey.derived.copy_advice import gone_back_words
-from covey.derived.known_copies import CopyKind, KnownCopies, KnownCopy, is_out_of_reach
+from covey.derived.known_copies import CopyKind, KnownCopies, KnownCopy, is_out_of_reach, pinned_copy_id
 from covey.derived.lost_data import services_needing
 from covey.model.objects import BackupSeries, Node, Service, SpareCopy, VolumeLocation
 from covey.model.risks import Risk, RiskKind
@@ -90,7 +90,7 @@ def _last_copies(known: KnownCopies, node_id: str) -> dict[str, KnownCopy]:
             if best is not None and best.node_id == node_id and not copy.restored_on:
                 found[copy.name] = best
     for spare in (each for each in view.all(SpareCopy) if each.node_id == node_id and each.pinned_for):
-        found.setdefault(
-            spare.name, next(each for each in known.of_volume(spare.name) if each.id == spare.id)
-        )
+        own = {each.id: each for each in known.of_volume(spare.name) if each.node_id == node_id}
+        source = own.get(pinned_copy_id(spare))  # it may be pinned only because this node is down
+        found.setdefault(spare.name, source if source and not source.is_doubtful else own[spare.id])
     return found

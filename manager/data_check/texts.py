@@ -171,7 +171,7 @@ def last_copy_leaves(volume: str, best: KnownCopy) -> str:
     """Say that a node which is removed has the best surviving copy of a volume."""
     return (
         f"{copy_name(best)} may have the newest data of volume {volume}, and leaves the cluster with its node; to keep "
-        f"that data, first {way_back(best)}"
+        f"that data, first {way_back(best) if best.command else 'start the node again, and move the volume'}"
     )
 
 

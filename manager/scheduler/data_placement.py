@@ -156,7 +156,8 @@ class DataPlacer:
         else:
             is_up = self._volumes.node_of(copy).status.state is NodeState.READY
             copy = get_or_new(self._draft, copy.node_id, copy.name)
-            advice = "" if is_up else restore_advice(self._draft, self._volumes.spec, copy)
+            is_sound = is_up and not copy.gone_back
+            advice = "" if is_sound else restore_advice(self._draft, self._volumes.spec, copy)
             text = waiting_text(name, missing, obstacle, remedy, wait_ns, node_is_up=is_up, if_lost=advice)
         self._writer.explain(task, text, waiting_reason(wait_ns), missing)
 

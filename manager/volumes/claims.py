@@ -358,9 +358,11 @@ def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
     drop_standbys_on(draft, node_id)
     forget_spares(draft, node_id)
     node = draft.get(Node, node_id) or Node(id=node_id)
+    restored = set[tuple[str, str, int]]()
     for service, slot, claimed in list(data_on(draft, node_id)):
         note_loss(draft, service.id, slot, node, claimed)
         for each in (each for each in claimed if is_restored(draft, service, slot, each)):
+            restored.add((each.id, service.id, slot))
             claim_before_start(draft, VolumeClaim(service.name, slot), each.restored_on, each.name)
     locations = list(draft.find(VolumeLocation, BY_NODE, node_id))
     for location in locations:
@@ -369,7 +371,8 @@ def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
         copies.delete(draft, location)
         missing = MissingData(location.name, node_id, name, DataState.RELEASED)
         for task in (each for each in _last_tasks(draft, location) if _mounts(draft, each, location)):
-            draft.put(replace(task, missing_data=missing))
+            if task.desired_state.wants_up or (location.id, task.service_id, task.slot) not in restored:
+                draft.put(replace(task, missing_data=missing))
     return locations
 
 

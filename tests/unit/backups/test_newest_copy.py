@@ -201,6 +201,27 @@ def test_a_standby_of_replaced_files_is_taken_with_a_warning_if_no_backup_can_be
     assert "still has the files that a restore has replaced" in switch.warnings[-1]
 
 
+def test_a_standby_of_replaced_files_is_listed_with_what_brings_those_back(cluster: RenamingCluster) -> None:
+    def command() -> str:
+        return next(e.command for e in KnownCopies(cluster.tables).of_volume("data") if e.kind == "standby")
+
+    _go_back(cluster, has_standby=True)
+    assert "covey volume revert data" in command()
+    cluster.lose()
+    assert command() == "covey node recover c && covey trash restore --node b data"
+
+
+def test_a_task_that_waits_for_an_old_disk_is_not_advised_to_move_it(cluster: RenamingCluster) -> None:
+    id = cluster.covered("db", mount("data"))
+    cluster.write(lambda draft: draft.put(copies.found_gone_back(copies.get_or_new(draft, "c", "data"))))
+    cluster.only("a", "b")
+    for stopped in (True, False):
+        cluster.stop(id, stopped)
+        cluster.run(3)
+    hint = cluster.waiting(id)[0].status.err
+    assert ("switch to the standby on b" in hint, "volume move" in hint) == (True, False)
+
+
 def test_after_a_revert_the_newest_backup_counts_again(cluster: RenamingCluster) -> None:
     earlier = _go_back(cluster, has_standby=False)
     cluster.volume("c", "data", used=True, restored_ns=cluster.now_ns())

@@ -524,6 +524,19 @@ def test_a_stopped_service_is_restored_again_after_its_old_node_was_removed(
     assert cluster.where(id) == ["b"]
 
 
+def test_a_stopped_service_that_was_recovered_starts_without_an_alarm(cluster: LosingCluster) -> None:
+    id = cluster.add("files")
+    cluster.stop(id)
+    cluster.run(2)
+    cluster.lose_c()
+    cluster.take(*cluster.recovery().steps)
+    cluster.remove_c()
+    cluster.stop(id, False)
+    cluster.run(2)
+    assert cluster.where(id) == ["a"]
+    assert not [each.text for each in problems_of(cluster) if each.kind == "data-left"]
+
+
 def test_the_backup_stays_known_if_the_task_starts_before_the_restore_has_ended(
     cluster: LosingCluster,
 ) -> None:

@@ -420,6 +420,15 @@ def test_the_removal_of_the_node_with_the_last_copy_is_reported(cluster: TrashCl
     assert not list(cluster.tables.all(SpareCopy))
 
 
+def test_the_removal_of_a_node_names_its_volume_rather_than_an_older_entry(cluster: TrashCluster) -> None:
+    cluster.remove_service()
+    cluster.nodes["c"].trash.append(cluster.nodes[cluster.keeper].trash.pop())
+    cluster.keep(8)
+    cluster.turn("c", NodeState.DOWN)
+    (warning,) = cluster.remove_node("c")
+    assert ("start the node again" in warning, "trash" in warning) == (True, False)
+
+
 @pytest.mark.parametrize("waits", [True, False])
 def test_data_that_the_user_has_removed_stays_listed_but_is_not_better(
     cluster: TrashCluster, waits: bool
