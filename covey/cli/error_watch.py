@@ -21,6 +21,9 @@ from .show.progress_display import ProgressDisplay
 from .show.service_convergence import ConvergeGoal
 
 _SHOWN_SERVICES_MAX = 5
+_HANDED_OVER = (
+    "handed-over"  # the outcome, which is never stored, of a watch that a later release has taken over
+)
 
 
 async def open_watches(cluster: ClusterClient, ids: Container[str]) -> dict[str, ErrorWatch]:
@@ -92,6 +95,11 @@ async def _judge(
         if not quiet:
             echo(f"Watching the routes of {name} for errors, for {duration_text(limit.watch_ns)}")
         watch = await _ended(cluster, detail, watch, limits.converge_timeout_s + limit.watch_ns / 1e9)
+    if watch.outcome == _HANDED_OVER:
+        print_notes(
+            [f"{watch.reason} has followed release {watch.release}, and has taken over the watch of {name}"]
+        )
+        return ""
     text = watch_text(name, watch)
     if watch.outcome == WatchOutcome.FAILED:
         lines = await _last_lines(cluster, services, watch)
@@ -126,6 +134,8 @@ def _state_of(opened: ErrorWatch, detail: ServiceDetail) -> ErrorWatch:
     watch = detail.service.error_watch
     if watch is not None and set(opened.revision_ids) <= set(judged_revisions(watch)):
         return watch
+    if watch is not None and watch.release > opened.release > 0:
+        return ErrorWatch(opened.release, outcome=_HANDED_OVER, reason=f"release {watch.release}")
     return ErrorWatch(opened.release, outcome=WatchOutcome.CANCELLED, reason="another change has replaced it")
 
 

@@ -13,7 +13,28 @@ def paused_stack(service: Service, current: Revision) -> str:
         return ""
     if not (current.deploy and record and record.revision_before) or record.rolled_back:
         return ""
-    return "" if service.skipped_rollback else stack_of(current.spec.labels)
+    return "" if is_kept_for_data(service) else stack_of(current.spec.labels)
+
+
+def is_kept_for_data(service: Service) -> bool:
+    """Tell whether an automatic rollback has left the service as it is now, to keep its data."""
+    return (
+        service.skipped_rollback is not None and service.skipped_rollback.revision_id == service.revision_id
+    )
+
+
+def keeping_remedy(service: str) -> str:
+    """Say what to do about a service that `is_kept_for_data`."""
+    plan = f"`covey service rollback --plan {service}` shows what a rollback does"
+    return f"deploy a fix that keeps the files of {service}; {plan}"
+
+
+def failed_rollback_remedy(service: str) -> str:
+    """Say what to do about a paused rollback."""
+    return (
+        "the earlier version fails too, so deploy one that works; or remove the cause, and "
+        f"`covey service update {service}` continues it"
+    )
 
 
 def without_remedies(message: str, service: str) -> str:

@@ -10,7 +10,13 @@ from covey import limits
 from covey.derived.copy_advice import better_left
 from covey.derived.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
 from covey.derived.lost_data import is_given_up
-from covey.derived.paused_releases import paused_stack, without_remedies
+from covey.derived.paused_releases import (
+    failed_rollback_remedy,
+    is_kept_for_data,
+    keeping_remedy,
+    paused_stack,
+    without_remedies,
+)
 from covey.derived.serving import serves
 from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
@@ -102,6 +108,8 @@ class ServiceCheck:
             status.state.rollback and current.author == AUTOMATIC and self._is_recent(status.started_at_ns)
         ):
             return None
+        if status.state.paused:  # it did not go back; see `_paused`
+            return None
         undone = self._facts.view.get(Revision, self._service.previous_revision_id)
         has_lost_backups = (
             undone is not None and undone.spec.backup is not None and current.spec.backup is None
@@ -136,7 +144,7 @@ class ServiceCheck:
             ProblemSeverity.WARNING,
             f"{name}: not rolled back",
             f"a change failed, but {name} was not rolled back: {skipped.reason}",
-            f"deploy a fix that keeps these files; `covey service rollback --plan {name}` shows what a rollback does",
+            keeping_remedy(name),
             began_at_ns=skipped.at_ns,
             service=name,
         )
@@ -257,11 +265,10 @@ class ServiceCheck:
             self._service, self._facts.revision(self._service.revision_id)
         ):  # see `with_stack_remedies`
             return replace(found, detail=without_remedies(status.message, name))
-        back = (
-            ""
-            if status.state.rollback or status.is_restart
-            else f", `covey service rollback {name}` rolls it back"
-        )
+        if status.state.rollback or is_kept_for_data(self._service):
+            remedy = failed_rollback_remedy(name) if status.state.rollback else keeping_remedy(name)
+            return replace(found, remedy=remedy, detail=without_remedies(status.message, name))
+        back = "" if status.is_restart else f", `covey service rollback {name}` rolls it back"
         return replace(
             found, remedy=f"`covey service update {name}` continues it{back}", detail=status.message
         )

@@ -1,9 +1,11 @@
 """Formats the history of a stack, and names the target of its rollback. Pure."""
 
+import re
 from collections.abc import Iterator, Sequence
 from textwrap import wrap
 
-from covey.derived.releases import changed_services, find_release, undone_by_default
+from covey.derived.releases import changed_services, find_release, is_rolled_out, undone_by_default
+from covey.model.history import AUTOMATIC
 from covey.model.objects import Release, ReleasedService
 from covey.model.states import ReleaseKind, ReleaseOutcome
 
@@ -11,17 +13,20 @@ from .text import ago, date, enum_text, short, table
 
 _HEADERS = ("RELEASE", "WHEN", "WHO", "OUTCOME", "WHAT")
 _WIDTH, _WHO_WIDTH = 120, 28
+_BRACKETED_ADVICE = re.compile(r"; [^;()]*`covey [^;()]*(?=\))")
+_TASK_ID = re.compile(r"(?<=task )[a-z0-9]{25}\b")
 
 
 def outcome_text(release: Release) -> str:
     """Say how a release has ended."""
-    marks = ("recovered" if release.recovered else "", "not judged" if release.not_judged else "")
+    has_recovered = release.recovered and release.outcome is not ReleaseOutcome.ABANDONED  # see `remarks`
+    marks = ("recovered" if has_recovered else "", "not judged" if release.not_judged else "")
     return ", ".join(filter(None, (enum_text(release.outcome).replace("-", " "), *marks)))
 
 
 def without_advice(text: str) -> str:
     """Return a reason or note on one line, without the clauses that name a command: they are soon out of date."""
-    first, *rest = " ".join(text.split()).split("; ")
+    first, *rest = _BRACKETED_ADVICE.sub("", " ".join(text.split())).split("; ")
     return "; ".join([first, *(each for each in rest if "`covey " not in each)])
 
 
@@ -54,7 +59,13 @@ def remarks(release: Release) -> Iterator[str]:
     if release.kind is ReleaseKind.ROLLBACK:
         yield f"rollback to release {release.restores}" if release.restores else "rollback"
     if release.kind is ReleaseKind.IMAGE_CHANGE:
-        yield "image changed outside a deploy"
+        yield (
+            "automatic rollback of an image"
+            if release.author == AUTOMATIC
+            else "image changed outside a deploy"
+        )
+    if release.recovered and release.outcome is ReleaseOutcome.ABANDONED:
+        yield "its services ran after a later change"
     if release.pruned:
         yield f"removed {', '.join(release.pruned)}"
     elif not shown_services(release):
@@ -62,7 +73,7 @@ def remarks(release: Release) -> Iterator[str]:
     if release.other_changes and not shown_services(release):
         yield f"changed: {', '.join(release.other_changes)}"
     if release.reason:
-        yield without_advice(release.reason)
+        yield _TASK_ID.sub(lambda found: short(found[0]), without_advice(release.reason))
     if release.not_judged:
         yield f"errors not judged: {release.not_judged}"
     yield from map(without_advice, release.notes)
@@ -117,13 +128,15 @@ def history_json(history: Sequence[Release]) -> list[dict[str, object]]:
             "pruned": list(each.pruned),
             "other_changes": list(each.other_changes),
             "notes": list(each.notes),
-            "services": [_service_json(one) for one in each.services],
+            "services": [_service_json(each, one) for one in each.services],
         }
         for each in reversed(history)
     ]
 
 
-def _service_json(service: ReleasedService) -> dict[str, object]:
+def _service_json(release: Release, service: ReleasedService) -> dict[str, object]:
+    """If a release has failed after all its rollouts, by its errors, that is the outcome of what it has changed."""
+    failed_later = release.outcome is ReleaseOutcome.FAILED and is_rolled_out(release)
     return {
         "name": service.name,
         "revision": service.revision,
@@ -131,7 +144,9 @@ def _service_json(service: ReleasedService) -> dict[str, object]:
         "image_digest": service.image_digest,
         "changed": service.changed,
         "changes": list(service.changes),
-        "outcome": enum_text(service.outcome) if service.changed else None,
+        "outcome": enum_text(release.outcome if failed_later else service.outcome)
+        if service.changed
+        else None,
     }
 
 
@@ -146,6 +161,9 @@ def target_text(releases: Sequence[Release], to: int, now_ns: int) -> str:
             f"history {stack}`, and name it with --to."
         )
     first = undone[0].number
+    if first == 1 and all(each.changed and not each.revision_before for each in undone[0].services):
+        what = "none" if len(undone) == 1 else "the first version of each service that has worked, if any"
+        return f"Target: {what}. Stack {stack} has no complete release before release {last.number}."
     target = next((each for each in releases if each.number == first - 1), None)
     what = _described(target, now_ns) if target else f"stack {stack} as it was before release {first}"
     which = f"release {first}" if len(undone) == 1 else f"releases {first} to {last.number}"

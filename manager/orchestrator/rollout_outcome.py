@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
 from covey.model.history import rollback_target
-from covey.model.objects import Revision, UpdateStatus
+from covey.model.objects import Revision, SkippedRollback, UpdateStatus
 from covey.model.quantity import counted
 from covey.model.specs import UpdateConfig
 from covey.model.states import FailureAction, UpdateState
@@ -119,6 +119,9 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
             "these are the stable tasks of a canary update, replaced because of a revocation or a restart"
         )
     if why := data_obstacle(plan.draft, ctx.service, target, plan.rng):
+        ctx.service = replace(
+            ctx.service, skipped_rollback=SkippedRollback(ctx.revision.id, plan.now_ns, why)
+        )
         raise FailedPrecondition(why)
     message = f"rolling back update due to failure or early termination of {task}"
     ctx.service = restore(

@@ -54,9 +54,12 @@ def roll_back_release(
     )
     draft.put(release := replace(release, notes=tuple(plan.notes)))
     if plan.services:
+        for each in (draft.get(Release, one.id) or one for one in earlier):
+            note = f"Rolled back with release {release.number}, which has failed; their errors were judged together"
+            draft.put(replace(each, notes=(*each.notes, note)))
         record_rollback(
             draft,
-            [*releases[:-1], release],
+            numbered(stored_history(draft, release.stack)),
             [each.service for each in plan.services],
             restores=undone[0].number - 1,
             notes=plan.notes,

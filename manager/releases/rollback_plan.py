@@ -1,6 +1,6 @@
 """Plans the rollback of a stack: which services get which revision, and which are skipped."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property
 
@@ -63,17 +63,20 @@ def plan_undo(
     """
     plan = RollbackPlan()
     for member in _members(view, services, undone):
-        number = revision_before(undone, member.history)
+        number, noted = revision_before(undone, member.history), len(plan.notes) + len(plan.other_images)
         is_whole = wholly and member.entry.changed and member.entry in undone[-1].services
         if is_whole and not member.entry.revision_before:
             member.add_removal(plan)
         elif number is not None:
             member.add_rollback(plan, number, is_whole=is_whole)
         member.add_other_image(plan, floor=number or 0)
+        if len(plan.notes) + len(plan.other_images) > noted:
+            plan.skipped.append(member.service.name)
     if pruned := dict.fromkeys(name for each in undone for name in each.pruned if name not in services):
         plan.notes.append(
             f"Skipped {', '.join(pruned)}: pruned by the deploy; to undo that, deploy the earlier files"
         )
+        plan.skipped += pruned
     return plan
 
 
@@ -131,6 +134,7 @@ def plan_repetition(view: View, services: Mapping[str, Service], last: Release) 
         f"Skipped {name}: it was changed after that rollback; see `covey service history {name}`"
         for name in since
     )
+    plan.skipped = since
     return plan
 
 
@@ -215,7 +219,7 @@ class _Member:
         name, asked = self.service.name, self.history.get(number)
         target = asked if asked is None or is_named else last_served(asked, self.history.values())
         if not number:
-            why = f"the deploy created it; `covey service rm {name}` removes it"
+            why = "the deploy created it, and a rollback removes nothing"
             if released is None and not self.is_job:
                 undo = f"`covey service rollback {name}` undoes its last update"
                 why = f"it was changed after the deploy that created it; {undo}"
@@ -282,7 +286,7 @@ class _Member:
         return ""
 
     def _rollback(self, target: Revision, asked: Revision, released: Revision) -> ServiceRollback:
-        rotated = _rotated_between(self.history, asked.number, released.number)
+        rotated = _still_used(self.history, _rotated_between(self.history, asked.number, released.number))
         rotated |= _newer_versions(self._current.spec, released.spec)
         with_replicas = self._was_scaled_by_deploy(asked) and self.service.trial is None
         return ServiceRollback(
@@ -324,10 +328,16 @@ def _newer_versions(spec: ServiceSpec, earlier: ServiceSpec) -> dict[str, int]:
     return {file: version for file, version in versions_of(spec).items() if version > had.get(file, version)}
 
 
-def _rotated_between(history: Mapping[int, Revision], first: int, last: int) -> dict[str, int]:
-    """Return the versions of the files that were updated by hand between two revisions."""
-    rotated = dict[str, int]()
+def _still_used(history: Mapping[int, Revision], versions: Set[tuple[str, int]]) -> dict[str, int]:
+    """Return those versions of files that the service has had last. One that a deploy has replaced does not return."""
+    last = {file: one for _, each in sorted(history.items()) for file, one in versions_of(each.spec).items()}
+    return {file: version for file, version in last.items() if (file, version) in versions}
+
+
+def _rotated_between(history: Mapping[int, Revision], first: int, last: int) -> set[tuple[str, int]]:
+    """Return the files that were updated by hand between two revisions, with their versions."""
+    rotated = set[tuple[str, int]]()
     for number, each in sorted(history.items()):
         if first < number < last and number - 1 in history and not (each.deploy or each.restores):
-            rotated |= _newer_versions(each.spec, history[number - 1].spec)
+            rotated.update(_newer_versions(each.spec, history[number - 1].spec).items())
     return rotated

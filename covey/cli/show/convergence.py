@@ -112,7 +112,8 @@ class Convergence:
 
     `failure` says why waiting longer does not help, if so. `summary` replaces the usual line about the number
     of tasks. If `final`, a converged service does not have to be watched any longer. `restarted_at_ns` is when
-    a task last began to run in place of one that failed quickly, by the clock of its node.
+    a task last began to run in place of one that failed quickly, by the clock of its node. With `awaits_stops`,
+    only old tasks have yet to stop.
     """
 
     slots: tuple[SlotProgress, ...]
@@ -122,6 +123,7 @@ class Convergence:
     summary: str = ""
     final: bool = False
     restarted_at_ns: int = 0
+    awaits_stops: bool = False
 
     def steady_s(self, now_ns: int) -> float:
         """Return how long a converged service must stay so. A restarted task must show that it does not fail again."""

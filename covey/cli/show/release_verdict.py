@@ -85,4 +85,6 @@ def _name_of(release: Release | None) -> str:
     by = f" ({release.author})" if release.author else ""
     if release.kind is ReleaseKind.IMAGE_CHANGE:
         return f"a new image for {release.services[0].name}{by}"
+    if release.kind is ReleaseKind.ROLLBACK and release.author == AUTOMATIC:
+        return f"release {release.number} (an automatic rollback)"
     return f"release {release.number}{by}"

@@ -155,7 +155,14 @@ def _assess_tasks(progress: Progress, goal: ConvergeGoal, revision_before: int) 
     ok = sum(slot.ok for slot in slots)
     complete = ok == desired and len(slots) <= max(desired, ok) and not progress.unplanned
     restarted_ns = _last_restart_ns(progress) if revision_before else 0
-    return Convergence(slots, desired, settled and complete, problem, restarted_at_ns=restarted_ns)
+    return Convergence(
+        slots,
+        desired,
+        settled and complete,
+        problem,
+        restarted_at_ns=restarted_ns,
+        awaits_stops=complete and old_tasks_running,
+    )
 
 
 def _last_restart_ns(progress: Progress) -> int:

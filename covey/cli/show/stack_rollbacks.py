@@ -3,9 +3,13 @@
 from collections.abc import Sequence
 
 from covey.client.views import ServiceDetail, StackAction, StackRollback
-from covey.derived.paused_releases import stack_remedy
+from covey.derived.paused_releases import is_kept_for_data, keeping_remedy, stack_remedy
 from covey.model.dependencies import run_once
-from covey.model.stacks import stack_of
+from covey.model.history import AUTOMATIC
+from covey.model.objects import Release
+from covey.model.stacks import StackMaker, maker_of, stack_of
+from covey.model.states import ReleaseKind
+from covey.wording.releases import outcome_text
 
 from .stacks import detail_lines, paused_members
 
@@ -42,10 +46,32 @@ def _rest(name: str, done: StackRollback) -> list[str]:
     return [*back, *done.notes, *([nothing] if len(back) == len(done.steps) and not done.skipped else [])]
 
 
+def without_release_text(releases: Sequence[Release], *, restores: bool) -> str:
+    """Say what is rolled back after a failed deploy that made no release. With `restores`, it has asked for that."""
+    last = releases[-1] if releases else Release()
+    if last.follow_up is not None:
+        return f"Release {last.number} has these files and --rollback-on-failure: the leader rolls it back if it fails."
+    if last.kind is ReleaseKind.ROLLBACK and last.author == AUTOMATIC:
+        return f"The leader has rolled the stack back, as release {last.number} ({outcome_text(last)})."
+    why = "--rollback-on-failure undoes only the deploy's own release, and the same files make none"
+    return f"Nothing was rolled back: {why}." if restores else ""
+
+
+def _remedy(name: str, members: Sequence[ServiceDetail]) -> str:
+    if kept := sorted(each.service.name for each in members if is_kept_for_data(each.service)):
+        return keeping_remedy(kept[0])
+    is_project = any(maker_of(each.revision.spec.labels) is StackMaker.COMPOSE for each in members)
+    return (
+        f"go back with `covey compose -p {name} rollback`, or deploy a fix"
+        if is_project
+        else stack_remedy(name)
+    )
+
+
 def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:
     """Say which services the last deploy has updated and which not, and what to do; empty if no rollback is needed."""
-    remedy = f"To recover, {stack_remedy(name)}."
     members = [each for each in services if stack_of(each.revision.spec.labels) == name]
+    remedy = f"To recover, {_remedy(name, members)}."
     jobs = run_once([each.revision.spec for each in members])
     groups = dict[str, list[str]]()
     for each in sorted(members, key=lambda each: each.service.name):
@@ -57,7 +83,8 @@ def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:
     if "updated" in groups and failed:
         groups["not ready"] = failed
     if len(groups) < 2 and len(groups.get(_PARTLY, ())) < 2:
-        return remedy if paused_members(name, services) else ""
+        is_kept = any(is_kept_for_data(each.service) for each in members)
+        return remedy if is_kept or paused_members(name, services) else ""
     found = "; ".join(f"{state}: {', '.join(names)}" for state, names in sorted(groups.items(), reverse=True))
     return f"The services of stack {name} are on different releases ({found}).\n{remedy}"
 

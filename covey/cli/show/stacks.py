@@ -5,9 +5,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec.structs import replace
 
 from covey.client.views import ServiceDetail, StackAction, StackDeployment, StackStep
-from covey.derived.paused_releases import paused_stack, without_remedies
+from covey.derived.paused_releases import is_kept_for_data, paused_stack, without_remedies
 from covey.model.dependencies import run_once
 from covey.model.difference import FieldChange
+from covey.model.history import AUTOMATIC
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import IMAGE_LABEL, StackSpecs, stack_of
 from covey.wording import tasks
@@ -87,6 +88,16 @@ def paused_members(name: str, services: Sequence[ServiceDetail]) -> set[str]:
     return paused - set(run_once([each.revision.spec for each in members]))
 
 
+def _paused_alone(services: Sequence[ServiceDetail]) -> set[str]:
+    """Name the services whose rollout is still paused, and which no automatic rollback has tried to take back."""
+    return {
+        each.service.name
+        for each in services
+        if each.service.update_status.state.paused
+        and not (is_kept_for_data(each.service) or each.revision.author == AUTOMATIC)
+    }
+
+
 def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[str, str]) -> str:
     """Say what runs, which ports answer, and what is missing and why. `missing` has reasons by name of a service."""
     rows = [
@@ -112,12 +123,11 @@ def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[
         for each in waiting
     ]
     if missing:
-        lines.append(
-            f"{len(missing)} of {len(rows)} services of stack {name} are not in their desired state:"
-        )
-        paused = paused_members(name, services)  # the advice for them follows, once
+        count = len({*missing, *(item.service.name for item in services)})  # some may be gone
+        lines.append(f"{len(missing)} of {count} services of stack {name} are not in their desired state:")
+        advised = _paused_alone(services) - paused_members(name, services)  # for these it follows, once
         lines += (
-            f"  {each}: {without_remedies(why, each) if each in paused else why}"
+            f"  {each}: {why if each in advised else without_remedies(why, each)}"
             for each, why in missing.items()
         )
     elif not waiting:

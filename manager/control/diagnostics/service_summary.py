@@ -4,7 +4,14 @@ from collections import Counter
 from collections.abc import Sequence
 
 from covey.derived.limits_hit import limits_hit, oom_remedy
-from covey.derived.paused_releases import paused_stack, stack_remedy, without_remedies
+from covey.derived.paused_releases import (
+    failed_rollback_remedy,
+    is_kept_for_data,
+    keeping_remedy,
+    paused_stack,
+    stack_remedy,
+    without_remedies,
+)
 from covey.model.dependencies import describe_wait, held_for
 from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, counted_state
@@ -80,10 +87,14 @@ def advice(
     if stack := paused_stack(service, revision):
         found.insert(0, f"{stack_remedy(stack)}; `covey stack history {stack}` shows what changed")
         found += (f"`covey service why {each.service}` shows its state" for each in held_for(service))
+    elif is_kept_for_data(service):
+        found.insert(0, keeping_remedy(name))
     elif service.hold:
         found += _hold_advice(service)
     elif service.update_status.state.paused and service.update_status.is_restart:
         found.append(f"`covey service update {name}` continues the restart")
+    elif service.update_status.state.paused and service.update_status.state.rollback:
+        found.append(failed_rollback_remedy(name))
     elif service.update_status.state.paused:
         found.append(
             f"`covey service update {name}` continues the rollout, `covey service rollback {name}` rolls it back, "

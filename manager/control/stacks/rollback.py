@@ -1,21 +1,22 @@
 """Returns a stack to an earlier release, in one draft. Pure."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from random import Random
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.derived.releases import find_release, is_unfit, numbered, undone_by_default
+from covey.derived.releases import changed_services, find_release, is_unfit, numbered, undone_by_default
 from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, FailedPrecondition, NotFound, Refused
 from covey.model.access import access_of
 from covey.model.difference import changes
+from covey.model.history import same_settings
 from covey.model.objects import Network, Release, Revision, Service
 from covey.model.quantity import counted
 from covey.model.specs import ServiceSpec
-from covey.model.states import ReleaseKind
+from covey.model.states import ReleaseKind, ReleaseOutcome
 from covey.v1.control_pb2 import STACK_ACTION_KEEP, STACK_ACTION_UPDATE
 from covey.wording.text import short
 from manager.control.services.change_warnings import rollback_warnings
@@ -32,6 +33,7 @@ from manager.releases.rollback_plan import (
 )
 from manager.releases.stacks import services_of, stack_history
 from manager.store.draft import Draft
+from manager.store.lookup import history_of
 from manager.store.view import View
 
 from .deploy import DeployedPart, reworded
@@ -67,6 +69,7 @@ def roll_back_stack(
     services = services_of(draft, stack)
     releases = _releases(draft, stack, services, last_release)
     last, undone = releases[-1], [] if to else undone_by_default(releases)
+    is_named = to > 0
     if to:
         plan = plan_return(draft, services, releases, find_release(releases, to, stack))
     elif undone:
@@ -76,10 +79,11 @@ def roll_back_stack(
     target = next((each for each in releases if each.number == to), Release())
     parts = [_kept_part(draft, each) for each in plan.already_back]
     other_images = [_other_image_text(each) for each in plan.other_images]
+    skipped = tuple(plan.skipped) if is_named or not (plan.services or plan.already_back) else ()
     if not plan.services:
-        return RolledBackStack(
-            tuple(parts), tuple(other_images), tuple(plan.notes), to, (), tuple(plan.skipped)
-        )
+        advice = () if is_named else _advice_on_images(draft, services, releases)
+        return RolledBackStack(tuple(parts), tuple(other_images), (*plan.notes, *advice), to, (), skipped)
+    of_range = () if _left_nothing(draft, undone) else tuple(_risks_of_range(undone))
     notes = [*_notes_on_range(undone), *plan.notes]
     together = {each.service.name for each in plan.services}
     restored = [_write(draft, each, together, rng, now_ns, author) for each in plan.services]
@@ -94,10 +98,8 @@ def roll_back_stack(
     warnings += _warnings_on_target(draft, target, last)
     before = [each.service for each in plan.services]
     record_rollback(draft, releases, before, restores=to, notes=plan.notes, author=author, now_ns=now_ns)
-    risks = (*_risks_of_range(undone), *other_images, *map(_later_image_text, plan.later_images))
-    return RolledBackStack(
-        tuple(parts), tuple(warnings), tuple(dict.fromkeys(notes)), to, risks, tuple(plan.skipped)
-    )
+    risks = (*of_range, *other_images, *map(_later_image_text, plan.later_images))
+    return RolledBackStack(tuple(parts), tuple(warnings), tuple(dict.fromkeys(notes)), to, risks, skipped)
 
 
 def history_of_stack(view: View, stack: str, services: dict[str, Service]) -> list[Release]:
@@ -128,6 +130,34 @@ def _releases(view: View, stack: str, services: dict[str, Service], last_seen: i
             f"stack history {stack}`, and repeat the command"
         )
     return releases
+
+
+def _advice_on_images(
+    view: View, services: Mapping[str, Service], releases: Sequence[Release]
+) -> Iterator[str]:
+    """Name the rollback that undoes the images which services have got since the last release."""
+    last = releases[-1]
+    if is_unfit(last) or last.id in find_unrestorable(view, services, releases):
+        return
+    if names := [each.spec.name for each in plan_return(view, services, releases, last).later_images]:
+        yield (
+            f"`covey stack rollback --to {last.number} {last.stack}` returns {', '.join(names)} to what release "
+            f"{last.number} has deployed"
+        )
+
+
+def _left_nothing(view: View, undone: Sequence[Release]) -> bool:
+    """Tell whether nothing of the deploys before the last one has worked, and all of it was undone by then."""
+    if not undone or any(each.failed_before for each in undone):
+        return False
+    found = {e.service_id: e.revision_before if e.changed else e.revision for e in undone[-1].services}
+    earlier = [one for each in undone[:-1] for one in changed_services(each)]
+    for id, number in {each.service_id: each.revision_before for each in reversed(earlier)}.items():
+        history = history_of(view, id)
+        first, last = history.get(number), history.get(found.get(id, 0))
+        if not (first and last and same_settings(first.spec, last.spec)):
+            return False
+    return not any(each.outcome is ReleaseOutcome.SUCCEEDED for each in earlier)
 
 
 def _notes_on_range(undone: Sequence[Release]) -> Iterator[str]:

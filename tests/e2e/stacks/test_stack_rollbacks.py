@@ -146,7 +146,8 @@ def test_the_release_that_last_served_comes_back(dev: DevCluster, tmp_path: Path
     assert "shop_migrate" in covey(deploy, "unmigrated", code=1)
     assert releases() == ["good", "good"]
     for release in ("crashes-too", "crashes"):
-        assert "`covey stack rollback shop`" in covey(deploy, release, code=1)
+        back = "stack rollback shop" if deploy.startswith("stack") else "compose -p shop rollback"
+        assert f"`covey {back}`" in covey(deploy, release, code=1)
     if deploy.startswith("stack"):
         said = covey(f"{deploy} --rollback-on-failure", "crashes-too", code=1)
         assert "on an earlier failed deploy: shop_worker" in said

@@ -351,6 +351,22 @@ def test_a_failed_deploy_advises_the_rollback_of_the_stack_once(
     said = deploy("broken", 1)
     assert said.count("`covey stack rollback s`") == 1, said
     assert not any(each in said for each in ("continues it", "service rollback", "revision")), said
+    again = ("stack", "deploy", "--rollback-on-failure", "-c", str(tmp_path / "s.yml"), "s")
+    assert "Nothing was rolled back: --rollback-on-failure" in covey(fake_cluster, *again, code=1)[1]
+
+
+def test_a_project_is_advised_its_own_rollback(fake_cluster: FakeCluster, tmp_path: Path) -> None:
+    def up(image: str, code: int) -> str:
+        service = f"{{image: {image}, deploy: {{update_config: {{monitor: 50ms}}}}}}"
+        (file := tmp_path / "s.yml").write_text(f"services: {{a: {service}}}")
+        return covey(fake_cluster, "compose", "-f", str(file), "-p", "s", "up", "-d", code=code)[1]
+
+    fake_cluster.change(_upgrade)
+    up("web", 0)
+    back = ("compose", "-p", "s", "rollback", "-d")
+    assert covey(fake_cluster, *back, code=1)[1].endswith("Skipped, so nothing is rolled back: s_a\n")
+    assert "`covey compose -p s rollback`" in up("broken", 1)
+    assert "Rolling back service s_a" in covey(fake_cluster, *back)[0]
 
 
 def test_compose_up_reports_the_stored_outcome_among_its_logs(

@@ -177,6 +177,7 @@ def test_a_faulty_release_does_not_escape_by_the_next_one(
     assert shop.outcomes == ["deploy replaced", "deploy replaced", "deploy failed", "rollback succeeded"]
     assert (shop.image("web"), shop.watch.rolled_back) == ("web:1", ("svc-web",))
     assert "This also undoes release 2, whose errors had not been judged yet" in shop.watch.notes
+    assert stored_history(shop.tables, STACK)[1].notes[0].startswith("Rolled back with release 4")
 
 
 def test_a_fix_during_the_watch_of_a_faulty_release_stays(shop: Shop) -> None:

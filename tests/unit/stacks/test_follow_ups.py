@@ -13,7 +13,7 @@ from manager.control.stacks.follow_ups import store_follow_up
 from manager.control.stacks.rollback import roll_back_stack
 from manager.releases.stacks import services_of, stored_history
 from tests.support.planners.planner_cluster import PlannerCluster
-from tests.support.planners.problems import summary
+from tests.support.planners.problems import problems_of, summary
 from tests.support.planners.scenario import FRESH, spec_with
 from tests.support.planners.stack_file import STACK, StackFile
 
@@ -185,3 +185,5 @@ def test_the_failure_action_pauses_only_if_the_task_has_served(
     update = stack.service("svc-db").update_status
     assert (stack.volume_of_db, update.state is UpdateState.PAUSED) == ("new" if is_kept else "old", is_kept)
     assert ("no rollback: it has served on other files" in stack.release(2).reason) == is_kept
+    remedies = " ".join(each.remedy for each in problems_of(stack))
+    assert ("keeps the files of db" in remedies, "stack rollback" in remedies) == (is_kept, False)

@@ -2,11 +2,14 @@
 
 import pytest
 
+from covey.cli.show.convergence import Convergence
+from covey.cli.show.stack_progress import StackDisplay
 from covey.cli.show.stack_rollbacks import mixed_releases_text
 from covey.cli.show.stacks import summary_text
 from covey.client.views import ServiceDetail
 from covey.model.objects import Service
 from covey.wire.codec import from_message
+from covey.wording.releases import target_text
 from gateway.dashboard.pages.problems import card_advice
 from manager.control.diagnostics.service_summary import advice
 from manager.control.services.details import service_detail
@@ -15,7 +18,7 @@ from tests.support.planners.problems import problems_of
 from tests.support.planners.scenario import World
 from tests.unit.stacks.test_deploy_order import JOB, failed
 from tests.unit.stacks.test_deploy_order import update as restart
-from tests.unit.stacks.test_releases import roll_back, started, update
+from tests.unit.stacks.test_releases import history, roll_back, started, update
 
 BACK = "`covey stack rollback stack`"
 
@@ -84,3 +87,52 @@ def test_the_warning_of_an_automatic_rollback_ends_as_it_says() -> None:
     assert ("`covey service restart app`" in problem.remedy, "revision" in problem.text) == (True, False)
     restart(world, force=True)
     assert not [each for each in problems_of(world) if each.service]
+
+
+def test_a_rollback_that_skips_everything_names_the_one_that_works() -> None:
+    world = started()
+    update(world, "app", "image=app:2")
+    assert target_text(history(world)[:1], 0, 0).startswith("Target: none.")
+    done = roll_back(world)
+    said = "\n".join(done.notes)
+    assert (done.skipped, "service rm" in said) == (("app", "worker"), False)
+    assert "`covey stack rollback --to 1 stack` returns app" in said
+    roll_back(world, to=1)
+    assert not roll_back(world).skipped, "a repetition is no failure"
+
+
+def test_a_rollback_that_finds_a_service_back_has_not_failed() -> None:
+    world = started("action=rollback")
+    world.play(f"deploy app image=app:bad; job image=j:1 {JOB}\nrun 5s")
+    assert not roll_back(world).skipped
+
+
+@pytest.mark.parametrize(("more", "is_risk"), [("", False), ("; worker image=w:2", True)])
+def test_failed_deploys_that_left_nothing_are_no_risk(more: str, is_risk: bool) -> None:
+    world = started("action=rollback")
+    world.play(f"deploy app image=app:bad{more}\nrun 5s\n" * 3 + "deploy app image=app:2\nrun 5s")
+    assert bool(roll_back(world).risks) == is_risk
+
+
+def test_a_failed_rollback_is_one_problem_and_is_not_to_be_rolled_back() -> None:
+    world = started("action=rollback")
+    world.play("break app:1\ndeploy app image=app:bad\nrun 20s")
+    (problem,) = (each for each in problems_of(world) if each.service)
+    for said in (problem.remedy, why(world)):
+        assert said.startswith("the earlier version fails too")
+
+
+def test_a_summary_has_no_advice_for_an_update_that_is_no_longer_paused() -> None:
+    said = summary_text("s", [], {"web": "paused; `covey service update web` continues it"})
+    assert said.endswith("1 of 1 services of stack s are not in their desired state:\n  web: paused")
+
+
+def test_a_wait_after_the_success_is_explained_once(capsys: pytest.CaptureFixture[str]) -> None:
+    with StackDisplay(quiet=False) as display:
+        display.update("a", Convergence((), 0, False, awaits_stops=True))
+        display.update("b", Convergence((), 1, False))
+        display.update("c", Convergence((), 0, True))
+        for _ in range(2):
+            display.explain_wait("It has succeeded.")
+    said = "".join(capsys.readouterr())
+    assert said.count("It has succeeded. Waiting for the old tasks of a to stop, b to be ready.") == 1

@@ -4,9 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from covey.cli.show.release_verdict import verdict_of
+from covey.model.history import AUTOMATIC
 from covey.model.objects import Release, ReleasedService
 from covey.model.states import ReleaseKind, ReleaseOutcome
-from covey.wording.releases import history_table
+from covey.wording.releases import history_json, history_table
 
 
 def release(number: int, outcome: str, name: str = "web") -> Release:
@@ -47,3 +48,22 @@ def test_the_history_is_narrow_and_has_no_advice() -> None:
     assert max(map(len, table.splitlines())) <= 120
     assert "covey" not in table
     assert "can no longer be restored" in table
+
+
+@pytest.mark.parametrize(
+    ("fields", "shown", "hidden"),
+    [
+        ({"reason": "m.0 failed (exit code 1; `covey service logs m` shows it)"}, "(exit code 1)", "logs"),
+        ({"reason": f"task {'a' * 25} (exit code 1)"}, f"task {'a' * 12} (", "a" * 13),
+        ({"kind": ReleaseKind.IMAGE_CHANGE, "author": AUTOMATIC}, "automatic rollback", "outside"),
+        ({"outcome": ReleaseOutcome.ABANDONED, "recovered": True}, "after a later change", "recovered"),
+    ],
+)
+def test_lines_of_the_history(fields: dict[str, object], shown: str, hidden: str) -> None:
+    table = history_table([replace(release(1, "FAILED"), **fields)], 0)
+    assert (shown in table, hidden in table) == (True, False)
+
+
+def test_a_service_has_not_succeeded_in_a_release_that_failed_by_its_errors() -> None:
+    found = history_json([replace(release(1, "SUCCEEDED"), outcome=ReleaseOutcome.FAILED)])
+    assert "succeeded" not in str(found)

@@ -399,6 +399,7 @@ def test_a_repeated_rollback_does_not_call_a_service_rolled_back_that_was_change
     done = roll_back(world)
     assert [each.name for each in done.parts] == ["worker"]
     assert [each.partition(";")[0] for each in done.notes] == [
-        "Skipped app: it was changed after that rollback"
+        "Skipped app: it was changed after that rollback",
+        "`covey stack rollback --to 3 stack` returns app to what release 3 has deployed",
     ]
     assert images(world) == ["app:3", "w:1"]

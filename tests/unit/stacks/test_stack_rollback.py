@@ -400,3 +400,21 @@ def test_a_service_that_has_crashed_since_an_earlier_release_is_no_reason_to_rol
     assert "not ready: exporter" in mixed(world)
     world.play("deploy app image=app:3\nrun 3s")
     assert not mixed(world)
+
+
+@pytest.mark.parametrize(("key", "version"), [(b"old", 1), (b"third", 1), (b"new", 2)])
+def test_a_secret_that_was_set_by_hand_stays_only_while_it_is_used(
+    world: World, key: bytes, version: int
+) -> None:
+    def deploy(tag: int, key: bytes) -> None:
+        world.deploy(stack(service("web", f"a:{tag}", ("shop_key",)), files=(secret(key),)))
+
+    deploy(1, b"old")
+    deploy(2, b"old")
+    (file,), draft = world.tables.all(StoredFile), Draft(world.tables)
+    update_file(draft, file.id, file.meta.version, file.spec, b"new", world.rng, 1)
+    world.tables.commit(draft.transaction())
+    deploy(3, key)
+    roll_back_stack(draft := Draft(world.tables), "shop", world.rng, 1, to=1)
+    world.tables.commit(draft.transaction())
+    assert world.spec("web").task.container.secrets[0].version == version

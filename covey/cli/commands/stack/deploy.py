@@ -45,7 +45,7 @@ from .prerequisites import (
 )
 from .remove import wait_for_networks
 from .restore import restore_stack
-from .rollback import report_mixed_releases
+from .rollback import report_mixed_releases, report_without_release
 from .wait import wait_for_stack
 
 _name = click.argument("name", metavar="[STACK]", required=False)
@@ -190,6 +190,8 @@ def deploy_stack(
     ):
         if restores and not is_stored:
             restore_stack(host, done.steps)
+        elif not done.release:
+            report_without_release(host, name, restores=restores)
         report_mixed_releases(host, name)  # a restore does not undo earlier failed deploys
         raise SomeFailedError
     if prunes_later and others and not is_left_to_leader:

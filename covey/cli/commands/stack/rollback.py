@@ -9,11 +9,17 @@ from covey.cli.app import SomeFailedError, print_warnings, run
 from covey.cli.options import BoundedInt, detach, example
 from covey.cli.plan_option import plan_option
 from covey.cli.risk_option import accept_risk_option
-from covey.cli.show.stack_rollbacks import mixed_releases_text, rollback_lines, rollback_plan_text
+from covey.cli.show.stack_rollbacks import (
+    mixed_releases_text,
+    rollback_lines,
+    rollback_plan_text,
+    without_release_text,
+)
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import StackAction, StackRollback
 from covey.derived.releases import numbered
+from covey.errors import NotFound
 from covey.feature_level import RELEASES
 from covey.wording.releases import target_text
 
@@ -40,8 +46,8 @@ def rollback(host: Host, name: str, to: int | None, planned: bool, detach: bool,
     Without --to, it undoes the last release and the failed ones directly before it, and a second call changes nothing.
 
     Nothing is removed, and data stays as it is. Jobs without a schedule, services that were changed after the last
-    deploy, and databases whose image would change are skipped. But --to also undoes a later change of an image, and
-    exits with 1 if all that differs was skipped. STACK can also be a project of `covey compose`.
+    deploy, and databases whose image would change are skipped. But --to also undoes a later change of an image. The
+    exit code is 1 if all that differs was skipped. STACK can also be a project of `covey compose`.
     """
 
     async def work() -> tuple[StackRollback, int]:
@@ -65,9 +71,27 @@ def rollback(host: Host, name: str, to: int | None, planned: bool, detach: bool,
     if done.steps and is_good and not (planned or detach):
         is_good = wait_for_stack(host, name, done.steps, quiet=quiet, release=release)
     if done.skipped:
-        echo(f"Skipped, so not as in release {to}: {', '.join(done.skipped)}", err=True)
+        result = f"not as in release {to}" if to else "nothing is rolled back"
+        echo(f"Skipped, so {result}: {', '.join(done.skipped)}", err=True)
     if not is_good:
         raise SomeFailedError
+
+
+def report_without_release(host: Host, name: str, *, restores: bool) -> None:
+    """Say whether anything is rolled back after a failed deploy that has made no release."""
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+            if (await cluster.cluster()).feature_level < RELEASES.level:
+                return
+            try:
+                releases = numbered(await cluster.stack_history(name))
+            except NotFound:  # the stack is gone, which the summary has said
+                return
+            if text := without_release_text(releases, restores=restores):
+                echo(text, err=True)
+
+    run(work)
 
 
 def report_mixed_releases(host: Host, name: str) -> None:

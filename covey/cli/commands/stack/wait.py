@@ -104,7 +104,7 @@ class _ReleaseWait:
         self, cluster: ClusterClient, stack: str, number: int, steps: Sequence[StackStep], shows: Shows
     ) -> None:
         self._cluster, self._stack, self._steps, self._shows = cluster, stack, steps, shows
-        self._quiet = shows is not Shows.PROGRESS
+        self._number, self._quiet = number, shows is not Shows.PROGRESS
         self._stored = StoredOutcome(cluster, stack, number, steps)
 
     async def report(self, watched: Mapping[str, ErrorWatch], *, rolls_back: bool) -> bool:
@@ -137,12 +137,15 @@ class _ReleaseWait:
 
     async def _progress(self) -> tuple[list[ServiceDetail], dict[str, str]]:
         """Wait for the services like `stack_outcome`, but not for those of another release that has replaced this one."""
-        progress = asyncio.ensure_future(stack_outcome(self._cluster, self._steps, quiet=self._quiet))
+        display = StackDisplay(self._quiet)
+        progress = asyncio.ensure_future(_outcome_on(display, self._cluster, self._steps))
         try:
             while not (await asyncio.wait([progress], timeout=_LOOK_S))[0]:
                 verdict = await self._stored.read()
                 if verdict.is_good is False and verdict.differing:
                     return [], {}
+                if verdict.is_good and not progress.done():
+                    display.explain_wait(verdict.text)
             return progress.result()
         finally:
             await cancel_and_wait(progress)
@@ -152,6 +155,11 @@ class _ReleaseWait:
         release = verdict.release
         if has_summary and release.outcome is ReleaseOutcome.FAILED:
             echo(f"Release {release.number} of stack {self._stack} has failed.", err=True)
+        elif has_summary and not release.id:
+            echo(
+                f"Release {self._number} of stack {self._stack} did not complete, and the stack is gone.",
+                err=True,
+            )
         elif has_summary and verdict.is_good:
             echo(f"{verdict.text} But the stack does not run as its files describe.", err=True)
         elif not is_good:
@@ -170,10 +178,16 @@ async def stack_outcome(
     cluster: ClusterClient, steps: Sequence[StackStep], *, quiet: bool
 ) -> tuple[list[ServiceDetail], dict[str, str]]:
     """Wait for the services of a deployment. Returns them, and by name why some do not run as they should."""
+    return await _outcome_on(StackDisplay(quiet), cluster, steps)
+
+
+async def _outcome_on(
+    display: StackDisplay, cluster: ClusterClient, steps: Sequence[StackStep]
+) -> tuple[list[ServiceDetail], dict[str, str]]:
     waited = [step for step in steps if step.kind == "service" and step.action is not StackAction.REMOVE]
     stuck, ids = set[str](), {step.id for step in waited}
     timeouts_s = timeouts_of([item for item in await cluster.services() if item.service.id in ids])
-    with StackDisplay(quiet) as display:
+    with display:
         errors = await asyncio.gather(
             *(_error_of(cluster, step, display, stuck, timeouts_s) for step in waited)
         )
