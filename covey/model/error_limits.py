@@ -7,6 +7,7 @@ from enum import StrEnum
 
 from msgspec.structs import replace
 
+from .history import AUTOMATIC, carries_on
 from .objects import AnswerCounts, ErrorWatch, Part, Revision, Service
 from .quantity import counted, duration_text
 from .specs import ErrorLimit
@@ -45,13 +46,16 @@ def judged_revisions(watch: ErrorWatch) -> tuple[str, ...]:
 def watch_after(service: Service, current: Revision | None, revision: Revision) -> ErrorWatch | None:
     """Return the watch of a service once `revision` follows `current`.
 
-    New tasks or other routes open one, unless it is a mere restart. A rollback cancels it.
+    New tasks or other routes open one, unless it is a mere restart. An open one outlasts new versions of files.
+    A rollback cancels it, unless it is automatic and the rest of a release may stay.
     """
+    watch = open_watch(service)
     if current is None or revision.spec == current.spec:
         return service.error_watch
+    if watch and (carries_on(current, revision) or (watch.release and revision.author == AUTOMATIC)):
+        return watch
     if revision.restores or revision.spec.error_limit is None:
         why = "the service was rolled back" if revision.restores else "the limit was removed"
-        watch = open_watch(service)
         return replace(watch, outcome=WatchOutcome.CANCELLED, reason=why) if watch else service.error_watch
     has_new_tasks = revision.restart_generation != current.restart_generation
     if has_new_tasks or revision.spec.endpoint.routes != current.spec.endpoint.routes:

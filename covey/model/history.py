@@ -69,6 +69,24 @@ def same_settings(one: ServiceSpec, other: ServiceSpec) -> bool:
     return _restored(one) == _restored(other)
 
 
+def carries_on(revision: Revision, later: Revision) -> bool:
+    """Tell whether a service was only scaled, restarted or given other versions of files by hand since a revision."""
+    if later.restores and later.id != revision.id:
+        return False
+    if later.deploy:
+        return same_settings(revision.spec, later.spec)
+    return same_settings(_without_versions(revision.spec), _without_versions(later.spec))
+
+
+def _without_versions(spec: ServiceSpec) -> ServiceSpec:
+    container = spec.task.container
+    secrets, configs = (
+        tuple(replace(each, version=0) for each in files) for files in (container.secrets, container.configs)
+    )
+    container = replace(container, secrets=secrets, configs=configs)
+    return replace(spec, task=replace(spec.task, container=container))
+
+
 def goes_back_to(current: Revision, revisions: Iterable[Revision]) -> Revision | None:
     """Find the revision that a rollback restores by default: the newest older one with other tasks.
 

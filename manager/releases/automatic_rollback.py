@@ -89,16 +89,24 @@ def roll_back_update(
     services = services_of(draft, stack) if stack else {service.name: service}
     plan = plan_undo(draft, services, [Release(services=entries)])
     plan = _carry_out(draft, plan, rng, now_ns, f"rolling back update: {watch.reason}")
-    for each in (each for each in images if each.outcome is ReleaseOutcome.IN_PROGRESS):
+    for each in (
+        each for each in images if each.outcome in (ReleaseOutcome.IN_PROGRESS, ReleaseOutcome.FAILED)
+    ):
         draft.put(replace(_failed(each, watch.reason, now_ns), notes=tuple(plan.notes)))
     record_image_changes(draft, now_ns, only={each.service.id for each in plan.services})
     return tuple(plan.notes)
 
 
 def _failed(release: Release, reason: str, now_ns: int) -> Release:
-    ended_at_ns = release.ended_at_ns or now_ns
+    """A release that has ended without success keeps that outcome, and its reason."""
+    is_kept = release.outcome in (ReleaseOutcome.ABANDONED, ReleaseOutcome.REPLACED)
     return replace(
-        release, outcome=ReleaseOutcome.FAILED, reason=reason, ended_at_ns=ended_at_ns, is_watched=False
+        release,
+        outcome=release.outcome if is_kept else ReleaseOutcome.FAILED,
+        reason="; ".join(dict.fromkeys(filter(None, (release.reason, reason)))),
+        ended_at_ns=release.ended_at_ns or now_ns,
+        is_watched=False,
+        recovered=False,
     )
 
 

@@ -31,7 +31,7 @@ def allowed_errors(limit: ErrorLimit, before: AnswerCounts, requests: int) -> fl
 class ErrorJudge:
     """One watch, from when its update has replaced all tasks. `total` is what the leader has counted for the service.
 
-    `counted` has the answers that count. `down` names the last dependency that was down.
+    `counted` has the answers that count. `down` names the last service that was down, while time is missing for that.
     """
 
     def __init__(self, before: AnswerCounts, total: AnswerCounts, now_ms: int) -> None:
@@ -86,6 +86,7 @@ class ErrorJudge:
             return WatchOutcome.FAILED
         watch_ms = limit.watch_ns // 1_000_000
         is_whole = self._watched_ms >= watch_ms
+        self.down = "" if is_whole else self.down
         if crashes and self._fails_by_crashes(limit, crashes, is_whole=is_whole):
             return WatchOutcome.FAILED
         is_overdue = now_ms - self._begun_ms >= watch_ms + limits.error_watch_extension_ms_max

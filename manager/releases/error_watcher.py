@@ -23,13 +23,14 @@ from manager.store.view import View
 
 from .automatic_rollback import roll_back_release, roll_back_update
 from .error_judge import REQUESTS_MIN, ErrorJudge
-from .error_watches import changed_by, has_only_new_tasks, is_in_force, is_undecided, releases_of, taking_over
+from .error_watches import changed_by, has_settled, is_in_force, is_still_judged, releases_of, taking_over
 from .last_deploy import release_id
 from .outages import Outages
 from .route_counts import RouteCounts
 from .stacks import services_of
 
 _LOOK_MS = 1_000
+_OVERTAKEN = "it has failed or was replaced before the watch ended"
 
 
 class ErrorWatcher:
@@ -87,12 +88,13 @@ class ErrorWatcher:
         is_of_other_service = not (watch.release or watch.revision_before)
         if (
             limit is None
-            or (watch.release and not is_undecided(draft, release))
+            or (watch.release and not is_still_judged(draft, release, watch))
             or (is_of_other_service and not any(is_in_force(draft, id) for id in judged_revisions(watch)))
         ):
-            why = "it has failed or was replaced before the watch ended"
             draft.put(
-                replace(service, error_watch=replace(watch, outcome=WatchOutcome.CANCELLED, reason=why))
+                replace(
+                    service, error_watch=replace(watch, outcome=WatchOutcome.CANCELLED, reason=_OVERTAKEN)
+                )
             )
             return
         if watch.before is None:
@@ -106,7 +108,7 @@ class ErrorWatcher:
         total, known = self._counts.total(service.name), self._judges.get(service.id)
         if known is None or known[0] != watch:
             changed = changed_by(draft, service, watch)
-            if all(has_only_new_tasks(draft, each) for each in changed):
+            if all(has_settled(draft, each) for each in changed):
                 judge = ErrorJudge(watch.before, total, now_ms)
                 self._judges[service.id] = watch, judge, Outages(changed, now_ms)
             return
@@ -121,7 +123,10 @@ class ErrorWatcher:
             return
         reason = _reason(service.name, limit, outcome, judge, watch.before)
         if outcome is WatchOutcome.FAILED and outages.crashes:
-            reason = f"{outages.crashed} went down {counted(outages.crashes, 'time')}; {reason}"
+            crashes = f"{outages.crashed} went down {counted(outages.crashes, 'time')}"
+            reason = f"{crashes}; {reason}" if judge.counted.requests else crashes
+        elif outcome is not WatchOutcome.FAILED and _has_ended_otherwise(draft, service, watch, release):
+            outcome, reason = WatchOutcome.CANCELLED, _OVERTAKEN
         watch = replace(watch, outcome=outcome, reason=reason, counted=judge.counted)
         draft.put(service := replace(service, error_watch=watch))
         if outcome is WatchOutcome.FAILED:
@@ -144,6 +149,13 @@ class ErrorWatcher:
         draft.put(replace(draft.get(Service, service.id) or service, error_watch=watch))
 
 
+def _has_ended_otherwise(view: View, service: Service, watch: ErrorWatch, release: Release | None) -> bool:
+    """Tell whether a change must not be said to have passed, however few its errors were."""
+    if release is not None and release.outcome is not ReleaseOutcome.IN_PROGRESS:
+        return not release.recovered
+    return any(each.update_status.state.paused for each in changed_by(view, service, watch))
+
+
 def _without_watch(view: View, release: Release, now_ns: int) -> Release:
     """Return a release for which no watch is open any more. If none came to an end, it must not count as a success."""
     own = (
@@ -154,7 +166,7 @@ def _without_watch(view: View, release: Release, now_ns: int) -> Release:
     watches = [each.error_watch for each in own if each.error_watch]
     unjudged = [each.reason for each in watches if each.outcome == WatchOutcome.NOT_JUDGED]
     if unjudged or any(each.outcome == WatchOutcome.PASSED for each in watches):
-        return replace(release, is_watched=False, not_judged=next(iter(unjudged), ""))
+        return replace(release, is_watched=False, not_judged=release.not_judged or next(iter(unjudged), ""))
     if not is_rolled_out(release):
         return release  # its rollout may still fail
     return replace(release, is_watched=False, outcome=ReleaseOutcome.REPLACED, ended_at_ns=now_ns)

@@ -8,7 +8,7 @@ from covey.derived.releases import UNSUCCESSFUL, changed_services
 from covey.derived.stable_revision import current_revision
 from covey.feature_level import JUDGED_IMAGES, cluster_level
 from covey.model.error_limits import judged_revisions
-from covey.model.history import same_settings
+from covey.model.history import carries_on
 from covey.model.objects import Cluster, ErrorWatch, Release, Revision, Service, Task
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseOutcome
@@ -51,20 +51,33 @@ def watch_image(draft: Draft, stack: str, revision: Revision) -> bool:
     return bool(limited)
 
 
-def is_undecided(view: View, release: Release | None) -> bool:
-    """Tell whether a release has no outcome yet, and no deploy or rollback has followed it."""
-    if release is None or release.outcome is not ReleaseOutcome.IN_PROGRESS:
+def is_still_judged(view: View, release: Release | None, watch: ErrorWatch) -> bool:
+    """Tell whether the watch of a release goes on: while any of it may answer requests, and until the next release.
+
+    The outcome of its rollout does not matter, or a release that crashes would stay where a milder one is undone.
+    """
+    if release is None or view.get(Release, release_id(release.stack, release.number + 1)) is not None:
         return False
-    return view.get(Release, release_id(release.stack, release.number + 1)) is None
+    return release.outcome is ReleaseOutcome.IN_PROGRESS or any(
+        _may_answer(view, id) for id in judged_revisions(watch)
+    )
+
+
+def _may_answer(view: View, revision_id: str) -> bool:
+    revision = view.get(Revision, revision_id)
+    service = None if revision is None else view.get(Service, revision.service_id)
+    if revision is None or service is None or revision.spec.mode.kind.job or service.stopped:
+        return False
+    return is_in_force(view, revision_id) and not (service.hold and service.update_status.state.paused)
 
 
 def is_in_force(view: View, revision_id: str) -> bool:
     """Tell whether a service still rolls out or runs the settings of a revision."""
     revision = view.get(Revision, revision_id)
     service = None if revision is None else view.get(Service, revision.service_id)
-    if revision is None or service is None or service.pending_delete or service.update_status.state.paused:
+    if revision is None or service is None or service.pending_delete:
         return False
-    return same_settings(revision.spec, current_revision(view, service).spec)
+    return carries_on(revision, current_revision(view, service))
 
 
 def releases_of(view: View, service: Service, numbers: Iterable[int]) -> list[Release]:
@@ -104,7 +117,11 @@ def _with_update(view: View, service: Service, watch: ErrorWatch, earlier: Error
     release = next(iter(releases_of(view, service, [earlier.release])), None)
     released = changed_by(view, service, replace(earlier, other_revision_ids=()))
     is_image = view.get(Release, watch.revision_ids[0]) is not None
-    if is_image and is_undecided(view, release) and updated.isdisjoint(each.id for each in released):
+    if (
+        is_image
+        and is_still_judged(view, release, earlier)
+        and updated.isdisjoint(each.id for each in released)
+    ):
         joined = dict.fromkeys((*earlier.other_revision_ids, *watch.revision_ids))
         return replace(earlier, other_revision_ids=tuple(joined))
     return watch
@@ -118,8 +135,10 @@ def changed_by(view: View, service: Service, watch: ErrorWatch) -> list[Service]
     return list(filter(None, (view.get(Service, id) for id in dict.fromkeys(ids))))
 
 
-def has_only_new_tasks(view: View, service: Service) -> bool:
-    """Tell whether no old task gets requests any more. Until then, errors may be those of the old version."""
+def has_settled(view: View, service: Service) -> bool:
+    """Tell whether an update has replaced all the tasks that it will. Until then, errors may be the old version's."""
+    if service.update_status.state.paused:
+        return True
     if service.hold or service.trial:
         return False
     revisions = view.find(Revision, BY_SERVICE, service.id)

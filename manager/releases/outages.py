@@ -4,7 +4,7 @@
 |---|---|
 | the change has left it alone | yes |
 | its node is down, or somebody has stopped it | yes |
-| it was changed, and has not served since then or since an excused outage | until its start deadline |
+| it was changed, and has not served since then or since an excused outage | until its start deadline or a pause |
 | it was changed, has served, and has ended by itself | no |
 """
 
@@ -56,6 +56,8 @@ class Outages:
             )
             if service.id not in self._changed or is_idle or _waits_for_node(view, tasks):
                 other = other or service.name
+            elif service.update_status.state.paused and not service.hold:
+                continue
             elif since_ms is not None and (not deadline_ms or now_ms < since_ms + deadline_ms):
                 starting = starting or service.name
         if other:

@@ -10,6 +10,9 @@
 | it was changed again or removed, while tasks failed | failed |
 | the same, while it was held, at its canaries, or had no healthy task | abandoned |
 | the same, at any other moment | replaced |
+| it was stopped | abandoned |
+
+Scaling, a restart and a new version of a secret or config are no such changes: the rollout goes on with them.
 """
 
 from collections import defaultdict
@@ -24,7 +27,15 @@ from covey.derived.releases import UNSUCCESSFUL, changed_services, is_unfit
 from covey.derived.serving import is_healthy
 from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import current_revision
-from covey.model.history import AUTOMATIC, is_skipped, last_served, other_tasks, same_image, same_settings
+from covey.model.history import (
+    AUTOMATIC,
+    carries_on,
+    is_skipped,
+    last_served,
+    other_tasks,
+    same_image,
+    same_settings,
+)
 from covey.model.names import place_name
 from covey.model.objects import Release, ReleasedService, Revision, Service, Task
 from covey.model.quantity import deadline_text
@@ -40,7 +51,7 @@ _FAILED = (TaskState.FAILED, TaskState.REJECTED)
 
 
 class ServiceOutcome(NamedTuple):
-    """The outcome of one service, and why it has failed."""
+    """The outcome of one service, and why it has failed or was given up."""
 
     outcome: ReleaseOutcome
     reason: str = ""
@@ -139,10 +150,11 @@ def _with_verdicts(
 
 
 def _served_number(view: View, entry: ReleasedService) -> int:
-    """Return the revision that was rolled out. If a held update or a candidate is scaled, that is the next one."""
+    """Return the revision that was rolled out. If it was scaled or restarted before it served, that is a later one."""
     history = history_of(view, entry.service_id)
     own = history[entry.revision]
-    alike = (each for each in history.values() if each.number >= own.number and not other_tasks(own, each))
+    later = (each for each in history.values() if each.number >= own.number)
+    alike = (each for each in later if not other_tasks(own, each) or same_settings(own.spec, each.spec))
     return min((each.number for each in alike if not is_skipped(each)), default=own.number)
 
 
@@ -155,7 +167,7 @@ def _judge_replaced(view: View, release: Release, entry: ReleasedService) -> Ser
     if service is None or revision is None:
         return ServiceOutcome(ReleaseOutcome.REPLACED)
     current = current_revision(view, service)
-    if not (service.pending_delete or other_tasks(revision, current)):
+    if not service.pending_delete and (not other_tasks(revision, current) or carries_on(revision, current)):
         return None
     is_for_another = release.follow_up is not None and release.follow_up.is_rolled_back
     if current.author == AUTOMATIC and current.restores and not is_for_another:
@@ -171,9 +183,11 @@ def _judge_current(plan: PlanContext, service: Service, timer_of: TimerOf) -> Se
     revision, status = current_revision(plan.draft, service), service.update_status
     if status.state.paused:
         return ServiceOutcome(ReleaseOutcome.FAILED, status.message)
+    if service.stopped:
+        return ServiceOutcome(ReleaseOutcome.ABANDONED, "it was stopped during its rollout")
     if status.state.in_progress or service.hold or service.trial:
         return _IN_PROGRESS
-    if service.stopped or not has_slots(plan, revision):
+    if not has_slots(plan, revision):
         return _SUCCEEDED
     if revision.spec.mode.kind.job:
         if why := describe_failed_task(plan, service):

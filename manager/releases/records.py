@@ -154,6 +154,9 @@ def _store(draft: Draft, earlier: Sequence[Release], new: Release, now_ns: int) 
     """Store a new entry, and the outcomes of the `earlier` releases that it replaces. Returns all of these."""
     if not stores_releases(draft):
         return [*earlier, new]
+    services = filter(None, (draft.get(Service, each.service_id) for each in changed_services(new)))
+    if stopped := [each.name for each in services if each.stopped]:
+        new = replace(new, not_judged=f"it has not run in {', '.join(stopped)} (stopped)")
     if new.kind is not ReleaseKind.IMAGE_CHANGE and new.author != AUTOMATIC:
         earlier = [_without_follow_up(each, new) for each in earlier]
     releases = [*(with_replaced_services(draft, each, now_ns) for each in earlier), concluded(new, now_ns)]
@@ -187,12 +190,16 @@ def _changed(
 ) -> ReleasedService:
     """Describe a service that a release changes, and perhaps has in an `earlier` part. Not every change has a rollout."""
     old, new = current_revision(view, before) if before else None, current_revision(view, after)
-    has_rollout = new.spec.schedule is None and (
-        old is None
-        or other_tasks(old, new)
-        or new.spec.mode.replicas > old.spec.mode.replicas
-        or after.update_status.state.unfinished
-        or after.trial is not None
+    has_rollout = (
+        new.spec.schedule is None
+        and not after.stopped
+        and (
+            old is None
+            or other_tasks(old, new)
+            or new.spec.mode.replicas > old.spec.mode.replicas
+            or after.update_status.state.unfinished
+            or after.trial is not None
+        )
     )
     settings = changed_settings(view, old.spec, new.spec) if old else []
     return replace(

@@ -53,6 +53,8 @@ def verdict_of(history: Sequence[Release], number: int, differing: Collection[st
         return ReleaseVerdict(
             own, False, f"{name} has failed: {without_advice(own.reason)}.{since}", differing
         )
+    if own.outcome is ReleaseOutcome.ABANDONED and own.reason and not (differing or own.recovered):
+        return ReleaseVerdict(own, False, f"{name} was abandoned: {without_advice(own.reason)}.")
     if own.outcome is _SUCCEEDED and all(_has_served(history[:at], each) for each in differing):
         since = f"; {other} has changed {names} since" if differing else ""
         return ReleaseVerdict(own, True, f"{name} has succeeded{since}.", differing)

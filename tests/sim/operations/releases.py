@@ -128,7 +128,7 @@ class OutcomesAreTrue(Promise):
                     change.was_given_up |= bool(
                         was_own and (is_paused or (is_other and current.author == "covey"))
                     )
-                    change.was_replaced |= is_other
+                    change.was_replaced |= is_other or (new.stopped and bool(old) and not old.stopped)
 
     def _check_release(self, old: Release | None, new: Release) -> None:
         if old is not None and old.outcome is not _OPEN:

@@ -205,12 +205,12 @@ def test_a_rollback_by_hand_is_not_undone(shop: Shop) -> None:
     assert shop.outcomes == ["deploy replaced", "rollback succeeded"]
 
 
-def test_a_release_whose_tasks_fail_ends_its_watch(shop: Shop) -> None:
+def test_a_failed_release_stays_while_its_routes_answer(shop: Shop) -> None:
     shop.fails = lambda task: (
         TaskState.FAILED if task.service_id == "svc-web" and shop.generation(task) > 1 else None
     )
     shop.deploy(web="image=bad")
-    shop.serve(40)
+    shop.serve(80, lambda: False)
     assert (shop.watch.outcome, shop.outcomes) == (WatchOutcome.CANCELLED, ["deploy failed"])
 
 

@@ -51,6 +51,7 @@ def test_a_release_that_crashes_every_twelve_seconds_is_rolled_back(shop: Shop, 
             keep_starting(shop, 4, requests)
     assert (shop.outcomes[0], shop.image("web")) == ("deploy failed", "web:1")
     assert shop.watch.reason.startswith("web went down ")
+    assert ("requests" in shop.watch.reason) == bool(requests)
 
 
 def test_a_release_that_stays_down_after_a_crash_is_rolled_back(shop: Shop) -> None:

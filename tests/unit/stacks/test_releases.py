@@ -96,7 +96,7 @@ def set_level(world: World, level: int) -> None:
         ("deploy app replicas=3", "succeeded", ""),
         ("deploy app replicas=0 image=app:bad", "succeeded", ""),
         ("deploy new image=n:1 mode=global", "succeeded", ""),
-        ("stop app\ndeploy app image=app:bad", "succeeded", ""),
+        ("stop app\ndeploy app image=app:bad", "succeeded, not judged", ""),
         ("deploy app image=app:2 canary=1", "in progress", ""),
         (f"keep m:1\ndeploy migrate image=m:1 {JOB}", "in progress", ""),
         ("deploy app image=app:bad", "failed", "app: update paused"),

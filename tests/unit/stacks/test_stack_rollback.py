@@ -368,7 +368,7 @@ def test_a_secret_that_was_updated_after_a_failed_deploy_stays(world: World) -> 
     assert images(world, "web", "api") == ["a:1", "a:1"]
 
 
-@pytest.mark.parametrize(("then", "image"), [("", "app:2"), ("stop app\nrun 1s\nstart app", "app:1")])
+@pytest.mark.parametrize(("then", "image"), [("", "app:2"), ("run 2s\nstop app\nrun 1s\nstart app", "app:1")])
 def test_a_server_that_exited_once_is_not_taken_for_a_migration(then: str, image: str) -> None:
     world = released("", ONE_SHOT)
     world.play(f"fail app.1 complete\nrun 1s\n{then}\nrun 2s\ndeploy app image=app:2\nrun 4s")
