@@ -188,11 +188,7 @@ def deploy_stack(
         rolls_back=is_left_to_leader,
         interrupted=_after_interrupt(name, done.release, is_stored=is_stored) if restores else "",
     ):
-        if restores and not is_stored:
-            restore_stack(host, done.steps)
-        elif not done.release:
-            report_without_release(host, name, restores=restores)
-        report_mixed_releases(host, name)  # a restore does not undo earlier failed deploys
+        _after_failure(host, name, done, restores=restores, is_stored=is_stored)
         raise SomeFailedError
     if prunes_later and others and not is_left_to_leader:
         has_changed = any(step.action is not StackAction.KEEP for step in done.steps)
@@ -200,6 +196,15 @@ def deploy_stack(
     if not quiet:
         print_urls(host, {spec.name for spec in specs.services})
         print_routes(host, specs.services)
+
+
+def _after_failure(host: Host, name: str, done: StackDeployment, *, restores: bool, is_stored: bool) -> None:
+    """Roll back if the managers are too old to do so, and say what is left to do."""
+    if restores and not is_stored:
+        restore_stack(host, done.steps)
+    elif not done.release:
+        report_without_release(host, name, restores=restores)
+    report_mixed_releases(host, name)  # a restore does not undo earlier failed deploys
 
 
 def _remove_others(
