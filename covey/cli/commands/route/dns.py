@@ -44,6 +44,7 @@ def dns() -> None:
 
 @dns.command(
     "enable",
+    short_help="Have the leader keep the address records of names.",
     epilog=example(
         "covey route dns enable --zones zones --plan example.com",
         "covey route dns enable --zones zones example.com '*.example.com'",
@@ -145,7 +146,11 @@ def disable(host: Host) -> None:
     run(work)
 
 
-@dns.command("show", epilog=example("covey route dns show"))
+@dns.command(
+    "show",
+    short_help="Show the records, and why each node is published or not.",
+    epilog=example("covey route dns show"),
+)
 @output_format_of_one
 @click.pass_obj
 def show(host: Host, form: str | ListTemplate) -> None:
