@@ -55,6 +55,12 @@ async def judge_release(
     return not any(failures)
 
 
+def lasting_watches(watches: Mapping[str, ErrorWatch], services: Sequence[ServiceDetail]) -> list[str]:
+    """Say which of these `open_watches` may still roll back a release that the command no longer waits for."""
+    now = {e.service.name: _state_of(watches[e.service.id], e) for e in services if e.service.id in watches}
+    return [watch_text(name, watch) for name, watch in now.items() if not watch.outcome]
+
+
 async def judge_update(cluster: ClusterClient, detail: ServiceDetail, *, waits: bool, quiet: bool) -> None:
     """Report the watches of the update that a service has just had. Raises `FailedPrecondition` if one fails.
 

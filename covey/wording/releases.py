@@ -75,7 +75,7 @@ def remarks(release: Release) -> Iterator[str]:
     if release.reason:
         yield _TASK_ID.sub(lambda found: short(found[0]), without_advice(release.reason))
     if release.not_judged:
-        yield f"errors not judged: {release.not_judged}"
+        yield f"not judged: {release.not_judged}"
     yield from map(without_advice, release.notes)
     if release.unrestorable:
         yield "can no longer be restored"

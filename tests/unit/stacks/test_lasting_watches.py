@@ -3,9 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
+from covey.cli.error_watch import lasting_watches
 from covey.cli.show.release_verdict import verdict_of
+from covey.client.views import ServiceDetail
 from covey.model.error_limits import WatchOutcome
-from covey.model.objects import Release, StoredFile
+from covey.model.objects import ErrorWatch, Release, Service, StoredFile
 from covey.model.specs import FileReference, StoredFileSpec
 from covey.model.stacks import NAMESPACE_LABEL, NewFile
 from covey.model.states import TaskState
@@ -158,3 +160,13 @@ def test_a_first_start_is_not_why_nothing_was_judged(shop: Shop) -> None:
     keep_starting(shop, 8, requests=0)
     shop.serve(90, requests=0)
     assert last(shop).not_judged == "there were too few requests (it takes 40)"
+
+
+def test_a_command_that_stops_waiting_names_the_watches_that_go_on() -> None:
+    opened = ErrorWatch(release=2)
+    passed = replace(opened, outcome=WatchOutcome.PASSED)
+    now = {"web": opened, "api": passed, "db": None}
+    services = [ServiceDetail(Service(id=name, name=name, error_watch=watch)) for name, watch in now.items()]
+    assert lasting_watches({"web": opened, "api": opened}, services) == [
+        "release 2 is rolled back if the routes of web answer with too many errors"
+    ]

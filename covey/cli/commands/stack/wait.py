@@ -10,7 +10,7 @@ from click import echo
 from covey import limits
 from covey.cli.app import INTERRUPTED, print_notes, run
 from covey.cli.converge import converge
-from covey.cli.error_watch import judge_release, open_watches
+from covey.cli.error_watch import judge_release, lasting_watches, open_watches
 from covey.cli.show.convergence import DataAwaitedError
 from covey.cli.show.release_verdict import ReleaseVerdict
 from covey.cli.show.service_convergence import ConvergeGoal
@@ -94,6 +94,7 @@ async def report_stack(
         echo(summary_text(name, services, missing), err=quiet)
     if missing:
         await judge_release(cluster, watched, services, waits=False, quiet=True)
+        print_notes(lasting_watches(watched, services))
     return not missing
 
 
@@ -133,6 +134,8 @@ class _ReleaseWait:
             self._print(verdict, is_good=is_good, has_summary=bool(missing))
         if rolls_back and verdict.release.outcome is not ReleaseOutcome.IN_PROGRESS:
             return await self._stored.report_follow_up(knows_rollback=not has_passed, quiet=quiet) and is_good
+        if missing:
+            print_notes(lasting_watches(watched, services))
         return is_good
 
     async def _progress(self) -> tuple[list[ServiceDetail], dict[str, str]]:
