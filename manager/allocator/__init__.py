@@ -19,7 +19,7 @@ task that cannot have them is PENDING too, says why, and is `blocked` until some
 | `endpoints` | the endpoints of a task, from its creation to its end |
 | `reservations` | the VNIs and addresses that a node which is down may still use |
 | `last_addresses` | the addresses that a member of a clustered service gets again |
-| `address_claims`, `standby` | whether a service may have a fixed address; which of its tasks holds it |
+| `address_claims`, `address_holders` | whether a service may have a fixed address; which of its tasks holds it |
 
 What always holds:
 

@@ -1,6 +1,6 @@
 """Decides whether a service may have a fixed address, when it asks for one.
 
-This only lets people hear of a conflict at once. That no two tasks use an address is ensured by `standby`.
+This only lets people hear of a conflict at once. That no two tasks use an address is ensured by `address_holders`.
 """
 
 from collections.abc import Container, Iterator, Sequence

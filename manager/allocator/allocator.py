@@ -33,6 +33,7 @@ from manager.store.transaction import Change
 from manager.store.view import BY_NODE, BY_SERVICE
 
 from . import endpoints, subnets
+from .address_holders import StandbyEndpoints
 from .addresses import AddressPools
 from .ports import (
     PortNotYetFree,
@@ -42,7 +43,6 @@ from .ports import (
     wanted_ports,
     without_moved_ports,
 )
-from .standby import StandbyEndpoints
 
 # Enum lookups are slow, and these are made for each task.
 _NEW, _PENDING, _ASSIGNED, _RUNNING = TaskState.NEW, TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING
