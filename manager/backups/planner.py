@@ -44,7 +44,7 @@ from manager.store.lookup import find_cluster, get_cluster
 from manager.store.view import BY_NAME, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 from manager.volumes.copies import with_lineage
-from manager.volumes.standbys import needs_check
+from manager.volumes.standby_records import needs_check
 
 from .destination import check_not_paused, destination_secret
 from .known_series import end_series, forget_oldest_series

@@ -30,7 +30,7 @@ from covey.model.volumes import volume_name
 from manager.images.catalog import images_in_use
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_BACKUP, BY_NAME, BY_SERVICE, View
-from manager.volumes.standbys import needs_check
+from manager.volumes.standby_records import needs_check
 
 
 class SlotCopies(NamedTuple):

@@ -23,7 +23,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_NODE, View
 from manager.volumes.awaited_backups import awaited_backups
 from manager.volumes.claims import forget_node, of_present_services
-from manager.volumes.standbys import standby_of
+from manager.volumes.standby_records import standby_of
 
 
 def update_node(

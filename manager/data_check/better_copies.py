@@ -13,7 +13,7 @@ from manager.store.view import BY_NODE, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 from manager.volumes.held_files import SlotHistory
 from manager.volumes.spares import current_copies
-from manager.volumes.standbys import has_standby
+from manager.volumes.standby_records import has_standby
 
 from . import texts
 from .forecast import Forecast

@@ -49,7 +49,7 @@ from manager.volumes.copies import get_or_new
 from manager.volumes.inventory import lost_volumes
 from manager.volumes.rejoined_hosts import rejoined_text
 from manager.volumes.sharing import VolumeSharing
-from manager.volumes.standbys import binds_for_ever
+from manager.volumes.standby_records import binds_for_ever
 
 from .service_context import ServiceContext
 from .slots import Slot

@@ -9,7 +9,7 @@ from manager.control.volumes.users import Room
 from manager.store.lookup import name_of_node
 from manager.store.view import View
 from manager.volumes import copies
-from manager.volumes.standbys import all_standbys
+from manager.volumes.standby_records import all_standbys
 
 from .sets import StandbySet, node_fault
 

@@ -12,7 +12,7 @@ from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_VOLUME, View
 from manager.volumes import copies, spares
 from manager.volumes.claims import release_outdated
-from manager.volumes.standbys import AT_ONCE, all_standbys, standby_of
+from manager.volumes.standby_records import AT_ONCE, all_standbys, standby_of
 
 from .placement import StandbyNodes, standby_conflict
 from .progress import ProgressTable

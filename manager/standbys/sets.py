@@ -19,7 +19,7 @@ from manager.control.volumes.users import BoundSlot, bound_slots
 from manager.scheduler.sidecars import sidecar_services
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_NAME, BY_SERVICE, BY_STANDBY, BY_VOLUME, View
-from manager.volumes.standbys import all_standbys, needs_check, standby_of
+from manager.volumes.standby_records import all_standbys, needs_check, standby_of
 
 
 class StandbySet(NamedTuple):

@@ -20,7 +20,7 @@ A task *follows* a copy, and the copy *binds* the task, if the task has to run o
 * `inventory`: updates the locations from an agent's report of its volumes.
 * `lost_data`: which backups have the data that a slot has left on a lost node.
 * `rewinds`: records that the data of a slot has gone back in time.
-* `standbys`: the standby of a copy, and what a move does to it.
+* `standby_records`: the standby of a copy, and what a move does to it.
 * `spares`: the records of former standbys and of the trash, and which of them are pinned.
 * `moves`: the leases of moves, and how one is called off. The rest is in `manager.control.volumes`.
 

@@ -6,7 +6,7 @@ from covey.derived.known_copies import is_out_of_reach
 from covey.model.objects import BackupSeries, Node, Object, SpareCopy, VolumeLocation
 from manager.store.view import BY_NODE, BY_VOLUME, View
 
-from .standbys import all_standbys
+from .standby_records import all_standbys
 
 ADVICE_KINDS = frozenset((SpareCopy, BackupSeries, VolumeLocation, Node))
 

@@ -32,7 +32,7 @@ from .lost_data import note_loss
 from .rewinds import note_rewind, note_rewound_claims
 from .service_volumes import ServiceVolumes, SlotData
 from .spares import current_copies, forget_spares, keep_survivors
-from .standbys import drop_standbys_on
+from .standby_records import drop_standbys_on
 
 
 def assign(

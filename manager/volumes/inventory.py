@@ -37,7 +37,7 @@ from .cluster_restore import compare_report, mark_gone, note_heard
 from .lost_data import note_chosen, note_node_returned
 from .rejoined_hosts import earlier_records, was_old_copy
 from .rewinds import note_rewound_copy
-from .standbys import has_standby
+from .standby_records import has_standby
 
 
 def write_inventory(

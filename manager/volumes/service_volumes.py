@@ -39,7 +39,7 @@ from manager.store.lookup import find_cluster
 from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
 from .sharing import VolumeSharing
-from .standbys import binds_for_ever
+from .standby_records import binds_for_ever
 
 _ANY_NODE = Node()
 _ANY_TASK = Task()

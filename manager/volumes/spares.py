@@ -33,7 +33,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_NODE, BY_VOLUME, View
 
 from . import copies
-from .standbys import standby_of
+from .standby_records import standby_of
 
 _ENTRY_ID = re.compile("[0-9a-f]{12}")
 _UNKNOWN_FILES = "unknown"  # the node has a pin that the store lacks, as after a restore of the cluster

@@ -32,7 +32,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import get_cluster, name_of_node
 from manager.store.view import BY_RETIRED, View
 from manager.volumes import copies, spares
-from manager.volumes.standbys import all_standbys, boot_of, needs_check, standby_of
+from manager.volumes.standby_records import all_standbys, boot_of, needs_check, standby_of
 
 from .passes import (
     DiskFull,

@@ -18,7 +18,7 @@ from manager.api.node_calls import NodeCallServer
 from manager.control.paging import split_pages
 from manager.store.lookup import find_node
 from manager.store.store import Store
-from manager.volumes.standbys import hasten_standbys_on
+from manager.volumes.standby_records import hasten_standbys_on
 
 from .standby_loop import StandbyLoop
 from .switches import catch_up, promote, read_times

@@ -9,7 +9,7 @@ from covey.parse.labelled_options import STANDBY
 from manager.store.view import BY_NAME, BY_SERVICE, View
 from manager.volumes.claims import satisfied
 from manager.volumes.sharing import VolumeSharing
-from manager.volumes.standbys import binds_for_ever
+from manager.volumes.standby_records import binds_for_ever
 
 
 def standby_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:

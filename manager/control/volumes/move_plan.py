@@ -25,7 +25,7 @@ from manager.orchestrator.slots import is_live
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_NAME, BY_SERVICE, BY_SLOT, BY_VOLUME, View
 from manager.volumes.copies import get_or_new
-from manager.volumes.standbys import has_standby, standby_of
+from manager.volumes.standby_records import has_standby, standby_of
 
 from .users import BoundSlot, MountingTask, Room, bound_slots, mounting_tasks
 

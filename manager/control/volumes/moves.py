@@ -30,7 +30,7 @@ from manager.volumes.claims import accepted_on, of_present_services
 from manager.volumes.moves import call_off
 from manager.volumes.rewinds import note_rewound_claims
 from manager.volumes.spares import pin_survivors
-from manager.volumes.standbys import follow_move, needs_check
+from manager.volumes.standby_records import follow_move, needs_check
 
 from .move_plan import check_not_gone_back, check_retired, plan_moves
 from .switch_plan import check_lost, check_switch

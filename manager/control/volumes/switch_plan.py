@@ -18,7 +18,7 @@ from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import is_folder
 from manager.store.lookup import find_node
 from manager.store.view import BY_NODE, View
-from manager.volumes.standbys import standby_of
+from manager.volumes.standby_records import standby_of
 
 from .move_plan import (
     VolumeBundle,

@@ -27,7 +27,7 @@ from manager.control.services.changes import create_service
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
-from manager.volumes.standbys import all_standbys
+from manager.volumes.standby_records import all_standbys
 from tests.fakes.fake_standbys import FakeStandbys
 from tests.sim.checkers import InvariantViolation, check_valid
 from tests.sim.clock import EPOCH_MS

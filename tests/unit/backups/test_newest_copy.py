@@ -20,7 +20,7 @@ from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.users import Room
 from manager.volumes import copies
 from manager.volumes.claims import release_outdated
-from manager.volumes.standbys import standby_of
+from manager.volumes.standby_records import standby_of
 from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.problems import problems_of
 from tests.unit.backups.test_recovery_plan import POSTGRES

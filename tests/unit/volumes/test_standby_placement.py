@@ -9,7 +9,7 @@ from covey.model.objects import Node, NodeReboot
 from covey.model.states import Availability, NodeState
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.standbys_pb2 import PromoteStandbys
-from manager.volumes.standbys import hasten_standbys_on
+from manager.volumes.standby_records import hasten_standbys_on
 from tests.unit.volumes.test_surviving_copies import TrashCluster
 
 OBSTACLE_S = limits.standby_obstacle_ms // 1000

@@ -25,7 +25,7 @@ from manager.control.nodes import remove_node
 from manager.control.volumes.move_plan import plan_drain, plan_moves, plan_standby_moves
 from manager.standbys.planner import StandbyPlanner
 from manager.volumes import copies
-from manager.volumes.standbys import all_standbys
+from manager.volumes.standby_records import all_standbys
 from tests.support.planners.data_cluster import mount
 from tests.unit.backups.test_recovery_plan import LosingCluster
 
