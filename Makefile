@@ -76,7 +76,7 @@ newest:  ## the tests that need no root, on the newest Python; COVEY_PYTHON=path
 vm: setup  ## what only Debian's kernel can show, in a virtual machine (as root); resumes like make everything
 	@$(LONG_RUN) vm
 
-everything: setup client-programs  ## all tests but nightly, vm and bench (as root, on an idle machine); resumes; MINUTES=n limits a call
+everything: setup client-programs  ## test, extended, campaign, hosts, apps, clients and newest (as root, on an idle machine); resumes; MINUTES=n limits a call
 	@$(LONG_RUN) everything
 
 ##@ Searches for faults
@@ -97,7 +97,7 @@ faults: setup  ## faults at random on real clusters (as root); COVEY_FAULTS_PERC
 fuzz: fuzzer  ## fuzz our parsers, ten minutes each and two more for their cost (as root); COVEY_FUZZ_SECONDS=n
 	@$(PYTEST) -s --tb=short $(call tests,fuzz)
 
-soak: setup  ## a month's work in an hour, after which nothing may still grow (as root); COVEY_SOAK_MINUTES=n COVEY_E2E_SEED=n
+soak: setup  ## look for leaks: an hour of everyday work on a dev cluster (as root); COVEY_SOAK_MINUTES=n COVEY_E2E_SEED=n
 	@$(LONG) $(PYTEST) -s --tb=short $(call tests,soak)
 
 month: setup  ## the sample applications on three hosts: an upgrade, then random events (as root); COVEY_MONTH_MINUTES=n COVEY_E2E_SEED=n

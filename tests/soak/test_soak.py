@@ -1,4 +1,4 @@
-"""A month's work in an hour, after which nothing may still be growing; only `make soak` runs this.
+"""An hour of everyday work, after which nothing may still be growing; only `make soak` runs this.
 
 `shop` has what runs all the time, `work` and `events` what is done to it, and `rounds` their order. After each round,
 `readings` takes a sample, and `growth` judges them at the end.

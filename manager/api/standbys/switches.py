@@ -57,7 +57,8 @@ async def catch_up(view: View, loop: StandbyLoop, move: PlannedMove) -> None:
 async def promote(view: View, loop: StandbyLoop, move: PlannedMove) -> None:
     """Make the volumes of a move from their standbys: after a last pass, or after a loss as they are.
 
-    The tasks are stopped before that pass, and a move in which they could start again cannot end. So it has all.
+    A planned move loses no write. Its tasks are stopped before the last pass, and `end_move` refuses to complete the
+    move if they may have started again since.
     """
     promoted = await call_promotion(view, loop, move)
     await _wait(lambda: what_waits_after_promotion(view, move, promoted))
