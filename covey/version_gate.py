@@ -60,6 +60,6 @@ def refusal(
     """Return the error. Without any `hosts` to upgrade, the leader has yet to hear from all managers."""
     remedy = "check that all are reachable (`covey node ls`), and try again in a few seconds"
     if names := sorted(hosts):
-        remedy = f"upgrade {'or remove ' * (scope is FeatureScope.ALL_NODES)}{listed(names, 20)} first"
+        remedy = f"upgrade {'or remove ' if scope is FeatureScope.ALL_NODES else ''}{listed(names, 20)} first"
     instead = feature.instead and f", or {feature.instead}"
     return NotUpgradedError(f"{feature.name} can be used once {_WHO[scope]} this release; {remedy}{instead}")

@@ -124,7 +124,8 @@ class _Stderr:
         for line in lines:
             text = line[:_LINE_BYTES_MAX].decode(errors="replace")
             if self._database is None:
-                self.error_count += bool(_ERROR.match(text))
+                if _ERROR.match(text):
+                    self.error_count += 1
                 continue
             if self._database.is_harmless(text):
                 continue
@@ -208,7 +209,7 @@ async def _load_by_command(
     if code != 0:
         raise FailedPrecondition(f"the command exited with code {code}{late}{stderr.quoted}")
     if stderr.error_count or late:
-        errors = ", but printed errors" * bool(stderr.error_count)
+        errors = ", but printed errors" if stderr.error_count else ""
         check = "the dump may be loaded only in part, so check the data"
         return LoadedDump(warnings=[f"the command exited with code 0{errors}{late}; {check}{stderr.quoted}"])
     return LoadedDump(notes=[f"the command has loaded the dump{stderr.quoted}"] if stderr.quoted else [])

@@ -183,7 +183,7 @@ def reply(
             b"\0\1",
             len(found).to_bytes(2, "big"),
             b"\0\0",
-            (len(extra) + bool(opt)).to_bytes(2, "big"),
+            (len(extra) + (1 if opt else 0)).to_bytes(2, "big"),
             query[HEADER_BYTES:end],
             *found,
             *extra,

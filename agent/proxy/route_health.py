@@ -67,7 +67,8 @@ class RouteHealth:
             self.forget(key)  # its errors are explained, and their cause is gone
         else:
             suspicion.port, suspicion.reason = port, reason
-            suspicion.failed_probes += bool(reason)
+            if reason:
+                suspicion.failed_probes += 1
 
     def forget(self, key: str) -> None:
         """Drop a suspicion, as of a route without tasks. The managers know that better."""

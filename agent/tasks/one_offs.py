@@ -83,7 +83,8 @@ def is_updating(record: TaskRecord, spec: ServiceSpec, assignments: AssignmentCa
     overlays = {each.target for each in spec.task.networks} - set(predefined.NAMES)
     has_ingress = uses_ingress(spec.endpoint) and predefined.kind_of(spec.task.networks) != predefined.NONE
     endpoints = assignments.endpoints_by_task.get(record.task.id, {})
-    has_endpoints = overlays <= endpoints.keys() and len(endpoints) == len(overlays) + has_ingress
+    wanted = len(overlays) + (1 if has_ingress else 0)
+    has_endpoints = overlays <= endpoints.keys() and len(endpoints) == wanted
     awaits_address = record.goal is Goal.RUN and any(each.standby for each in endpoints.values())
     return record.outdated or record.action is ActionKind.UPDATE or not has_endpoints or awaits_address
 

@@ -283,7 +283,8 @@ class TaskRecord:
         if kind not in _START_ACTIONS or (failure.denied and awaits_credentials):
             return True
         begun = failure.kind not in (FailureKind.NOT_ATTEMPTED, FailureKind.BLOCKED)
-        self.attempts += begun
+        if begun:
+            self.attempts += 1
         fatal = failure.kind is FailureKind.FATAL or (kind is ActionKind.START and begun)
         if fatal or self.attempts >= limits.task_attempts_max:
             self.failure = failure

@@ -207,7 +207,8 @@ class _Start:
         return self._for_inspection(unknown, self._shared(theirs))
 
     def _for_inspection(self, inspected: TaskRecord, what: str) -> VolumeWait:
-        error = self.inspections.error(inspected.task.id) or "its disk does not answer" * self._is_overdue
+        overdue = "its disk does not answer" if self._is_overdue else ""
+        error = self.inspections.error(inspected.task.id) or overdue
         return VolumeWait(error and f"cannot check {what} for a database: {error}; trying again")
 
     @property

@@ -318,7 +318,8 @@ class VolumeRecords:
 
     def _refuse_lost(self, name: str, volume: VolumeRecord) -> None:
         is_lost = self._is_lost(name, volume)
-        self.changes += is_lost != (name in self._lost)  # so that the managers are told at once
+        if is_lost != (name in self._lost):
+            self.changes += 1  # so that the managers are told at once
         if is_lost:
             raise self._loss(name)
 

@@ -213,7 +213,7 @@ def through_stage(
     for each in patterns:
         if rest := "/".join(path_parts(each.removeprefix("!"))):
             rest = re.sub(r"^\*\*(?=[^/])", "**/*", rest)
-            flags.append("--exclude=" + _quoted("!" * each.startswith("!") + start + rest))
+            flags.append("--exclude=" + _quoted(("!" if each.startswith("!") else "") + start + rest))
     step = replace(step, flags=(f"--from={stage}", *step.without("from", "exclude").flags, *flags))
     return gather, _with_words(step, _quoted(f"/{path}"), step.words()[-1])
 

@@ -226,7 +226,7 @@ class BuildahOutput:
         self._pieces.append(f"{line}\n")
 
     def _close_line(self) -> None:
-        self._pieces.append("\n" * self._is_line_open)
+        self._pieces.append("\n" if self._is_line_open else "")
         self._is_line_open = False
 
     def _taken(self) -> str:

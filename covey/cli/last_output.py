@@ -81,9 +81,8 @@ class LastOutput:
         if not self._has_log:
             return ""
         status = self._task.status
-        state = (
-            f"{enum_text(status.state)} {ago(status.at_ns, time.time_ns()) * status.state.terminal}".strip()
-        )
+        ended = ago(status.at_ns, time.time_ns()) if status.state.terminal else ""
+        state = f"{enum_text(status.state)} {ended}".strip()
         command = f"`covey service logs {short(self._task.id)}`"
         if self._lines:
             heading = f"Last lines of task {self.label} ({state}; {command} shows all):"

@@ -160,7 +160,9 @@ def _merged(answers: Sequence[NodeAnswer], problems: list[str]) -> UsageHistory:
             problems.append(f"node {answer.name} has left out the {omitted:,} services that used least")
         for series in (each.usage_series for each in answer.responses[1:]):
             parts.setdefault(series.service_name, []).append(series)
-            hosts.setdefault(series.service_name, []).extend([answer.node.id] * any(series.sampled_ms))
+            node_ids = hosts.setdefault(series.service_name, [])
+            if any(series.sampled_ms):
+                node_ids.append(answer.node.id)
     recorded_ms = _added([each.sampled_ms for each in own.values()], max)
     return UsageHistory(
         Usage(list(own.values()), recorded_ms) if own else None,

@@ -34,7 +34,7 @@ class VolumeCopies:
         names = {node.id: node_name(node) for node in self.nodes}
         known = {(each.name, each.node_id): each for each in self.locations or ()}
         silent = {node.id: node_name(node) for node, _ in self.answers.problems}
-        faults = {node.id: UNMOUNTED * _lacks_disk(node) for node, _ in self.answers.problems}
+        faults = {node.id: UNMOUNTED if _lacks_disk(node) else "" for node, _ in self.answers.problems}
         remembered = (
             NodeVolume(
                 each.name, silent[each.node_id], each.node_id, unreachable=True, fault=faults[each.node_id]

@@ -131,7 +131,8 @@ class _Substitution:
                 at = name.end()
             else:
                 found.append("$")
-                at += text.startswith("$", at)
+                if text.startswith("$", at):
+                    at += 1
         return "".join((*found, text[at:]))
 
     def _value(self, name: str) -> str:

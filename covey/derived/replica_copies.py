@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from covey.model.names import listed
 from covey.model.objects import Service, VolumeClaim, VolumeLocation
+from covey.model.quantity import plural
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import ServiceModeKind
 from covey.model.stored_objects import StoredObjects
@@ -78,7 +79,7 @@ def left_words(service: str, left: Sequence[VolumeLocation], names: NodeNames) -
     nodes = nodes if len(nodes) <= _COPIES_NAMED_MAX else ["NODE"]
     save = (f"`covey volume backup --node {e} {volume} > {shlex.quote(f'{volume}-{e}.tar')}`" for e in nodes)
     remove = (f"`covey volume rm --force --node {each} {volume}`" for each in nodes)
-    return f"node{'s' * (len(left) > 1)} {shown}", (
+    return f"{plural(len(left), 'node')} {shown}", (
         f"save those files ({', '.join(save)}), put back what you need (`covey cp -a`), and then remove "
         f"the copy ({', '.join(remove)}). "
         f"If separate copies are intended: `covey service update --volume-sharing separate {service}`"

@@ -82,9 +82,11 @@ class Parser:
         outer = len(self._variables)
         value = self._pipeline(in_range=word.text == "range")
         self._close()
-        self._loops += word.text == "range"
+        if word.text == "range":
+            self._loops += 1
         body, ending = self._body(("end", "else"))
-        self._loops -= word.text == "range"
+        if word.text == "range":
+            self._loops -= 1
         otherwise: tuple[Part, ...] = ()
         if ending.text == "else" and (again := self._peek()).kind == "word" and again.text in ("if", "with"):
             self._next += 1

@@ -293,8 +293,13 @@ def _mount_obstacles(facts: StartFacts) -> Iterator[Obstacle]:
 
 def _mount_command(spec: ServiceSpec, mount: Mount) -> str:
     """Return the command that replaces a mount by the same mount without volume options."""
-    given = [f"type=volume,source={mount.source},target={mount.target}", *["readonly"] * mount.read_only]
-    given += [*["volume-nocopy"] * mount.no_copy, *[f"volume-subpath={mount.subpath}"] * bool(mount.subpath)]
+    given = [f"type=volume,source={mount.source},target={mount.target}"]
+    if mount.read_only:
+        given.append("readonly")
+    if mount.no_copy:
+        given.append("volume-nocopy")
+    if mount.subpath:
+        given.append(f"volume-subpath={mount.subpath}")
     return shlex.join(["covey", "service", "update", "--mount-add", ",".join(given), spec.name])
 
 

@@ -156,7 +156,7 @@ def backup_wait_text(awaited: AwaitedBackup, *, is_dump: bool, to_node: str) -> 
     """Say that a task of a restored cluster waits for a backup. `to_node` is its own, in a global service."""
     what = f"volume {awaited.volume}" if awaited.volume else "its last task"
     restore = f"covey backup restore {awaited.service}.{awaited.place[:12]}"
-    restore += f" --node {to_node}" * bool(to_node) + " --command COMMAND" * is_dump
+    restore += (f" --node {to_node}" if to_node else "") + (" --command COMMAND" if is_dump else "")
     return (
         f"waits for its data: the cluster was restored, and {what} was on node {awaited.node_name}; hint: restore the "
         f"data ({restore}), or start empty (covey service start --empty {awaited.service})"

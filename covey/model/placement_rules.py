@@ -13,7 +13,7 @@ def full_names(spec: ServiceSpec, name: str) -> tuple[str, ...]:
 def rules_text(rules: PlacementRules) -> str:
     """Return the rules as `--place` takes them."""
     named = (f"{key}={name}" for key, names in (("near", rules.near), ("away", rules.away)) for name in names)
-    return ",".join((*["pack"] * rules.pack, *named))
+    return ",".join((*(["pack"] if rules.pack else []), *named))
 
 
 def describe_rules(rules: PlacementRules) -> str:

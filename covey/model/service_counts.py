@@ -28,8 +28,10 @@ def count_tasks(
         if state is TaskState.COMPLETE:
             succeeded.append(task)
         elif task.desired_state.wants_up and not task.canary:
-            running += state is TaskState.RUNNING and not (task.silence or task.status.kept_unhealthy)
-            live += not state.terminal and task.silence is not _REPLACEABLE
+            if state is TaskState.RUNNING and not (task.silence or task.status.kept_unhealthy):
+                running += 1
+            if not state.terminal and task.silence is not _REPLACEABLE:
+                live += 1
     completed = _completed(current, succeeded, revisions)
     match current.spec.mode.kind:
         case ServiceModeKind.REPLICATED:

@@ -232,7 +232,7 @@ def audits(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         and _has_findings(node.description.audit)
         and node.status.state is NodeState.READY
     )
-    if places := ["the managers"] * _has_findings(facts.audit) + audited:
+    if places := (["the managers"] if _has_findings(facts.audit) else []) + audited:
         yield ClusterProblem(
             ProblemKind.AUDIT,
             ProblemKind.AUDIT,

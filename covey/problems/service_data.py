@@ -138,8 +138,10 @@ def left_backups(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     for service in facts.view.all(Service):
         if service.lost_data and not service.pending_delete and (losses := open_losses(facts.view, service)):
             name, loss = service.name, losses[0]
-            back = f"if you can start {loss.node_name} again, its copy is newer; else " * (
-                loss.node_id in facts.down
+            back = (
+                f"if you can start {loss.node_name} again, its copy is newer; else "
+                if loss.node_id in facts.down
+                else ""
             )
             yield ClusterProblem(
                 f"data-left:{name}",

@@ -425,7 +425,7 @@ class ServiceCheck:
             f"{name}: {word}",
             cause,
             f"`covey service why {name}` explains it"
-            + f", `covey service logs {name}` shows its output" * has_log,
+            + (f", `covey service logs {name}` shows its output" if has_log else ""),
             (failure.status.err or failure.status.message) if failure else "",
             began_at_ns,
             service=name,

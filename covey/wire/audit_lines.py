@@ -103,7 +103,8 @@ class AuditLine:
             if method is NodeAgentService.call:
                 who = request.caller or who  # the gateway names its client
         self._text = " ".join((f"{who}: {action}", *(word for part in parts for word in self._words(part))))
-        self._text += " accept_risk=true" * caller.accepts_risk
+        if caller.accepts_risk:
+            self._text += " accept_risk=true"
         if not isinstance(method, Unary):
             log.info("%s: begun", self._text)
 

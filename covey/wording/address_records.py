@@ -41,13 +41,13 @@ def addresses_text(records: AddressRecords, addresses: Iterable[str]) -> str:
 
 def served_text(records: AddressRecords, name: PublishedName) -> str:
     """Say what the name servers give for a name."""
-    ttl = f", with a TTL of {ttl_text(name.ttl_s)}" * bool(name.addresses)
+    ttl = f", with a TTL of {ttl_text(name.ttl_s)}" if name.addresses else ""
     return f"the name servers of {name.name} give {addresses_text(records, name.addresses)}{ttl}"
 
 
 def error_text(name: PublishedName) -> str:
     """Say why the records of a name cannot be kept."""
-    return f"{name.name}: {name.error}" + f" ({name.detail})" * bool(name.detail)
+    return f"{name.name}: {name.error}" + (f" ({name.detail})" if name.detail else "")
 
 
 def published_texts(cluster: Cluster) -> list[str]:

@@ -96,7 +96,7 @@ def last_backup_text(series: BackupSeries | None, now_ns: int) -> str:
     """Give the age of the last good backup of a copy; empty if it has no series."""
     if series is None:
         return ""
-    notes = ["dump"] * (not series.source.volume) + ["overdue"] * is_overdue(series, now_ns)
+    notes = ([] if series.source.volume else ["dump"]) + (["overdue"] if is_overdue(series, now_ns) else [])
     text = ago(series.good_at_ns, now_ns) if series.good_at_ns else "never"
     return f"{text} ({', '.join(notes)})" if notes else text
 

@@ -91,8 +91,8 @@ def switch_warnings(plan: RecoveryPlan) -> list[str]:
     volumes = {name for each in switches for name in each.move.volumes}
     return [
         *(text for each in switches for text in each.warnings),
-        *[cut_off] * bool(plan.down_at_ns),
-        *[moments] * (len(volumes) > 1 and (len(services) > 1 or len(switches) > 1)),
+        *([cut_off] if plan.down_at_ns else []),
+        *([moments] if len(volumes) > 1 and (len(services) > 1 or len(switches) > 1) else []),
     ]
 
 
@@ -110,7 +110,7 @@ def switched_text(switch: SwitchRecord) -> str:
 def _action(step: RecoveryStep) -> str:
     if step.skipped:
         return "skip"
-    stop = f"stop {listed(step.stop)}, " * bool(step.stop)
+    stop = f"stop {listed(step.stop)}, " if step.stop else ""
     return f"{stop}replace the files" if step.force else "restore"
 
 
@@ -125,5 +125,5 @@ def to_do_text(left: RecoveryPlan, failed: Collection[str]) -> str:
         if left.is_manager:
             items.insert(0, f"Demote the manager now, which touches no data: covey node demote {left.node}")
         items.append(f"{when} the node: covey node rm {left.node}")
-    items.append(f"Add another host: covey node add {'--role manager ' * left.is_manager}USER@HOST")
+    items.append(f"Add another host: covey node add {'--role manager ' if left.is_manager else ''}USER@HOST")
     return "\n".join(["", "Still to do:", *(f"- {each}" for each in items)])

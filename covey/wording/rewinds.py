@@ -35,7 +35,7 @@ def due_text(status: RewindStatus) -> str:
 
 
 def _restart_text(service: str, names: Sequence[str], *, spared: bool) -> str:
-    verb = plural(len(names), "is", "are") + " not" * spared
+    verb = plural(len(names), "is", "are") + (" not" if spared else "")
     return f"Once {service} serves, {', '.join(names)} {verb} restarted"
 
 
@@ -79,4 +79,4 @@ def _restart_line(names: Sequence[str], why: Dependent) -> str:
     """The list is made to be pasted, so a command that could do harm is commented out."""
     if why.is_deferred:
         return f"  # {' '.join(names)}: {why.obstacle}; the restart follows by itself once that has ended"
-    return f"  {'# ' * why.is_risky}covey service restart {' '.join(names)}  # {why.obstacle}"
+    return f"  {'# ' if why.is_risky else ''}covey service restart {' '.join(names)}  # {why.obstacle}"

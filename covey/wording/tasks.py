@@ -122,9 +122,14 @@ def state_text(task: Task, now_ns: int) -> str:
         return state_word(task)
     state = f"{state_word(task)} {ago(task.status.at_ns, now_ns)}".rstrip()
     known = task.status.health is not HealthState.NONE and task.status.state is TaskState.RUNNING
-    notes = ["canary"] * task.canary + [enum_text(task.status.health)] * (known or task.status.kept_unhealthy)
+    notes = ["canary"] if task.canary else []
+    if known or task.status.kept_unhealthy:
+        notes.append(enum_text(task.status.health))
     hit = limits_hit(task)
-    notes += ["connections cut"] * bool(hit.drain_ms) + ["killed"] * bool(hit.grace_ms)
+    if hit.drain_ms:
+        notes.append("connections cut")
+    if hit.grace_ms:
+        notes.append("killed")
     return f"{state} ({', '.join(notes)})" if notes else state
 
 

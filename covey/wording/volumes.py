@@ -99,7 +99,7 @@ def _tasks(item: NodeVolume, whole: bool) -> str:
 
     waiting = set(map(shown, item.awaited_by))
     held = (f"{each} ({'waits' if each in waiting else 'ended'})" for each in map(shown, item.held_by))
-    used = (shown(each) + " (waits)" * (each in item.awaited_by) for each in item.used_by)
+    used = (shown(each) + (" (waits)" if each in item.awaited_by else "") for each in item.used_by)
     tasks = dict.fromkeys([*used, *held])
     return text.first_few(list(tasks)) if tasks else ""
 

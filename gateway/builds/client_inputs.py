@@ -183,7 +183,7 @@ def may_lack_target(context: Path, pattern: str) -> bool:
 def ignore_patterns(text: str) -> tuple[str, ...]:
     """Return the lines of a `.dockerignore` as the patterns that clients take."""
     lines = (each.strip() for each in text.removeprefix("\ufeff").splitlines() if not each.startswith("#"))
-    pairs = (("!" * each.startswith("!"), each.removeprefix("!").strip()) for each in lines)
+    pairs = (("!" if each.startswith("!") else "", each.removeprefix("!").strip()) for each in lines)
     return tuple(sign + (posixpath.normpath(each).lstrip("/") or "/") for sign, each in pairs if each)
 
 

@@ -84,7 +84,7 @@ def task_events(usage: Usage, services: Mapping[str, Usage]) -> Iterator[UsageEv
         names, step_s = dict[int, list[str]](), max((each.step_s for each in services.values()), default=1)
         for name, each in services.items():
             for point in each.points(metric) if each.has(metric) else ():
-                names.setdefault(point.at_s, []).extend([name] * bool(point.total))
+                names.setdefault(point.at_s, []).extend([name] if point.total else [])
         for point in (e for e in usage.points(metric) if e.total) if usage.has(metric) else ():
             of = names.get(point.at_s - point.at_s % step_s)
             yield UsageEvent(

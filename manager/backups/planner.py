@@ -417,7 +417,11 @@ def record_end(
     if (series := _current_series(draft, attempt)) is not None:
         ended = replace(series, finished=attempt.series.attempts, ends_by_ns=0, error=error)
         draft.put(
-            replace(ended, failures=series.failures + failed, address="" if is_unready else series.address)
+            replace(
+                ended,
+                failures=series.failures + (1 if failed else 0),
+                address="" if is_unready else series.address,
+            )
         )
 
 

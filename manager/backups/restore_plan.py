@@ -552,7 +552,8 @@ def set_awaits_dump(draft: Draft, plan: RestorePlan, awaits: bool) -> bool:
             draft.put(without_awaited_dump(copy))
     now = (*others, plan.place) if awaits else others
     unchecked = tuple(e for e in now if (plan.defers_checks if e == plan.place else e in service.unchecked))
-    draft.put(replace(service, unloaded=now, unchecked=unchecked, dumps_loaded=service.dumps_loaded + awaits))
+    loaded = service.dumps_loaded + (1 if awaits else 0)
+    draft.put(replace(service, unloaded=now, unchecked=unchecked, dumps_loaded=loaded))
     return has_waited or others != service.unloaded
 
 

@@ -171,7 +171,8 @@ def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:
         raise NotFound(f"service {name} is being removed; create it again")
     if not service.stopped:
         raise FailedPrecondition(f"service {name} is running; stop it first: covey service stop {name}")
-    slots = [] if mode.kind.everywhere else [str(each + 1) for each in range(mode.replicas + mode.kind.job)]
+    count = mode.replicas + (1 if mode.kind.job else 0)
+    slots = [] if mode.kind.everywhere else [str(each + 1) for each in range(count)]
     if (number or not mode.kind.everywhere) and (number or "1") not in slots:
         raise InvalidArgument(f"--into: service {name} has no slot {number or 1}; scale it, or name another")
     return target_at(

@@ -74,7 +74,8 @@ class CertificatePlanner:
                 draft.delete(RouteCertificate, host)
             elif after != before:
                 draft.put(after)
-            changes += after != before
+            if after != before:
+                changes += 1
         return True
 
     def _for_route(

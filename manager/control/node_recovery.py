@@ -433,16 +433,20 @@ class _Planner:
             if text := rejoined_text(self._draft, slot.service.name, missing):
                 return text
         if is_member(slot.spec):
-            host = "add a host if no node is free for it, " * bool(
-                slot.spec.task.placement.max_replicas_per_node
+            host = (
+                "add a host if no node is free for it, "
+                if slot.spec.task.placement.max_replicas_per_node
+                else ""
             )
             return (
                 f"it is a member of clustered software; {shard_advice(slot.service.name, slot.loss)}"
                 f"{host}{REPLACE_MEMBER}, then run: {slot.start_empty}"
             )
         if folders := [each.name for each in slot.waiting if is_folder(each.name)]:
-            then = f"; `covey backup ls {slot.service.name}` lists what can be restored then" * bool(
-                slot.spec.backup
+            then = (
+                f"; `covey backup ls {slot.service.name}` lists what can be restored then"
+                if slot.spec.backup
+                else ""
             )
             return (
                 f"folder {listed(folders)} has no backup; put its files on another node, then run: "
@@ -543,7 +547,7 @@ class _Planner:
             return replace(
                 step,
                 skipped=f"{risk}; to replace that with the backup: covey node recover --replace {slot.service.name} "
-                f"{self._lost.name}{keep * (not slot.waiting and not slot.loss.is_accepted)}",
+                f"{self._lost.name}{keep if not slot.waiting and not slot.loss.is_accepted else ''}",
             )
         for name in volumes:
             draft.put(copies.written(copies.get_or_new(draft, node.id, name)))
@@ -587,9 +591,9 @@ def _newest_ns(series: SeriesEntry) -> int:
 
 
 def _by_command(step: RecoveryStep) -> str:
-    stop = f"covey service stop {' '.join(step.stop)} && " * bool(step.stop)
-    replaces = f", replacing the data on node {step.node_name}" * step.force
+    stop = f"covey service stop {' '.join(step.stop)} && " if step.stop else ""
+    replaces = f", replacing the data on node {step.node_name}" if step.force else ""
     return (
         f"its dump needs the command that loads it from standard input{replaces}: {stop}covey backup restore "
-        f"{'--force ' * step.force}--node {step.node_name} --command COMMAND {' '.join(step.backups)}"
+        f"{'--force ' if step.force else ''}--node {step.node_name} --command COMMAND {' '.join(step.backups)}"
     )

@@ -42,7 +42,7 @@ def other_mount(
     elif kind is RiskKind.NO_FILES:
         gets = f"the empty {storage_text(new)}"
     else:
-        gets = f"the {'older ' * (kind is RiskKind.OLDER_FILES)}files of {storage_text(new)}"
+        gets = f"the {'older ' if kind is RiskKind.OLDER_FILES else ''}files of {storage_text(new)}"
     where = f" on node {NodeNames(before.all(Node)).shown(held.node_id)}" if held.node_id else ""
     return (
         f"{_who(service, slots)} will have {gets} at {held.path}, instead of its data in "
@@ -90,7 +90,7 @@ def other_node(
     to = f"node {names.shown(min(outcome.nodes))}" if len(outcome.nodes) == 1 else "another node"
     remedy = "first copy the folder to the other node"
     if volume:
-        untie = "remove its present constraint and " * _is_kept_from(before, service, outcome.nodes)
+        untie = "remove its present constraint and " if _is_kept_from(before, service, outcome.nodes) else ""
         remedy = (
             f"first {untie}move it (covey volume move {volume} --from {names.typed(held.node_id)} --to NODE)"
         )
@@ -99,7 +99,7 @@ def other_node(
         command = f"covey volume use {volume} --node {new}" if volume else command
         remedy = f"first run it on node {new}, as which that host has joined again ({command})"
     elif old is not None and old.status.state is not NodeState.READY:
-        instead = " instead of removing it" * (after.get(Node, old.id) is None)
+        instead = " instead of removing it" if after.get(Node, old.id) is None else ""
         remedy = f"start {node} again{instead}, which loses nothing"
     elif after.get(Node, held.node_id) is not None:
         remedy = f"let the service run on {node}, or {remedy}"
@@ -229,7 +229,7 @@ def starts_elsewhere(
     if allowed.isdisjoint(holders):
         why, remedy = "its constraints exclude", "change the constraints"
     nodes = listed(sorted(map(NodeNames(view.all(Node)).shown, holders)))
-    move = f"first move the volume (covey volume move {storage.volume} --to NODE), " * bool(storage.volume)
+    move = f"first move the volume (covey volume move {storage.volume} --to NODE), " if storage.volume else ""
     return (
         f"service {service}: {why} node {nodes}, which has the database in {storage_text(storage)}, "
         f"so it gets a separate copy; {remedy}, {move}or {USE_SEPARATE}"

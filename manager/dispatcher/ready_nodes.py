@@ -33,7 +33,8 @@ class ReadyNodes:
         """
         has_ipv6 = is_ipv6(data_address)
         alike, unlike = self._by_ipv6[has_ipv6], self._by_ipv6[not has_ipv6]
-        if not data_address or len(alike) > (node_id in alike) or len(unlike) == (node_id in unlike):
+        has_alike, has_unlike = (any(each != node_id for each in ids) for ids in (alike, unlike))
+        if not data_address or has_alike or not has_unlike:
             return ""
         own, others = ("IPv6", "IPv4") if has_ipv6 else ("IPv4", "IPv6")
         return (

@@ -252,7 +252,7 @@ def _jobs(view: View) -> Iterator[str]:
             continue
         if task.slot >= extent(mode)[0]:
             yield f"task {task.id} has slot {task.slot} of job {current.spec.name}, which has fewer"
-        live[current.id] += is_live(task)
+        live[current.id] += 1 if is_live(task) else 0
     for revision_id, tasks in live.items():
         revision = view.get(Revision, revision_id)
         if revision is not None and tasks > (most := extent(revision.spec.mode)[1]):

@@ -88,8 +88,10 @@ async def _plan(store: Store, watch: Watch, leader: Leader, stats: PlanningStats
                 next_commits = asyncio.ensure_future(watch.batch())
             if committing is not None and committing.done():
                 leader.step(outcome := _outcome(committing))
-                stats.committed += isinstance(outcome, PlanCommitted)
-                stats.refused += isinstance(outcome, PlanRefused)
+                if isinstance(outcome, PlanCommitted):
+                    stats.committed += 1
+                if isinstance(outcome, PlanRefused):
+                    stats.refused += 1
                 committing = None
     finally:
         next_commits.cancel()

@@ -85,7 +85,7 @@ def after_sending(sent: Sequence[SentProblem], news: Notice, now_ns: int) -> tup
     for problem in (*news.begun, *news.worse, *news.lasting):
         before = kept.get(problem.key, SentProblem())
         is_critical = _is_critical(problem) or (before.is_critical and not before.has_ended)
-        title, returns = problem.title[:TITLE_CHARS_MAX], before.returns + before.has_ended
+        title, returns = problem.title[:TITLE_CHARS_MAX], before.returns + (1 if before.has_ended else 0)
         kept[problem.key] = SentProblem(problem.key, title, is_critical, now_ns, returns=returns)
     for each in news.ended:
         kept[each.key] = replace(each, title="", sent_at_ns=now_ns, has_ended=True)

@@ -383,6 +383,8 @@ def _record_end(plan: PlanContext, task: Task, move: TaskMove) -> None:
     if cluster is None or service is None or not (run := cluster.rebalance).in_progress:
         return
     latest = (*run.latest, move_text(service.name, task.slot, move))[-limits.rebalance_moves_kept :]
-    failed = bool(move.error)
-    run = replace(run, moved=run.moved + (not failed), failed=run.failed + failed, latest=latest)
+    if move.error:
+        run = replace(run, failed=run.failed + 1, latest=latest)
+    else:
+        run = replace(run, moved=run.moved + 1, latest=latest)
     plan.draft.put(replace(cluster, rebalance=run))

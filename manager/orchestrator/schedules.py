@@ -132,7 +132,7 @@ def _begin_due_run(ctx: ServiceContext, schedule: Schedule) -> bool:
     if instant_ns := due_ns(state, now_ns):
         _set(ctx, state := past_due(state, schedule, now_ns))
     if running:  # a run that people ask for waits
-        _put_run(ctx, replace(running, skipped=running.skipped + bool(instant_ns)))
+        _put_run(ctx, replace(running, skipped=running.skipped + (1 if instant_ns else 0)))
         return False
     runs = _state(ctx).runs
     number = 1 + max(

@@ -81,7 +81,7 @@ class Election:
     def count_rounds(self) -> None:
         """Take note of a new term, or of a leader."""
         state = self._state
-        self._rounds = 0 if state.leader != NOBODY else self._rounds + (state.term != self._term)
+        self._rounds = 0 if state.leader != NOBODY else self._rounds + (1 if state.term != self._term else 0)
         self._term = state.term
 
     def _shortest_ticks(self) -> int:

@@ -146,6 +146,6 @@ class RaftPace:
     def majority_ticks(self, voters: Collection[int], writes: int) -> int:
         """The same for the quickest majority. Our own disk counts too: those of idle peers may be like it."""
         alive = (id for id in voters if self._now < self._times(id).answers_until)
-        needed = majority(len(voters)) - (self._id in voters)
+        needed = majority(len(voters)) - (1 if self._id in voters else 0)
         quickest = sorted(self.answer_ticks(id, writes) for id in alive)[:needed]
         return min(max([_ticks(writes * self.write_ms), *quickest]), limits.raft_election_ticks_max)

@@ -80,7 +80,8 @@ class Leadership:
         for peer in self.peers.values():
             peer.silent_ticks += 1
             peer.backoff_ticks = max(peer.backoff_ticks - 1, 0)
-            heard += peer.id in voters and self._hears(peer)
+            if peer.id in voters and self._hears(peer):
+                heard += 1
         if heard < majority(len(voters)):
             return False
         self._ticks_to_heartbeat -= 1

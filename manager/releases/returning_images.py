@@ -56,7 +56,7 @@ def _revision_was_undone(revisions: Mapping[int, Revision], wanted: ReleasedServ
 
 def _was_undone(release: Release, history: Sequence[Release], wanted: ReleasedService) -> bool:
     """Releases show only the rollbacks of the stack, but are kept longer than revisions."""
-    floor = release.number + (release.kind is ReleaseKind.IMAGE_CHANGE)
+    floor = release.number + (1 if release.kind is ReleaseKind.IMAGE_CHANGE else 0)
     return any(
         later.kind is ReleaseKind.ROLLBACK
         and later.restores < floor

@@ -432,7 +432,9 @@ def _wait_for_owner(group: TaskGroup) -> str:
     if owner is not None and confined.ids:
         moves = group.revision.spec.one_off is None and must_move_for_sidecars(group.view, owner)
         return (
-            f"waits until {group.revision.spec.task.network_of} has moved to a node that suits both" * moves
+            f"waits until {group.revision.spec.task.network_of} has moved to a node that suits both"
+            if moves
+            else ""
         )
     if owner is not None and owner.status.err and group.volumes is not None:
         return ""

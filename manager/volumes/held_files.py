@@ -71,7 +71,7 @@ class SlotHistory:
     def slots_without_tasks(self) -> list[SlotKey]:
         """The slots that have data whether or not they have a task, the lowest first."""
         numbers = claimed_slots(self._view, self._service or Service(name=self._name))
-        return [SlotKey(each) for each in numbers or [1] * bool(self.spec_before_zero)]
+        return [SlotKey(each) for each in numbers or ([1] if self.spec_before_zero else [])]
 
     @cached_property
     def spec_before_zero(self) -> ServiceSpec | None:

@@ -94,7 +94,8 @@ class Backlog:
                         break
                 if found and (found[-1].inode, found[-1].head) in self._seen:
                     os.close(found.pop().fd)
-                    self.gaps += bool(found)  # conmon replaces files faster than they get second names
+                    if found:
+                        self.gaps += 1  # conmon replaces files faster than they get second names
                     break
         except OSError:
             for file in found:
@@ -113,7 +114,8 @@ class Backlog:
             cursors.add_file(place, file.inode, file.head)
             place += size
         stdout, stderr = cursors.decode(cursor)
-        self.gaps += stdout is None and stderr is None
+        if stdout is None and stderr is None:
+            self.gaps += 1
         self._first = (stdout or 0, stderr or 0)
         skipped = min(self._first)
         for file, size in zip(self._files, sizes, strict=True):

@@ -45,7 +45,9 @@ def entries(channel: NetlinkChannel, *, only_translated: bool = False) -> list[b
     """
     wanted = (
         attribute(_STATUS, _DESTINATION_NAT) + attribute(_STATUS_MASK, _DESTINATION_NAT)
-    ) * only_translated
+        if only_translated
+        else b""
+    )
     return [body for _, body in channel.dump(NetlinkMessage(_SUBSYSTEM | _GET, 0, _BODY + wanted))]
 
 

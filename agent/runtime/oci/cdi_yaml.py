@@ -20,7 +20,10 @@ def from_yaml(data: bytes) -> Any:
 def _construct(data: bytes) -> Any:
     depth = 0
     for event in yaml.parse(data, _LOADER):
-        depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+        if isinstance(event, yaml.CollectionStartEvent):
+            depth += 1
+        elif isinstance(event, yaml.CollectionEndEvent):
+            depth -= 1
         if depth > _DEPTH_MAX:
             raise ValueError(f"it is nested more than {_DEPTH_MAX} times")
     root = yaml.compose(data, _LOADER)

@@ -159,7 +159,7 @@ class ActionRunner:
         if failure is None:
             self.stats.succeeded[kind].add(time.monotonic() - begun_s)
         else:
-            self.stats.failed[kind] += failure.kind is not FailureKind.BLOCKED
+            self.stats.failed[kind] += 1 if failure.kind is not FailureKind.BLOCKED else 0
             line = f"task {action.task_id}: could not {kind}: {failure.text}"
             if self._failures.is_new(line):
                 log.info("%s", line)

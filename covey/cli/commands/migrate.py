@@ -178,7 +178,7 @@ def _why_keep_earlier(reading: SwarmReading, earlier: SwarmExport | None) -> str
         reasons.append(f"this export lacks {listed(gone)}")
     for name in reading.unread:
         is_known = name not in found.unread_nodes
-        reasons.append(f"node {name} was not read{' (using the earlier export)' * is_known}")
+        reasons.append(f"node {name} was not read{' (using the earlier export)' if is_known else ''}")
     return "; ".join(reasons)
 
 

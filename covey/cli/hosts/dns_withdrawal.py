@@ -52,7 +52,7 @@ class DnsWithdrawal:
             return ["during the reboot, it stays in DNS, because no other node is published"]
         wait_s, warnings = self._wait_s(records)
         return [
-            "before the reboot, withdraw it from DNS" + f", and wait {ttl_text(wait_s)}" * bool(wait_s),
+            "before the reboot, withdraw it from DNS" + (f", and wait {ttl_text(wait_s)}" if wait_s else ""),
             *warnings,
         ]
 

@@ -133,7 +133,7 @@ class Rebooter:
     async def finish(self, node: Node, remote: RemoteHost, reboot: NodeReboot) -> None:
         """Take the steps that are left of a stored reboot."""
         name, has_rebooted = node_name(node), remote.boot_id != reboot.boot_id
-        if own := _own_machine(node, remote) * (not has_rebooted):
+        if not has_rebooted and (own := _own_machine(node, remote)):
             raise _refusal(node, own)
         if not has_rebooted:
             await self._withdraw(node, reboot)
@@ -217,8 +217,10 @@ class Rebooter:
 
     def _not_serving(self, node: Node, lacking: list[str], why: str) -> FailedPrecondition:
         what = f"is not ready: {why}" if why else f"is ready, but not all serves as before: {listed(lacking)}"
-        way_out = f"; to go on without that, first run: {end_reboot_command(node)}" * (
-            node.reboot is not None
+        way_out = (
+            f"; to go on without that, first run: {end_reboot_command(node)}"
+            if node.reboot is not None
+            else ""
         )
         return FailedPrecondition(
             f"after {duration_text(self.timeout_ns)}, {node_name(node)} {what}; see `covey cluster status`, then run "
@@ -233,8 +235,9 @@ class Rebooter:
 
 
 def _own_machine(node: Node, remote: RemoteHost) -> list[str]:
-    is_own = _BOOT_ID.exists() and _BOOT_ID.read_text().strip() == remote.boot_id
-    return [f"this command runs on it; run it on another machine, or use --skip {node_name(node)}"] * is_own
+    if _BOOT_ID.exists() and _BOOT_ID.read_text().strip() == remote.boot_id:
+        return [f"this command runs on it; run it on another machine, or use --skip {node_name(node)}"]
+    return []
 
 
 def _refusal(node: Node, reasons: list[str]) -> FailedPrecondition:

@@ -200,7 +200,7 @@ def _short_lived_database(spec: ServiceSpec, tasks: Sequence[Task]) -> str:
     reports = [each.status for each in tasks if each.status.inspection is not None]
     if any(each.database and each.inspection and each.inspection.runs_server for each in reports):
         seen = {target for each in reports if each.inspection for target in each.inspection.database_targets}
-        return server.title * (seen <= short_lived)
+        return server.title if seen <= short_lived else ""
     directory = data_directory(server.title, (*container.command, *container.args), container.env)
     if directory and storage_at(spec, directory) is None:  # a mount may still lie within it
         lasting = [each for each in lasting if each.target.startswith(f"{directory}/")]

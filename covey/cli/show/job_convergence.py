@@ -54,7 +54,12 @@ def assess_schedule(progress: Progress, *, after_update: bool) -> Convergence:
     failure = f"{explained_run_text(run)}; {logs}"
     failed = run.state not in (RunState.RUNNING, RunState.COMPLETE)
     return Convergence(
-        slots, len(slots), run.state is RunState.COMPLETE, failure * failed, summary=run_text(run), final=True
+        slots,
+        len(slots),
+        run.state is RunState.COMPLETE,
+        failure if failed else "",
+        summary=run_text(run),
+        final=True,
     )
 
 

@@ -82,4 +82,4 @@ def _bar(slot: SlotProgress) -> str:
     done = len(_LADDER) - 1 if slot.state is TaskState.COMPLETE else 0
     step = _LADDER.index(slot.state) if slot.state in _LADDER else done
     filled = round(_BAR_CHARS * step / (len(_LADDER) - 1))
-    return "[" + "=" * filled + ">" * (filled < _BAR_CHARS) + " " * (_BAR_CHARS - filled - 1) + "]"
+    return "[" + "=" * filled + (">" if filled < _BAR_CHARS else "") + " " * (_BAR_CHARS - filled - 1) + "]"

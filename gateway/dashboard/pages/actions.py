@@ -168,7 +168,7 @@ async def plan_for_node(visit: Visit) -> Html:
         command=f"covey node update --availability {after} {shlex.quote(name) if is_unique else node.id}",
         fields={"version": node.meta.version},
         subject=("nodes", node.id, name),
-        changes=[FieldChange("availability", before, after)] * (before != after),
+        changes=[FieldChange("availability", before, after)] if before != after else [],
         lines=lines,
         warnings=warnings,
         harms=warnings[: len(set(node_plan_harms(plan)))],  # they come first

@@ -53,7 +53,7 @@ def _shown_nodes(visit: Visit, wanted: Sequence[Node]) -> Iterator[ShownNode]:
         kinds.setdefault(each.node.id, set()).add(each.condition.kind)
     for item in wanted:
         load, is_drained = loads[item.id], item.spec.availability is Availability.DRAIN
-        availability = availability_text(item, {item.id: len(load.tasks) * is_drained})
+        availability = availability_text(item, {item.id: len(load.tasks) if is_drained else 0})
         conditions = sorted(kinds.get(item.id, ()))
         standing = node_standing(item, kinds)
         yield ShownNode(item, standing, availability, manager_status(item, managers), conditions, load)

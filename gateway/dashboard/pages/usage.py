@@ -38,7 +38,7 @@ def usage(visit: Visit) -> Html | Awaitable[Html]:
     ]
     end_ns = moments[-1].at_ns if moments else visit.now_ns
     axis = TimeAxis(min(moments[0].at_ns if moments else end_ns, end_ns - _SHORTEST_NS), end_ns)
-    styles = {task.id: f"c{n % _COLOURS}{' dashed' * (n >= _COLOURS)}" for n, task in enumerate(paged.rows)}
+    styles = {task.id: _line_style(n) for n, task in enumerate(paged.rows)}
     names = {id: figures.name for moment in moments for id, figures in moment.tasks.items()}
 
     def lines(value: Callable[[TaskUsage], float]) -> list[PlotLine]:
@@ -77,3 +77,8 @@ def _running(tables: StateTables, service_id: str, task_id: str) -> Sequence[Tas
     tasks = (task for task in tasks_of(tables, service_id) if task.desired_state.wants_up)
     running = (task for task in tasks if task.status.state is TaskState.RUNNING and task_id in ("", task.id))
     return sorted(running, key=lambda task: (task.canary, task.slot, task.node_id, task.id))
+
+
+def _line_style(number: int) -> str:
+    colour = f"c{number % _COLOURS}"
+    return f"{colour} dashed" if number >= _COLOURS else colour

@@ -173,7 +173,8 @@ def _release_events(
     for release in (each for each in releases if each.kind is not ReleaseKind.IMAGE_CHANGE):
         if changed := [each for each in release.services if each.changed and each.name in services]:
             released.update((each.service_id, each.revision) for each in changed)
-            what = f"{'rollback, ' * (release.kind is ReleaseKind.ROLLBACK)}release {release.number} of {release.stack}"
+            kind = "rollback, " if release.kind is ReleaseKind.ROLLBACK else ""
+            what = f"{kind}release {release.number} of {release.stack}"
             text = f"{what}: {first_few([each.name for each in changed])}"
             yield UsageEvent(release.started_at_ns // _SECOND, "release", text)
     for each in revisions:

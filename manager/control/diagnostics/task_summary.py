@@ -38,7 +38,7 @@ def task_name(view: View, service: Service, task: Task) -> str:
     assert revision is not None, f"the current revision of service {service.name} is there"
     kind = revision.spec.mode.kind
     place = (task_node_name(view, task) if kind.everywhere else "") or place_name(kind, task)
-    return f"{service.name}.{place}{' (canary)' * task.canary}"
+    return f"{service.name}.{place}{' (canary)' if task.canary else ''}"
 
 
 def summarize_task(view: View, service: Service, task: Task, others: Sequence[Task]) -> str:
@@ -116,7 +116,8 @@ def _running(view: View, task: Task, where: str) -> str:
     node = view.get(Node, task.node_id)
     if node is not None and node.status.state is not NodeState.READY:
         text += f"; the node is {node.status.state.name.lower()}, so this may be out of date"
-        text += "; many nodes are not responding, so it is not replaced for now" * node.status.keeps_tasks
+        if node.status.keeps_tasks:
+            text += "; many nodes are not responding, so it is not replaced for now"
     elif node is not None and node.spec.availability is Availability.DRAIN:
         text += f"; the node is drained: the task stops when {_awaited_by_drain(view, task)}, or at the drain deadline"
     return text

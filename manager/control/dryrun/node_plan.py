@@ -51,7 +51,8 @@ def plan_node_update(
     answer = pb.PlanNodeUpdateResponse(
         warnings=[*_left_running(tables, node), *([] if ended else [INCOMPLETE])]
     )
-    room, drained_id = limits.plan_steps_max, node.id * (node.spec.availability is Availability.DRAIN)
+    room = limits.plan_steps_max
+    drained_id = node.id if node.spec.availability is Availability.DRAIN else ""
     for service in sorted((each for each in tables.all(Service) if each.id in reports), key=lambda s: s.name):
         steps = reports[service.id].steps(service)
         for step in steps:

@@ -88,7 +88,9 @@ class PlanReport:
         for task_id in self._begun:
             task = self._latest[task_id]
             if task_id not in self._made:
-                reason = self._why_stopped(task, service) + "; it lingers first" * (task_id in self._lingered)
+                reason = self._why_stopped(task, service) + (
+                    "; it lingers first" if task_id in self._lingered else ""
+                )
                 steps.append(self._step(PLAN_ACTION_STOP, task, reason=reason))
                 continue
             replaced = holders.pop(slot_key(self._kind, task), "")
@@ -105,7 +107,7 @@ class PlanReport:
         may_serve = any(task.node_id != drained_id and is_open_to_clients(self._view, task) for task in left)
         may_get_node = any(not (task.node_id or task.status.err) for task in left)
         is_down = self._served and not (may_serve or may_get_node or self._kind.job)
-        outage = [f"{service.name} would have no running task"] * is_down
+        outage = [f"{service.name} would have no running task"] if is_down else []
         return [*outage, *notes(service, self._on_empty_volumes()), *self._data_warnings(service)]
 
     def _on_empty_volumes(self) -> Iterator[tuple[Task, str]]:

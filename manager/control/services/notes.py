@@ -161,8 +161,10 @@ def schedule_notes(service: Service, spec: ServiceSpec) -> list[str]:
         notes += [explained_run_text(before) for before in state.runs[-2:-1] if before.error]
     if (run := last_run(service)) is not None:
         skipped = f", and {run.skipped} more were skipped because of it" if run.skipped else ""
-        logs = f"; `covey service logs --run {run.number} {name}` shows its output" * (
-            run.state is RunState.FAILED
+        logs = (
+            f"; `covey service logs --run {run.number} {name}` shows its output"
+            if run.state is RunState.FAILED
+            else ""
         )
         begun = local_text(schedule, run.started_at_ns)
         notes.append(f"{explained_run_text(run)} (begun at {begun}){skipped}{logs}")

@@ -264,7 +264,7 @@ async def _print_plan(rebooter: Rebooter, patches: Sequence[_HostPatch]) -> int:
         installs = (
             f"install {counted(len(packages), 'package')} ({listed(packages)})" if packages else "no updates"
         )
-        lines = [f"kept back by apt: {listed(kept)}"] * bool(kept)
+        lines = [f"kept back by apt: {listed(kept)}"] if kept else []
         if node.reboot is not None:
             reboots = "first finish the reboot that has begun"
         else:

@@ -225,7 +225,7 @@ async def _take(host: Host, step: RecoveryStep) -> bool:
                 print_notes(f"{each} is started again" for each in step.stop)
     except CoveyError as error:
         stopped = f"; if it has left them stopped: covey service start {' '.join(step.stop)}"
-        print_error(f"{step.slot}: {error}{stopped * bool(step.stop)}")
+        print_error(f"{step.slot}: {error}{stopped if step.stop else ''}")
         return False
     return True
 
