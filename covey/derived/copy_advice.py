@@ -55,7 +55,7 @@ def ways_among(copies: Sequence[KnownCopy]) -> str:
     """Say how to go on with the best of these copies; empty if there are none.
 
     It names them down to the first that can be reached and is of a known moment. Pinned ones may have writes that all
-    others lack, so they are named in any case.
+    others lack, so they are named too. Of too many, the best one that can be reached is never left out.
     """
     named = list[KnownCopy]()
     for each in copies:
@@ -63,7 +63,10 @@ def ways_among(copies: Sequence[KnownCopy]) -> str:
             each.is_pinned and not each.is_removed
         ):
             named.append(each)
-    return ", or ".join(way_back(each) + _if_outranked(each, named) for each in named[:_WAYS_MAX])
+    shown, rest = named[:_WAYS_MAX], named[_WAYS_MAX:]
+    if not any(each.is_at_hand for each in shown):
+        shown += [each for each in rest if each.is_at_hand][:1]
+    return ", or ".join(way_back(each) + _if_outranked(each, named) for each in shown)
 
 
 def _if_outranked(copy: KnownCopy, others: Sequence[KnownCopy]) -> str:
