@@ -2,7 +2,8 @@
 
 The copy that the user names is the *target*. Unless `--from` chooses the slots, these switch to it:
 
-* If slots have left the target earlier, those slots return.
+* If slots have left the target earlier, those slots return. If their services are all gone, as after a rename, the
+  next rules apply too.
 * If its host has joined again, the slots that had the copy there.
 * Otherwise, the slots of all services that do not claim the target. Each of these services must have only one other copy.
 * Other services that claim the old copy of such a slot switch too, unless another slot of the slot's service stays there.
@@ -21,13 +22,13 @@ from covey.derived.known_copies import is_out_of_reach
 from covey.derived.slot_key import is_global_place, slot_number
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
-from covey.model.objects import AwaitedBackup, Node, VolumeClaim, VolumeLocation, location_id
+from covey.model.objects import AwaitedBackup, Node, Service, VolumeClaim, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
 from covey.model.volume_doubts import is_gone
 from manager.orchestrator.plan_context import PlanContext
 from manager.store.draft import Draft
 from manager.store.lookup import find_node, name_of_node
-from manager.store.view import BY_SLOT, BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_SLOT, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups, end_waits
 from manager.volumes.claims import accepted_on, claim_restored, idle_claims, vacate
 from manager.volumes.cluster_restore import settle
@@ -168,16 +169,17 @@ def _choose_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[
                 "`covey volume ls` lists the copies"
             )
         return set(map(_slot_name, source.claims))
-    if target.former_claims:
-        return set(map(_slot_name, target.former_claims))
+    former = set(map(_slot_name, target.former_claims))
+    if any(not each.pending_delete for name, _ in former for each in view.find(Service, BY_NAME, name)):
+        return former
     earlier = (
         each
         for each in earlier_records(view, target)
         if find_node(view, each.node_id).status.state is not NodeState.READY
     )
     if returning := {_slot_name(claim) for each in earlier for claim in each.claims}:
-        return returning
-    present = {claim.service for claim in target.claims}
+        return former | returning
+    present = {claim.service for claim in (*target.claims, *target.former_claims)}
     claims = [(claim, each) for each in others for claim in each.claims if claim.service not in present]
     for service in sorted({claim.service for claim, _ in claims}):
         nodes = sorted(
@@ -188,7 +190,7 @@ def _choose_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[
                 f"service {service} has a volume {target.name} on each of {listed(nodes)}; use "
                 "--from to choose which node's task switches to this copy"
             )
-    return {_slot_name(claim) for claim, _ in claims}
+    return former | {_slot_name(claim) for claim, _ in claims}
 
 
 def _move_claims(

@@ -67,6 +67,19 @@ def test_all_volumes_of_the_slot_return_with_the_services_that_share_them() -> N
     assert [cluster.where(id) for id in (db, app, reader)] == [["c"], ["c"], ["c"]]
 
 
+def test_a_renamed_service_goes_to_the_copy_that_it_left_under_its_earlier_name() -> None:
+    cluster = MovingCluster()
+    old = cluster.deploy_on_c("db", SHORT)
+    fail_over(cluster)
+    cluster.remove(old)
+    cluster.run(3)
+    new = cluster.deploy("renamed", SHORT)
+    fail_over(cluster, "a")
+    assert cluster.where(new) == ["b"]
+    assert cluster.use("c").service_ids == [new]
+    assert cluster.where(new) == ["c"]
+
+
 def test_a_move_can_be_undone_also_while_the_service_is_stopped() -> None:
     cluster = MovingCluster()
     id = cluster.deploy_on_c()
