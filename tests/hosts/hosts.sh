@@ -61,7 +61,7 @@ http: {addr: "192.0.2.100:443", tls: {certificate: "$system/registry.crt", key: 
 END
     detach outside "$self" outside dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file= --log-facility=- \
         --no-resolv --no-hosts --local=/#/ --host-record=registry.test,192.0.2.100 --host-record=blog.one.test,192.0.2.1 \
-        --host-record=app.test,shop.test,blog.test,192.0.2.{1,2,3}
+        --host-record=app.test,shop.test,blog.test,192.0.2.{1,2,3} --server=/other.test/acme.test/192.0.2.100#5300
     detach outside "$self" outside env -i /usr/bin/docker-registry serve "$folder/registry.yml"
     outside curl -q -sf -m 10 -o /dev/null --retry 60 --retry-delay 1 --retry-all-errors --cacert "$system/registry.crt" \
         https://registry.test/v2/ || fail "the registry does not answer: $(tail "$folder/log")"

@@ -1,4 +1,4 @@
-"""`covey route dns` with a real name server."""
+"""`covey route dns` with a real name server. `tests/hosts/test_dns_failover.py` loses and reboots hosts."""
 
 import os
 from collections.abc import Iterator
