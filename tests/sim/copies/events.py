@@ -124,6 +124,8 @@ def _has_newer_standby(world: "CopiesWorld", node: str, name: str) -> bool:
     row, old = world.standby(node, name), world.images[node].volumes.get(name)
     if row is None or not row.standby.equal_at_ns or world.agent(row.node_id).is_lost:
         return False
+    if row.node_id in world.failed_with_leader and not world.is_up(row.node_id):
+        return False  # the manual states this limit
     present = (each for each in world.services_of(name) if world.tables.find(Service, BY_NAME, each))
     if not any(world.file[each].standby_ns for each in present):
         return False  # it has just been turned off, or its service removed
@@ -148,6 +150,8 @@ async def fill_disk(world: "CopiesWorld") -> bool:
 async def change_leader(world: "CopiesWorld") -> bool:
     world.trace("! the leader crashes")
     crashed_ms = world.clock.now_ms
+    off = {each.name for each in world.agents if not world.is_up(each.name)}
+    world.failed_with_leader = (world.failed_with_leader & off) | off.difference(world.down_nodes())
     (manager := world.leading.manager).power_off()
     await sleep(world.clock, world.choices.choice((5, 2_000)))
     manager.boot()

@@ -80,6 +80,7 @@ class CopiesWorld(StandbysWorld):
         self.images: dict[str, Image] = {}  # by node
         self.printed = list[str]()
         self.out_of_touch_ms = defaultdict[str, float](float)  # by node: when it last had no session
+        self.failed_with_leader = set[str]()  # the nodes whose failure the last leader had not noticed
         self.is_recovering = self._is_resting = self._is_done = False
         self._changed_ms = 0.0  # the last commit of anything but a series
 
