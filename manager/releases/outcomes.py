@@ -65,11 +65,15 @@ _IN_PROGRESS, _SUCCEEDED = (
 
 @dataclass(slots=True)
 class StartTimer:
-    """Since when a service is to have its tasks, and since when these `tasks` have all run."""
+    """Since when a service is to have its tasks, and since when these `tasks` have all run.
+
+    `has_lacked_tasks`: some began to run after the update, whose monitor has not watched them.
+    """
 
     since_ms: int | None = None
     tasks: frozenset[str] = frozenset()
     running_since_ms: int = 0
+    has_lacked_tasks: bool = False
 
 
 TimerOf = Callable[[Revision], StartTimer]
@@ -207,7 +211,7 @@ def _judge_tasks(
     if timer.since_ms is None:
         timer.since_ms = plan.now_ms
     if slots.missing > slots.tolerated:
-        timer.tasks = frozenset()
+        timer.tasks, timer.has_lacked_tasks = frozenset(), True
         deadline_ms = config.start_deadline_ns // 1_000_000
         if not deadline_ms or not _is_due(plan, timer.since_ms + deadline_ms):
             return _IN_PROGRESS
@@ -215,7 +219,7 @@ def _judge_tasks(
         return ServiceOutcome(ReleaseOutcome.FAILED, f"not running within {deadline_text(deadline_ms)}{why}")
     if (ids := frozenset(task.id for task in slots.running)) != timer.tasks:
         timer.tasks, timer.running_since_ms = ids, plan.now_ms
-    was_monitored = service.update_status.state is not UpdateState.NONE
+    was_monitored = service.update_status.state is not UpdateState.NONE and not timer.has_lacked_tasks
     watch_ms = 0 if was_monitored else limits.converge_stable_ms
     if any(task.quick_ends for task in slots.running):
         watch_ms = max(watch_ms, limits.restart_stable_ms)

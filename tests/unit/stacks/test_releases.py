@@ -133,6 +133,17 @@ def test_a_release_that_is_replaced_before_its_end(script: str, outcome: str) ->
     assert outcomes(world)[-2] == outcome
 
 
+def test_a_task_that_first_runs_after_the_update_is_watched_too() -> None:
+    world = started()
+    world.play("nodes b\ndrain b\ndeploy app image=app:2 monitor=5s\nrun 2s")
+    world.play("hold app:2 preparing\nactivate b\ndown a\nrun 8s")
+    assert world.service("svc-app").update_status.state is UpdateState.COMPLETED
+    world.play("release app:2\nrun 1s")
+    assert (running(world), outcomes(world)[-1]) == (["app:2"], "in progress")
+    world.run(3)
+    assert outcomes(world)[-1] == "succeeded"
+
+
 def test_a_later_failure_does_not_change_an_outcome() -> None:
     world = started()
     world.play("deploy app image=app:2\nrun 3s\nbreak app:2\nfail app.1\nrun 60s")
