@@ -119,7 +119,8 @@ class Surprises:
             self._notices.append(_Notice(topic, risk.service, slots, risk.path if topic == FILES else ""))
             for slot, had in self._had.items() if topic == FILES and risk.left is None else ():
                 old = had.mounts.get(risk.path)
-                if old and old.writes and slot.service == risk.service and slot.number in risk.slots:
+                is_own = old and (old.writes or self._own_copies.get((slot, old.place.source)) == old.place)
+                if old and is_own and slot.service == risk.service and slot.number in risk.slots:
                     self._given_up.add(old.place)
 
     def on_start_empty(self, service: str, slots: Collection[int]) -> None:

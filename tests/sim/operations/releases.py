@@ -125,6 +125,9 @@ class OutcomesAreTrue(Promise):
                     was_own = old and image_of(revisions[old.revision_id].spec) == image_of(
                         change.revision.spec
                     )
+                    # The undoing of a later restart or new secret leaves what the release has asked for.
+                    is_back = is_other and image_of(current.spec) == image_of(change.revision.spec)
+                    was_own = was_own and not (is_back and change.has_new_image)
                     change.was_given_up |= bool(
                         was_own and (is_paused or (is_other and current.author == "covey"))
                     )
