@@ -54,6 +54,10 @@ class WantedAddresses(NamedTuple):
         has_ipv4 = not all(map(is_ipv6, staying))
         return frozenset(each for each in self.absent & found if has_ipv4 or (staying and is_ipv6(each)))
 
+    def irreplaceable(self, found: Set[str]) -> frozenset[str]:
+        """Return which of a name's addresses should go, but stay even once the wanted ones are added."""
+        return (self.absent & found) - self.removable(self.present | found)
+
 
 def wanted_addresses(records: AddressRecords, nodes: Sequence[Node]) -> WantedAddresses:
     """Say what follows from the stored states. During a mass silence, nothing is to be removed."""
@@ -147,6 +151,6 @@ def unpublished_nodes(records: AddressRecords, nodes: Iterable[Node]) -> list[st
                     why = f"{each.error}; check that there is a route and that the port is open, or state the address"
                     names[why].append(f"{node_name(node)} at {each.address}")
     return [
-        f"DNS does not name {listed(sorted(each))}: {why}: covey node update --dns-address ADDRESS|none NODE"
+        f"Covey does not publish {listed(sorted(each))}: {why}: covey node update --dns-address ADDRESS|none NODE"
         for why, each in sorted(names.items())
     ][: limits.conditions_shown_max]

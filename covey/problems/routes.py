@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.stable_revision import stable_revision
 from covey.model.access import access_in_force
-from covey.model.address_records import unpublished_nodes
+from covey.model.address_records import unpublished_nodes, wanted_addresses
 from covey.model.canaries import settings_revision_id
 from covey.model.names import listed, node_name
 from covey.model.node_troubles import trouble_name
@@ -18,6 +18,7 @@ from covey.model.route_certificates import minute_text
 from covey.model.route_faults import RouteFaultReason
 from covey.model.routes import route_key
 from covey.older_nodes import withheld_texts
+from covey.wording.address_records import IRREPLACEABLE_REMEDY, irreplaceable_text
 
 from .facts import ProblemFacts
 from .services import service_key
@@ -125,7 +126,17 @@ def address_records(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the names whose records the leader cannot keep, and the nodes that it cannot publish."""
     if (records := facts.cluster.address_records) is None or facts.cluster.is_paused:
         return
+    wanted = wanted_addresses(records, facts.nodes)
     for each in records.names:
+        if kept := irreplaceable_text(records, each, wanted):
+            yield ClusterProblem(
+                f"dns-last-address:{each.name}",
+                ProblemKind.DNS_RECORDS,
+                ProblemSeverity.WARNING,
+                f"{each.name} points at a node that should be withdrawn",
+                kept,
+                IRREPLACEABLE_REMEDY,
+            )
         if each.error:
             yield ClusterProblem(
                 f"dns-records:{each.name}",

@@ -3,12 +3,16 @@
 from collections.abc import Iterable, Mapping
 
 from covey import limits
-from covey.model.address_records import AddressState, in_order
+from covey.model.address_records import AddressState, WantedAddresses, in_order
 from covey.model.names import listed
 from covey.model.objects import AddressRecords, Cluster, NodeAddress, PublishedName
 from covey.model.pause import RESUME_COMMAND
 from covey.model.quantity import duration_text
 
+IRREPLACEABLE_REMEDY = (
+    "bring a node back, or publish another: `covey node update --dns-address ADDRESS NODE`; "
+    "to point the name elsewhere, first run `covey route dns disable`"
+)
 _STATES: Mapping[str, str] = {
     AddressState.PUBLISHED: "published",
     AddressState.LAST: "published; its host reboots, but no other can replace it",
@@ -25,6 +29,24 @@ _STATES: Mapping[str, str] = {
 def state_text(address: NodeAddress) -> str:
     """Say what the leader does with an address, and why."""
     return _STATES.get(address.state, address.state)
+
+
+def served_state_text(records: AddressRecords, address: NodeAddress) -> str:
+    """As `state_text`, but no address is called withdrawn while a name server gives it."""
+    said = state_text(address)
+    if any(address.address in each.addresses for each in records.names):
+        return said.replace("withdrawn", "still in DNS, but to be withdrawn")
+    return said
+
+
+def progress_text(name: PublishedName, wanted: WantedAddresses) -> str:
+    """Say in a word how a name's records stand. `is_settled` is of the last round, and the next may hang."""
+    found = frozenset(name.addresses)
+    if name.error or wanted.irreplaceable(found):
+        return "failing"
+    return (
+        "in sync" if name.is_settled and wanted.present <= found and not wanted.absent & found else "changing"
+    )
 
 
 def ttl_text(seconds: int) -> str:
@@ -50,16 +72,29 @@ def error_text(name: PublishedName) -> str:
     return f"{name.name}: {name.error}" + (f" ({name.detail})" if name.detail else "")
 
 
+def irreplaceable_text(records: AddressRecords, name: PublishedName, wanted: WantedAddresses) -> str:
+    """Say which addresses a name keeps only because they are its last; empty if none."""
+    if not (kept := wanted.irreplaceable(frozenset(name.addresses))):
+        return ""
+    return f"{name.name} keeps {addresses_text(records, kept)}, because no healthy node can replace that"
+
+
+def fault_texts(records: AddressRecords, wanted: WantedAddresses) -> list[str]:
+    """Say what is wrong with each name, and what to do."""
+    kept = filter(None, (irreplaceable_text(records, each, wanted) for each in records.names))
+    errors = (error_text(each) for each in records.names if each.error)
+    return [*errors, *(f"{each}; {IRREPLACEABLE_REMEDY}" for each in kept)]
+
+
 def published_texts(cluster: Cluster) -> list[str]:
-    """Say for each name what is published, and what is wrong."""
+    """Say for each name what is published."""
     if (records := cluster.address_records) is None:
         return []
     if cluster.is_paused:
         return [
             f"the records of {listed([each.name for each in records.names])} are not kept before `{RESUME_COMMAND}`"
         ]
-    errors = [error_text(each) for each in records.names if each.error]
-    return [*(served_text(records, each) for each in records.names), *errors]
+    return [served_text(records, each) for each in records.names]
 
 
 def foreign_texts(records: AddressRecords) -> list[str]:

@@ -17,7 +17,7 @@ from covey.model.address_records import AddressState, WantedAddresses, wanted_ad
 from covey.model.names import listed, node_name
 from covey.model.objects import AddressRecords, Node
 from covey.model.quantity import duration_text
-from covey.wording import text
+from covey.model.route_certificates import minute_text
 from covey.wording.address_records import error_text, ttl_text
 
 from .any_manager import AnyManager
@@ -65,7 +65,7 @@ class DnsWithdrawal:
             if max(each.ttl_s, earlier_s) * 10**9 > self.timeout_ns:
                 ttl = f"the TTL of {each.name}, {ttl_text(each.ttl_s)},"
                 if earlier_s > each.ttl_s:
-                    ttl = f"the earlier TTL of {each.name}, which lasts until {text.date(each.cached_until_ns)},"
+                    ttl = f"the earlier TTL of {each.name}, which lasts until {minute_text(each.cached_until_ns)},"
                 warnings.append(
                     f"{ttl} is too long to wait for with --timeout {duration_text(self.timeout_ns)}; some clients will "
                     "try the host while it reboots"

@@ -110,17 +110,20 @@ class RecordServer:
         )
 
     async def _check(self, name: str, zones: Mapping[str, DnsZone], *, writes: bool) -> Served:
-        """Return what the name servers give. Keys of RFC 2136 may be limited to some names, so each one is tested."""
+        """Return what the name servers give, but not from a wildcard: the name's first record ends that.
+
+        Keys of RFC 2136 may be limited to some names, so each one is tested.
+        """
         zone = zones[name]
         is_first = name == next(each for each in zones if zones[each] == zone)
 
         def steps() -> RecordSteps[Served]:
             served = yield from ask_servers(name)
-            yield from checked_list(name, zone, served, None)
+            found = yield from checked_list(name, zone, served, None)
             if writes and (is_first or zone.provider == RFC_2136):
                 yield ConfirmLead()
                 yield from call_provider(CallProvider(name, "test"))
-            return served
+            return served if found else Served(ttl_s=served.ttl_s)
 
         async def make(call: RecordCall) -> object:
             return await (

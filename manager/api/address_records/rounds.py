@@ -132,7 +132,7 @@ class NameKeeper:
         self.name, self.zone = stored.name, zone
         self.served: Served | None = None  # in the last round
         self._wanted = WantedAddresses(frozenset(), frozenset(), frozenset())
-        self._due_ms = now_ms
+        self._due_ms = self._begun_ms = now_ms
         self._retries = self._failures = 0
         self._wrong_since_ms: int | None = None
         self._fault: RecordsFault | None = None
@@ -148,14 +148,14 @@ class NameKeeper:
         """Compare, and correct."""
         if wanted != self._wanted:
             self._retries = 0
-        self._wanted, self._fault, self.served = wanted, None, None
+        self._wanted, self._fault, self.served, self._begun_ms = wanted, None, None, now_ms
         try:
             self.served = served = yield from ask_servers(self.name)
             if served.ttl_s <= self.zone.address_ttl_s:
                 self._ttl_set_ms = None
             if not _is_right(served, wanted) or self._needs_ttl(served):
                 yield from self._correct(served, now_ms)
-            elif now_ms >= self._test_ms:
+            if now_ms >= self._test_ms:
                 yield from self._test(now_ms)
         except RecordsFault as fault:
             self._fault = fault
@@ -217,17 +217,17 @@ class NameKeeper:
         self._retries = 0 if is_settled else self._retries + 1
         self._failures = self._failures + 1 if fault else 0
         self._wrong_since_ms = (
-            None if is_right else now_ms if self._wrong_since_ms is None else self._wrong_since_ms
+            None if is_right else self._begun_ms if self._wrong_since_ms is None else self._wrong_since_ms
         )
         stored = replace(with_answer(stored, served, now_ns) if served else stored, is_settled=is_settled)
         if is_right and now_ms < self._test_ms:
             return _with_fault(stored, self._test_fault, now_ns)
-        if fault is not None:
-            return _with_fault(stored, fault, now_ns) if self._failures > FAILURES_TOLERATED else stored
-        if (
-            self._wrong_since_ms is not None
-            and (now_ms - self._wrong_since_ms) * 10**6 >= self.zone.timeout_ns
-        ):
+        since_ms = self._wrong_since_ms
+        is_overdue = since_ms is not None and (now_ms - since_ms) * 10**6 >= self.zone.timeout_ns
+        if fault is not None:  # a provider that hangs takes minutes for each failure
+            is_told = is_overdue or self._failures > FAILURES_TOLERATED
+            return _with_fault(stored, fault, now_ns) if is_told else stored
+        if is_overdue:
             cause = (
                 f"its name servers do not give the right addresses after {duration_text(self.zone.timeout_ns)}; check "
                 "that all get the zone from this provider, and that nothing else changes the records"

@@ -87,7 +87,11 @@ async def query(server: str, name: str, kind: str) -> list[tuple[str, str, int]]
     except dns.exception.DNSException as error:
         raise Unavailable(f"{name}: {error}") from None
     if not answer.flags & dns.flags.AA or answer.rcode() not in (dns.rcode.NOERROR, dns.rcode.NXDOMAIN):
-        raise Unavailable(f"{server} is not authoritative for {name} ({dns.rcode.to_text(answer.rcode())})")
+        why = dns.rcode.to_text(answer.rcode())
+        for each in answer.authority:
+            if each.rdtype == dns.rdatatype.NS and each.name != dns.name.root:
+                why = f"it refers to the servers of {each.name.to_text(True)}; give a delegated zone its own section"
+        raise Unavailable(f"{server} is not authoritative for {name} ({why})")
     return [
         (dns.rdatatype.to_text(found.rdtype), each.to_text().strip('"'), found.ttl)
         for found in answer.answer

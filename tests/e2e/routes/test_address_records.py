@@ -44,6 +44,7 @@ def test_the_records_follow_the_nodes(dev: DevCluster, server: NameServer) -> No
         dev.covey("node", "update", "--dns-address", address_of(node), node)
     assert f"add {two} ({second})\n  lower the TTL from 1h to 1m" in dev.covey(*ENABLE, "--plan", NAME)
     assert "no zone with a provider for other.test" in dev.refused(*ENABLE, "other.test")
+    assert "is not a name in DNS" in dev.refused(*ENABLE, f"https://{NAME}")
     assert server.addresses(NAME) == [f"{one} 3600"]
 
     served = f"the name servers of {NAME} give {one} ({first}), {two} ({second}), with a TTL of 1m"
@@ -55,6 +56,9 @@ def test_the_records_follow_the_nodes(dev: DevCluster, server: NameServer) -> No
 
     dev.covey("node", "update", "--dns-address", "none", first)
     dev.until("the withdrawal", lambda: server.addresses(NAME) == [f"{two} 60"])
+    dev.covey("node", "update", "--dns-address", "none", second)
+    dev.until("the warning", lambda: f"{NAME} keeps {two} ({second})" in notes(dev, "route", "ls"))
+    assert "still in DNS" in dev.covey("route", "dns", "show")
     dev.covey("route", "dns", "disable")
     assert server.addresses(NAME) == [f"{two} 60"]
 
@@ -81,7 +85,7 @@ def test_a_refused_key_is_a_problem_until_it_is_replaced(
     with run_dashboard(dev.paths.socket("m1")) as dashboard:
         page = dashboard.request("routes")[1]
     assert f"give {address_of(node)} ({node})" in page
-    assert "cannot be kept" in page
+    assert page.count("does not take a test change") == 1
     assert "nothing was changed" in dev.refused(*ENABLE, NAME)
     set_zones(server.section(NAME))
     dev.until_none("problems", problems)

@@ -166,6 +166,20 @@ def test_a_cname_is_refused(server: NameServer) -> None:
     assert refused.value.detail == f"www.{ZONE} is a CNAME; remove that record, or give its target, {ZONE}"
 
 
+def test_a_name_in_a_delegated_zone_is_refused_with_advice(server: NameServer) -> None:
+    server.add(f"sub.{ZONE}", "NS", f"ns.{ZONE}")
+    with pytest.raises(RecordsFault) as refused:
+        check(zone_at(server, "rfc2136"), f"www.sub.{ZONE}")
+    assert f"servers of sub.{ZONE}; give a delegated zone its own section" in refused.value.detail
+
+
+def test_the_round_that_corrects_the_records_ends_their_problem(server: NameServer) -> None:
+    zone, stored = zone_at(server, "rfc2136"), PublishedName(ZONE, error="the old key was refused")
+    keeper = NameKeeper(stored, zone, 0, is_new_login=True)
+    run(zone, keeper.round(wanting(A), 0), wanting(A))
+    assert (server.addresses(ZONE), keeper.finish(stored, 0, 1).error) == ([f"{A} 60"], "")
+
+
 def test_a_late_update_does_not_remove_what_has_become_the_last_address(server: NameServer) -> None:
     server.add(ZONE, "A", B)
     late = CallProvider(ZONE, "remove", frozenset({B}), expected=frozenset({A, B}))

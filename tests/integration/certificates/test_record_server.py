@@ -166,6 +166,16 @@ def test_a_patch_sees_its_host_go_and_return(
     assert "h2: waiting 1s, until resolvers have forgotten it" in capsys.readouterr().out
 
 
+def test_a_plan_does_not_count_the_addresses_of_a_wildcard_for_a_name(server: NameServer) -> None:
+    async def scenario() -> None:
+        async with leading(server) as manager:
+            names = (await manager.enable(f"*.{NAME}", f"new.{NAME}", plan=True)).records.names
+            assert [(list(e.addresses), e.ttl_s) for e in names] == [(["198.51.100.9"], 3600), ([], 3600)]
+
+    server.add(f"*.{NAME}", "A", "198.51.100.9", 3600)
+    asyncio.run(scenario())
+
+
 def test_bad_requests_change_nothing(server: NameServer) -> None:
     async def scenario() -> None:
         async with leading(server) as manager:

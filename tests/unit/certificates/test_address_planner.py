@@ -17,6 +17,7 @@ from covey.model.objects import AddressRecords, Cluster, Node, NodeCondition, No
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeState
 from covey.problems.routes import address_records
+from covey.wording.address_records import fault_texts, progress_text, served_state_text
 from manager.api.address_records.planner import AddressPlanner
 from manager.api.address_records.rounds import AskServers, CallProvider, NameKeeper, Served
 from manager.certificates.dns_zones import DnsZone
@@ -146,6 +147,49 @@ def test_the_number_of_addresses_is_limited() -> None:
     leader = Leader(*map(serving_node, range(1, limits.dns_addresses_max + 2)))
     assert len(leader.after(1)) == limits.dns_addresses_max
     assert "h33: a name gets at most 32" in unpublished_nodes(leader.records, leader.nodes)[0]
+
+
+def test_a_last_address_that_should_go_is_a_problem() -> None:
+    leader = Leader(serving_node(1), serving_node(2, "10.0.0.2"), served=(A,))
+    del leader.nodes[0]
+    for setting, count in ((None, 1), (SIX, 1), (B, 0)):
+        leader.nodes[0] = with_setting(leader.nodes[0], setting)
+        leader.after(1)
+        change(tables := Tables(), Cluster("c", address_records=leader.records), *leader.nodes)
+        faults = fault_texts(leader.records, wanted_addresses(leader.records, leader.nodes))
+        assert [each.partition(",")[0] for each in faults] == [f"a.test keeps {A} (h1)"] * count
+        assert [each for each in texts_of(address_records, tables) if "keeps" in each] == faults
+
+
+@pytest.mark.parametrize(
+    ("settings", "served", "progress", "state"),
+    [
+        ((None, "none"), (A,), "in sync", "withdrawn:"),
+        ((None, "none"), (A, B), "changing", "still in DNS"),
+        ((None, None), (A,), "changing", "published"),
+        (("none", "none"), (B,), "failing", "still in DNS"),
+    ],
+)
+def test_what_is_shown_follows_the_name_servers_while_a_round_hangs(
+    settings: tuple[str | None, ...], served: tuple[str, ...], progress: str, state: str
+) -> None:
+    leader = pair()
+    leader.nodes = list(map(with_setting, leader.nodes, settings))
+    leader.after(1)
+    records = replace(leader.records, names=(name := PublishedName("a.test", served, is_settled=True),))
+    assert progress_text(name, wanted_addresses(records, leader.nodes)) == progress
+    assert served_state_text(records, records.addresses[1]).startswith(state)
+
+
+def test_a_provider_that_hangs_is_a_problem_after_the_timeout_of_the_zone() -> None:
+    name = PublishedName("a.test")
+    keeper = NameKeeper(name, DnsZone("a.test", "any", {}, (), 60, 0, 60 * 10**9), 0)
+    steps = keeper.round(WantedAddresses(frozenset({A}), frozenset(), frozenset({A})), 0)
+    next(steps)
+    steps.send(Served())
+    with pytest.raises(StopIteration):
+        steps.throw(Unavailable("no answer in time"))
+    assert keeper.finish(name, 120_000, 1).detail == "no answer in time"
 
 
 def test_an_aaaa_record_does_not_replace_the_last_a_record() -> None:

@@ -15,21 +15,25 @@ from covey.cli.show.templates import ListTemplate
 from covey.client.address_records import disable_records, enable_records
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.errors import FailedPrecondition
+from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.waiting import Poll
 from covey.model.address_records import WantedAddresses, unpublished_nodes, wanted_addresses
 from covey.model.names import listed
 from covey.model.objects import AddressRecords, PublishedName
 from covey.model.pause import pause_words
+from covey.model.route_certificates import minute_text
 from covey.parse import routes
+from covey.validation.errors import is_address
 from covey.validation.routes import check_host
 from covey.wording import text
 from covey.wording.address_records import (
     addresses_text,
     error_text,
+    fault_texts,
     foreign_texts,
+    progress_text,
+    served_state_text,
     served_text,
-    state_text,
     ttl_text,
 )
 
@@ -71,11 +75,14 @@ def enable(host: Host, names: Sequence[str], zones: str, planned: bool) -> None:
             before = (await cluster.cluster()).address_records or AddressRecords()
             records, ttls_s = await enable_records(cluster.channel, zones, names, plan=planned)
             nodes = await cluster.nodes()
+            wanted = wanted_addresses(records, nodes)
             for each in records.names:
-                echo(_changes_text(records, each, wanted_addresses(records, nodes), ttls_s[each.name]))
+                echo(_changes_text(records, each, wanted, ttls_s[each.name]))
             if dropped := [each.name for each in before.names if each.name not in names]:
                 print_notes([f"the records of {listed(dropped)} stay as they are, and are no longer kept"])
-            print_warnings([*unpublished_nodes(records, nodes), *foreign_texts(records)])
+            print_warnings(
+                [*fault_texts(records, wanted), *unpublished_nodes(records, nodes), *foreign_texts(records)]
+            )
             if planned:
                 echo("This is only a plan; nothing was changed, and no write was tested.")
             else:
@@ -85,6 +92,10 @@ def enable(host: Host, names: Sequence[str], zones: str, planned: bool) -> None:
 
 
 def _name(given: str) -> str:
+    if ":" in given or "/" in given or is_address(given):  # the advice of `check_host` on these is for routes
+        raise InvalidArgument(
+            f"{given[:300]!r} is not a name in DNS; give one like example.com or '*.example.com'"
+        )
     check_host(name := routes.host_name(given))
     return name
 
@@ -93,7 +104,7 @@ def _changes_text(records: AddressRecords, name: PublishedName, wanted: WantedAd
     found = frozenset(name.addresses)
     changes = {"add": wanted.present - found, "remove": wanted.removable(found | wanted.present)}
     lines = [f"{verb} {addresses_text(records, each)}" for verb, each in changes.items() if each]
-    if name.ttl_s > ttl_s and wanted.healthy:
+    if found and name.ttl_s > ttl_s and wanted.healthy:
         lines.append(f"lower the TTL from {ttl_text(name.ttl_s)} to {ttl_text(ttl_s)}")
     return "\n  ".join([f"{name.name} has {addresses_text(records, found)}", *(lines or ["no change"])])
 
@@ -125,7 +136,7 @@ def _report(records: AddressRecords, ttls_s: Mapping[str, int]) -> None:
                 ]
             )
         if each.cached_until_ns > time.time_ns():
-            until = text.date(each.cached_until_ns)
+            until = minute_text(each.cached_until_ns)
             print_notes([f"resolvers may keep the earlier records of {each.name} until {until}"])
 
 
@@ -161,25 +172,29 @@ def show(host: Host, form: str | ListTemplate) -> None:
             cluster, nodes = await manager.cluster(), await manager.nodes()
         records = cluster.address_records or AddressRecords()
         shown = {"enabled": bool(records.names), **jsonable(records)}
-        echo(formatted(form, [shown], lambda: _tables(records) if records.names else _OFF))
+        wanted = wanted_addresses(records, nodes)
+        tables = _tables(records, wanted, is_paused=cluster.is_paused) if records.names else _OFF
+        echo(formatted(form, [shown], lambda: tables))
         if records.names:
-            errors = [error_text(each) for each in records.names if each.error]
+            errors = fault_texts(records, wanted)
             paused = ["; ".join(words)] if (words := pause_words(cluster)) else []
             print_warnings([*paused, *errors, *unpublished_nodes(records, nodes), *foreign_texts(records)])
 
     run(work)
 
 
-def _tables(records: AddressRecords) -> str:
+def _tables(records: AddressRecords, wanted: WantedAddresses, *, is_paused: bool) -> str:
     names = [
         (
             each.name,
-            "failing" if each.error else "in sync" if each.is_settled else "changing",
+            "paused" if is_paused else progress_text(each, wanted),
             ttl_text(each.ttl_s) if each.addresses else "-",
             ", ".join(each.addresses) or "-",
         )
         for each in records.names
     ]
-    addresses = [(each.node_name, each.address, state_text(each)) for each in records.addresses]
+    addresses = [
+        (each.node_name, each.address, served_state_text(records, each)) for each in records.addresses
+    ]
     first = text.table(("NAME", "STATE", "TTL", "ADDRESSES"), names)
     return f"{first}\n\n{text.table(('NODE', 'ADDRESS', 'STATE'), addresses)}"

@@ -16,10 +16,11 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.routes import RouteDetail, list_routes, withheld_route_texts
 from covey.gotemplate import Fields
+from covey.model.address_records import wanted_addresses
 from covey.model.route_certificates import problem_text
 from covey.model.routes import unserved_texts
 from covey.wording import text
-from covey.wording.address_records import published_texts
+from covey.wording.address_records import fault_texts, published_texts
 
 from .certificates import acme, ca, renew
 from .dns import dns
@@ -58,7 +59,7 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
         async with connect(host) as cluster:
             routes = await list_routes(cluster)
             notes = await _unserved(cluster) if routes else []
-            return routes, [*notes, *published_texts(await cluster.cluster())]
+            return routes, [*notes, *await _dns_notes(cluster)]
 
     found, notes = run(work)
     shown = [
@@ -76,6 +77,16 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
         rows = ([fields[name] for name in headers] for fields in map(_fields, shown))
         echo(text.table(tuple(headers.values()), rows))
         print_notes([*certificate_notes(shown), *notes])
+
+
+async def _dns_notes(manager: ClusterClient) -> list[str]:
+    cluster = await manager.cluster()
+    if (records := cluster.address_records) is None or cluster.is_paused:
+        return published_texts(cluster)
+    return [
+        *published_texts(cluster),
+        *fault_texts(records, wanted_addresses(records, await manager.nodes())),
+    ]
 
 
 def certificate_notes(routes: Iterable[RouteDetail]) -> list[str]:
