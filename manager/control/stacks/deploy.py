@@ -61,6 +61,7 @@ from .known_warnings import store_known_warnings
 from .makers import check_maker, check_no_project, take_over
 from .name_clashes import clash_warnings
 from .order import DeployOrder
+from .replaced_files import replacement_warnings
 
 _PROTECTING_SETTINGS = frozenset({"driver", "driver_opts", "internal"})  # of a network
 
@@ -158,7 +159,11 @@ class _StackWriter:
             each.name: each for each in stack.services
         }
         self._renewed = list[StoredFile]()
-        self._order = DeployOrder(draft, services_of(draft, stack.name), rng, now_ns)
+        present = services_of(draft, stack.name)
+        self._had = [
+            current_revision(draft, each).spec for name, each in present.items() if name in stack.members
+        ]
+        self._order = DeployOrder(draft, present, rng, now_ns)
 
     def write(self) -> Deployment:
         present = services_of(self._draft, self._stack.name)
@@ -332,6 +337,7 @@ class _StackWriter:
             return DeployedPart(STACK_ACTION_CREATE, noun, file.id, spec.name)
         present = found[0]
         keeps, is_unsure = is_revoked(self._draft, present, wanted.data), may_be_revoked(self._draft, present)
+        undoes = list(replacement_warnings(self._draft, present, wanted.data, self._had, is_unsure=is_unsure))
         file, _ = update_file(
             self._draft,
             present.id,
@@ -353,10 +359,10 @@ class _StackWriter:
             )
         else:
             mark_by_hand(self._draft, file, by_hand=False)
+            self._undoes += undoes
         changed = list(_label_changes(present.spec.labels, spec.labels))
         if before != after:
             self._renewed.append(file)
-            self._undoes += _replacement_warnings(present, is_unsure=is_unsure)
             changed.append(FieldChange("version", str(before), str(after)))
         action = STACK_ACTION_UPDATE if file != present else STACK_ACTION_KEEP
         return DeployedPart(action, noun, file.id, spec.name, tuple(changed))
@@ -475,22 +481,6 @@ def _other_changes(parts: list[DeployedPart]) -> Iterator[str]:
     for part in parts:
         if part.kind != "service" and part.action != STACK_ACTION_KEEP:
             yield f"{'new ' if part.action == STACK_ACTION_CREATE else ''}{part.kind} {part.name}"
-
-
-def _replacement_warnings(present: StoredFile, *, is_unsure: bool) -> Iterator[str]:
-    """Warn of a deploy that replaces the newest version. If it `is_unsure`, its data may have been revoked."""
-    noun, name, newest = present.spec.kind.name.lower(), present.spec.name, present.versions[-1]
-    what = f"{noun} {name}: this deploy replaces version {newest.number}"
-    if is_unsure:
-        yield (
-            f"{what}, which replaced revoked data; if the stack's file or variable still has that data, change it "
-            f"and run `covey {noun} update --revoke {name} FILE` again"
-        )
-    elif newest.by_hand:
-        yield (
-            f"{what}, which was set by hand; to go on using that data, put it into the stack's file or variable, "
-            "and deploy that"
-        )
 
 
 def _fixed_differences(present: NetworkSpec, wanted: NetworkSpec) -> Iterator[str]:

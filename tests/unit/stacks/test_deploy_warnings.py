@@ -148,6 +148,7 @@ def test_no_request_collects_the_warnings_of_specs_by_itself() -> None:
         "clash_warnings",
         "kept_replicas_warnings",
         "removal_warnings",
+        "replacement_warnings",
         "returning_image_warnings",
     }
     allowed = {

@@ -12,6 +12,7 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, FileContent, StoredFile
 from manager.control.files.changes import update_file
 from manager.control.files.revoked_data import newest_content
+from manager.control.stacks.rollback import roll_back_stack
 from manager.store.draft import Draft
 from tests.support.planners.cluster_objects import change
 from tests.unit.stacks.test_deploy_stack import World, secret, service, stack
@@ -122,6 +123,29 @@ def test_a_deploy_warns_once_that_it_replaces_a_version_that_was_set_by_hand(sho
     assert warning.startswith(f"secret shop_key: this deploy replaces version 2, {BY_HAND}; ")
     assert ("rotated" in warning, shop.key) == (False, b"leaked")
     assert not shop.deploy_key(b"leaked")
+    assert not shop.deploy_key(b"other")
+
+
+def rolled_back_to_rotated(shop: Shop) -> None:
+    shop.set_key(b"rotated")
+    shop.deploy_key(b"leaked", "a:2")
+    draft = Draft(shop.tables)
+    roll_back_stack(draft, "shop", shop.rng, 1, "")
+    shop.tables.commit(draft.transaction())
+    assert shop.spec("web").task.container.secrets[0].version == 2
+
+
+@pytest.mark.parametrize("key", [b"leaked", b"other"])
+def test_a_deploy_warns_again_if_a_rollback_has_brought_that_version_back(shop: Shop, key: bytes) -> None:
+    rolled_back_to_rotated(shop)
+    assert f"this deploy replaces version 2, {BY_HAND}" in shop.deploy_key(key, "a:3")
+    assert shop.key == key
+    assert not shop.deploy_key(key, "a:4")
+
+
+def test_a_version_that_came_back_is_no_longer_set_by_hand_once_the_files_have_it(shop: Shop) -> None:
+    rolled_back_to_rotated(shop)
+    assert not shop.deploy_key(b"rotated")
     assert not shop.deploy_key(b"other")
 
 
