@@ -1,6 +1,6 @@
 """Waits until the leader has judged the errors after an update or a release, and says what it found."""
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 
 from click import echo
 
@@ -10,9 +10,10 @@ from covey.client.views import Progress, ServiceDetail
 from covey.errors import CoveyError, FailedPrecondition
 from covey.model.error_limits import WatchOutcome, judged_revisions, open_watch, watch_text
 from covey.model.history import AUTOMATIC
-from covey.model.objects import ErrorWatch
+from covey.model.objects import ErrorWatch, Task
 from covey.model.quantity import duration_text
 from covey.model.stacks import stack_of
+from covey.model.states import TaskState
 
 from .app import print_notes
 from .converge import converge, until_service
@@ -155,10 +156,15 @@ async def _last_lines(
             continue
         tasks = await cluster.tasks(service_id=detail.service.id)
         if new := [task for task in tasks if task.revision_id in judged_revisions(watch) and task.node_id]:
-            output = LastOutput(cluster, max(new, key=lambda task: task.meta.created_at_ns))
+            output = LastOutput(cluster, most_telling(new))
             await output.read(detail.revision.spec)
             found += filter(None, [output.text])
     return found
+
+
+def most_telling(tasks: Iterable[Task]) -> Task:
+    """Return the newest task that has failed, or else the newest. The successor of a crashed one has not said why yet."""
+    return max(tasks, key=lambda task: (task.status.state is TaskState.FAILED, task.meta.created_at_ns))
 
 
 async def wait_for_rollbacks(cluster: ClusterClient, ids: Container[str]) -> list[str]:

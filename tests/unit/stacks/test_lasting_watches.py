@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.error_watch import lasting_watches
+from covey.cli.error_watch import lasting_watches, most_telling
 from covey.cli.show.release_verdict import verdict_of
 from covey.client.views import ServiceDetail
 from covey.model.error_limits import WatchOutcome
-from covey.model.objects import ErrorWatch, Release, Service, StoredFile
+from covey.model.objects import ErrorWatch, Meta, Release, Service, StoredFile, Task, TaskStatus
 from covey.model.specs import FileReference, StoredFileSpec
 from covey.model.stacks import NAMESPACE_LABEL, NewFile
 from covey.model.states import TaskState
@@ -170,3 +170,13 @@ def test_a_command_that_stops_waiting_names_the_watches_that_go_on() -> None:
     assert lasting_watches({"web": opened, "api": opened}, services) == [
         "release 2 is rolled back if the routes of web answer with too many errors"
     ]
+
+
+def test_a_failed_watch_shows_the_output_of_the_last_crash_and_not_of_its_successor() -> None:
+    states = (TaskState.SHUTDOWN, TaskState.FAILED, TaskState.FAILED, TaskState.RUNNING)
+    tasks = [
+        Task(str(at), meta=Meta(created_at_ns=at), status=TaskStatus(state=each))
+        for at, each in enumerate(states)
+    ]
+    assert most_telling(tasks).id == "2"
+    assert most_telling([tasks[3], tasks[0]]).id == "3"
