@@ -171,6 +171,34 @@ def test_moved_ports_return_if_the_stack_does_not_run(
     }
 
 
+@pytest.mark.parametrize("limit", ["", "x-update-max-errors: 5%"])
+def test_a_renamed_service_takes_over_its_route_before_the_old_one_is_pruned(
+    fake_cluster: FakeCluster, tmp_path: Path, limit: str
+) -> None:
+    def deploy(name: str, image: str, more: str = "", code: int = 0) -> dict[str, tuple[int, bool]]:
+        rules = "deploy: {restart_policy: {condition: none}, rollback_config: {monitor: 50ms}}"
+        text = f"services: {{{name}: {{image: {image}, x-route: 'http://a.example=80', {rules}, {more}}}}}"
+        (file := tmp_path / "s.yml").write_text(text)
+        covey(
+            fake_cluster,
+            "stack",
+            "deploy",
+            "-c",
+            str(file),
+            "--prune",
+            "--rollback-on-failure",
+            "s",
+            code=code,
+        )
+        specs = (each["spec"] for each in listed(fake_cluster, "service", "ls"))
+        return {e["name"]: (len(e["endpoint"]["routes"]), bool(e.get("error_limit"))) for e in specs}
+
+    fake_cluster.change(_upgrade)
+    assert (before := deploy("old", "web", limit)) == {"s_old": (1, bool(limit))}
+    assert deploy("new", "broken", code=1) == before
+    assert deploy("new", "web") == {"s_new": (1, False)}
+
+
 def _upgrade(draft: Draft) -> None:
     (cluster,) = draft.all(Cluster)
     draft.put(replace(cluster, feature_level=FEATURE_LEVEL))

@@ -28,6 +28,7 @@ from covey.compose import LoadedStack, convert, load_stack, read_file
 from covey.feature_level import FOLLOW_UPS
 from covey.model import reference
 from covey.model.names import name_fault
+from covey.model.routes import route_key
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, StackSpecs, stack_of
 
@@ -286,7 +287,9 @@ def send_stack(
             await wait_for_networks(cluster, {network.name for network in specs.networks})
             await check_external(cluster, specs)
             present = await cluster.services() if prunes_later else []
-            wanted = replace(specs, services=(*specs.services, *_without_moved_ports(name, specs, present)))
+            wanted = replace(
+                specs, services=(*specs.services, *_without_moved_endpoints(name, specs, present))
+            )
             later = [spec.name for spec in _leaving(name, specs, present) if rolls_back]
             return await cluster.deploy_stack(
                 name,
@@ -302,18 +305,21 @@ def send_stack(
     return run(work)
 
 
-def _without_moved_ports(
+def _without_moved_endpoints(
     name: str, specs: StackSpecs, present: Sequence[ServiceDetail]
 ) -> Iterator[ServiceSpec]:
-    """Yield the services that will be pruned later, if they must give up ports now, as they are without these."""
+    """Yield the services that will be pruned later, but must give up ports or routes now, without these."""
     asked = [port for spec in specs.services for port in spec.endpoint.ports if port.published_port]
+    keys = {route_key(route) for spec in specs.services for route in spec.endpoint.routes}
     for spec in _leaving(name, specs, present):
         ports = spec.endpoint.ports
         kept = tuple(
             port for port in ports if not any(own.meets(each) for own in port.opened() for each in asked)
         )
-        if kept != ports:
-            yield replace(spec, endpoint=replace(spec.endpoint, ports=kept))
+        routes = tuple(route for route in spec.endpoint.routes if route_key(route) not in keys)
+        if (endpoint := replace(spec.endpoint, ports=kept, routes=routes)) != spec.endpoint:
+            can_count_errors = any(not route.redirect_host for route in routes)
+            yield replace(spec, endpoint=endpoint, error_limit=spec.error_limit if can_count_errors else None)
 
 
 def _leaving(name: str, specs: StackSpecs, present: Sequence[ServiceDetail]) -> Iterator[ServiceSpec]:
