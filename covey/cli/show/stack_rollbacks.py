@@ -4,11 +4,12 @@ from collections.abc import Sequence
 
 from covey.client.views import ServiceDetail, StackAction, StackRollback
 from covey.derived.paused_releases import is_kept_for_data, keeping_remedy, stack_remedy
+from covey.derived.releases import changed_services, numbered
 from covey.model.dependencies import run_once
 from covey.model.history import AUTOMATIC
 from covey.model.objects import Release
 from covey.model.stacks import StackMaker, maker_of, stack_of
-from covey.model.states import ReleaseKind
+from covey.model.states import ReleaseKind, ReleaseOutcome
 from covey.wording.releases import outcome_text
 
 from .stacks import detail_lines, paused_members
@@ -55,6 +56,24 @@ def without_release_text(releases: Sequence[Release], *, restores: bool) -> str:
         return f"The leader has rolled the stack back, as release {last.number} ({outcome_text(last)})."
     why = "--rollback-on-failure undoes only the deploy's own release, and the same files make none"
     return f"Nothing was rolled back: {why}." if restores else ""
+
+
+def is_left_to_others(history: Sequence[Release], number: int) -> bool:
+    """Tell whether the failed command that has made release `number`, or none, must not advise a rollback.
+
+    That would undo somebody else's later change, or cancel the rollback that the leader is about to make.
+    """
+    releases = numbered(history)
+    if releases and releases[-1].follow_up is not None:
+        return True
+    own = next((each for each in releases if each.number == number), None)
+    if own is None:
+        return False
+    later = [each for each in history[history.index(own) + 1 :] if each.author != AUTOMATIC]
+    if own.outcome is ReleaseOutcome.FAILED:
+        return bool(numbered(later))
+    overtaken = (ReleaseOutcome.REPLACED, ReleaseOutcome.ABANDONED)  # also by a change that the history lacks
+    return bool(later) or any(each.outcome in overtaken for each in changed_services(own))
 
 
 def _remedy(name: str, members: Sequence[ServiceDetail]) -> str:

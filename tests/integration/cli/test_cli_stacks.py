@@ -1,6 +1,8 @@
 """Tests `covey stack` with a real control API and simulated agents."""
 
 import json
+import subprocess
+import sys
 from collections.abc import Awaitable, Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -9,14 +11,16 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from covey import limits
 from covey.cli.app import print_warnings, run_command
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Cluster, Release
+from covey.model.objects import Cluster, FollowUp, Release
 from covey.model.states import ReleaseOutcome
 from manager.store.draft import Draft
 from tests.support.commands.cli_command import covey, listed
 from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.runs.leftovers import prefix
+from tests.support.waiting import TIMEOUT_S, wait_until
 
 STACK = """
 name: shop
@@ -381,6 +385,53 @@ def test_a_failed_deploy_advises_the_rollback_of_the_stack_once(
     assert not any(each in said for each in ("continues it", "service rollback", "revision")), said
     again = ("stack", "deploy", "--rollback-on-failure", "-c", str(tmp_path / "s.yml"), "s")
     assert "Nothing was rolled back: --rollback-on-failure" in covey(fake_cluster, *again, code=1)[1]
+
+
+def _two_services(folder: Path, image: str, monitor: str) -> tuple[str, ...]:
+    service = f"{{image: {image}, deploy: {{replicas: 2, update_config: {{monitor: {monitor}}}}}}}"
+    (file := folder / f"{image}.yml").write_text(f"services: {{a: {service}, b: {service}}}")
+    return "stack", "deploy", "-c", str(file), "s"
+
+
+@pytest.mark.parametrize("by_hand", [False, True])
+def test_an_overtaken_deploy_does_not_advise_to_undo_the_other_change(
+    fake_cluster: FakeCluster, tmp_path: Path, by_hand: bool
+) -> None:
+    fake_cluster.change(_upgrade)
+    covey(fake_cluster, *_two_services(tmp_path, "first", "50ms"))
+    words = [
+        sys.executable,
+        "-m",
+        "covey.cli",
+        "--host",
+        fake_cluster.host,
+        *_two_services(tmp_path, "mine", "1h"),
+    ]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as mine:
+        try:
+            wait_until("its release", lambda: len(listed(fake_cluster, "stack", "history", "s")) == 2)
+            update = ("service", "update", "--image", "theirs", "s_a")
+            covey(fake_cluster, *(update if by_hand else _two_services(tmp_path, "theirs", "1h")), "-d")
+            said = mine.communicate(timeout=TIMEOUT_S)[0]
+        finally:
+            mine.kill()
+    assert (mine.returncode, "was replaced by" in said, "rollback" in said) == (1, True, False), said
+
+
+def test_a_repeated_deploy_advises_no_rollback_that_the_leader_will_make(
+    fake_cluster: FakeCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def as_if_killed(draft: Draft) -> None:
+        last = max(draft.all(Release), key=lambda each: each.number)
+        draft.put(replace(last, follow_up=FollowUp()))
+
+    monkeypatch.setattr(limits, "release_rollback_delay_ms", 3_600_000)
+    fake_cluster.change(_upgrade)
+    covey(fake_cluster, *_two_services(tmp_path, "first", "50ms"))
+    covey(fake_cluster, *(broken := _two_services(tmp_path, "broken", "50ms")), code=1)
+    fake_cluster.change(as_if_killed)
+    said = covey(fake_cluster, *broken, "--rollback-on-failure", code=1)[1]
+    assert ("the leader rolls it back" in said, "covey stack rollback" in said) == (True, False), said
 
 
 def test_a_project_is_advised_its_own_rollback(fake_cluster: FakeCluster, tmp_path: Path) -> None:

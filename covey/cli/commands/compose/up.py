@@ -162,7 +162,7 @@ def up(
     steps = done.steps
     if detach:
         if not wait_for_stack(project.host, read.name, steps, quiet=False, judges=True, release=done.release):
-            report_mixed_releases(project.host, read.name)
+            report_mixed_releases(project.host, read.name, done.release)
             raise SomeFailedError
         print_urls(project.host, [step.name for step in steps])
     print_routes(project.host, read.specs.services)
@@ -351,7 +351,7 @@ async def report_outcome(project: ComposeProject, cluster: ClusterClient, done: 
         cluster, project.name, done.steps, Shows.SUMMARY, judges=True, release=done.release
     )
     if not is_good:
-        await print_mixed_releases(cluster, project.name)
+        await print_mixed_releases(cluster, project.name, done.release)
     print_urls(project.host, [step.name for step in done.steps])
     return is_good
 

@@ -205,7 +205,7 @@ def _after_failure(host: Host, name: str, done: StackDeployment, *, restores: bo
         restore_stack(host, done.steps)
     elif not done.release:
         report_without_release(host, name, restores=restores)
-    report_mixed_releases(host, name)  # a restore does not undo earlier failed deploys
+    report_mixed_releases(host, name, done.release)  # a restore does not undo earlier failed deploys
 
 
 def _remove_others(

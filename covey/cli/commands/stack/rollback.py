@@ -10,6 +10,7 @@ from covey.cli.options import BoundedInt, detach, example
 from covey.cli.plan_option import plan_option
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.stack_rollbacks import (
+    is_left_to_others,
     mixed_releases_text,
     rollback_lines,
     rollback_plan_text,
@@ -21,6 +22,7 @@ from covey.client.views import StackAction, StackRollback
 from covey.derived.releases import numbered
 from covey.errors import NotFound
 from covey.feature_level import RELEASES
+from covey.model.objects import Release
 from covey.wording.releases import target_text
 
 from .wait import wait_for_stack
@@ -82,29 +84,35 @@ def report_without_release(host: Host, name: str, *, restores: bool) -> None:
 
     async def work() -> None:
         async with connect(host) as cluster:
-            if (await cluster.cluster()).feature_level < RELEASES.level:
-                return
-            try:
-                releases = numbered(await cluster.stack_history(name))
-            except NotFound:  # the stack is gone, which the summary has said
-                return
-            if text := without_release_text(releases, restores=restores):
+            history = await _stored_history(cluster, name)
+            if history is not None and (text := without_release_text(numbered(history), restores=restores)):
                 echo(text, err=True)
 
     run(work)
 
 
-def report_mixed_releases(host: Host, name: str) -> None:
-    """Say so if a failed deploy has left the services of a stack on different releases."""
+async def _stored_history(cluster: ClusterClient, name: str) -> list[Release] | None:
+    """Return None if the managers are too old to store one, or if the stack is gone, which the summary has said."""
+    if (await cluster.cluster()).feature_level < RELEASES.level:
+        return None
+    try:
+        return await cluster.stack_history(name)
+    except NotFound:
+        return None
+
+
+def report_mixed_releases(host: Host, name: str, release: int) -> None:
+    """Say so if a failed deploy has left the services of a stack on different releases. Its `release` may be 0."""
 
     async def work() -> None:
         async with connect(host) as cluster:
-            await print_mixed_releases(cluster, name)
+            await print_mixed_releases(cluster, name, release)
 
     run(work)
 
 
-async def print_mixed_releases(cluster: ClusterClient, name: str) -> None:
+async def print_mixed_releases(cluster: ClusterClient, name: str, release: int) -> None:
     """Like `report_mixed_releases`, for a caller that is connected."""
-    if text := mixed_releases_text(name, await cluster.services()):
+    text = mixed_releases_text(name, await cluster.services())
+    if text and not is_left_to_others(await _stored_history(cluster, name) or [], release):
         echo(text, err=True)
