@@ -82,5 +82,6 @@ def _walked(root: Path) -> Iterator[str]:
     for top in _FOLDERS:
         for folder in walk_tree(root / top):
             for path in (Path(top, folder.path, name) for name in folder.files):
-                if not any(part.startswith(".") or part in _LEFT_BY_USE for part in path.parts):
+                parts = path.parent.parts if path.name == ".gitignore" else path.parts
+                if not any(part.startswith(".") or part in _LEFT_BY_USE for part in parts):
                     yield str(path)

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import subprocess
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,7 @@ from covey.errors import FailedPrecondition
 from covey.source_archive import CARRIED, archive_time, source_archive
 from covey.version import VERSION, find_commit
 from tests.fakes.fake_hosts import FakeHosts, build_package
+from tests.support.repository import ROOT
 
 TIME_S = 1_769_860_800
 FILES = ("CHANGELOG.md", "README.md", "SECURITY.md", "pyproject.toml", "requirements-host.lock", "covey/a.py")
@@ -124,6 +126,13 @@ def unpacked(root: Path, to: Path) -> tuple[set[str], int]:
     to.mkdir()
     names = subprocess.check_output(["tar", "-xzvm"], input=packed, cwd=to, timeout=60).decode().split()
     return set(names) - {".git/HEAD"}, archive_time(packed)
+
+
+@pytest.mark.programs
+def test_a_package_carries_the_very_source_from_which_it_was_built(tmp_path: Path) -> None:
+    packed = source_archive(ROOT)
+    subprocess.run(["tar", "-xzm"], input=packed, cwd=tmp_path, check=True, timeout=60)
+    assert sha256(source_archive(tmp_path, archive_time(packed))).digest() == sha256(packed).digest()
 
 
 @pytest.mark.programs
