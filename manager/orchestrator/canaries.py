@@ -22,7 +22,7 @@ from covey.derived.stable_revision import stable_revision
 from covey.model.canaries import canaries_text, canary_count, preview_name
 from covey.model.objects import Service, Task, UpdateStatus
 from covey.model.quantity import counted, duration_text
-from covey.model.reasons import pending_check
+from covey.model.reasons import TaskReason, pending_check
 from covey.model.specs import Canary, ServiceSpec
 from covey.model.states import UpdateState
 
@@ -111,7 +111,8 @@ def _run_canaries(ctx: ServiceContext, wanted: list[SlotKey]) -> None:
     slots = [ctx.slots.setdefault(key, Slot(key)) for key in wanted]
     # While the stable tasks are renewed or the update is paused, the canaries neither fail nor get promoted.
     is_monitored = not (trial.renews or ctx.service.update_status.state.paused)
-    failed = [task for slot in slots for task in slot.unhandled if restart.ended_by_itself(task)]
+    ended = (task for slot in slots for task in slot.unhandled if restart.ended_by_itself(task))
+    failed = [task for task in ended if task.status.reason != TaskReason.LOST]
     failed += [task for slot in slots for task in slot.live if task.status.kept_unhealthy]
     if failed and is_monitored:
         why = failed[-1].status.err or f"exit code {failed[-1].status.exit_code}"

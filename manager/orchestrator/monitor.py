@@ -2,7 +2,8 @@
 
 A new task has failed if one of these is true. Each counts once.
 
-* It ended within the monitor period after it was first seen running, or before it ran.
+* It ended within the monitor period after it was first seen running, or before it ran. One that was lost, as
+  when its host restarted, says nothing about the update.
 * Its health check found it unhealthy within that period, or before it ran, even if it keeps running.
 * It did not run within the start deadline, whatever it waited for, or clients reach only the old task by then. Where
   the old task was given more than a minute to stop, the deadline counts from when it has stopped; where the service
@@ -36,6 +37,8 @@ def note_exit(ctx: ServiceContext, task: Task, config: UpdateConfig) -> None:
     """Count a task that ended by itself as failed, if a rollout made it and it was still monitored."""
     rollout = ctx.tracker.rollout
     if rollout is None or task.id not in rollout.first_running_ms or task.id in rollout.failed:
+        return
+    if task.status.reason == TaskReason.LOST:
         return
     if not has_finished(ctx, task) and _is_monitored(ctx, rollout, task, config):
         code = task.status.exit_code

@@ -208,11 +208,11 @@ class PlannerCluster:
             description = replace(description, resources=replace(description.resources, **changes))
         self.write(lambda draft: draft.put(replace(node, description=description)))
 
-    def report(self, task: Task, state: TaskState, err: str = "") -> None:
+    def report(self, task: Task, state: TaskState, err: str = "", reason: str = "") -> None:
         present = self.tables.get(Task, task.id)
         assert present is not None
         assert state > present.status.state
-        status = TaskStatus(state, state.name.lower(), err, self.now_ns())
+        status = TaskStatus(state, state.name.lower(), err, self.now_ns(), reason=reason)
         after = replace(present, status=with_reason(present, status))
         self.write(lambda draft: draft.put(after))
 

@@ -22,8 +22,10 @@ from covey.model.objects import (
     Revision,
     Service,
     StoredFile,
+    Task,
 )
-from covey.model.states import ReleaseKind, UpdateState
+from covey.model.reasons import TaskReason
+from covey.model.states import ReleaseKind, TaskState, UpdateState
 from covey.wording.releases import history_table, outcome_text, target_text
 from manager.control.services import changes
 from manager.control.stacks.rollback import RolledBackStack, listed_history, roll_back_stack
@@ -142,6 +144,16 @@ def test_a_task_that_first_runs_after_the_update_is_watched_too() -> None:
     assert (running(world), outcomes(world)[-1]) == (["app:2"], "in progress")
     world.run(3)
     assert outcomes(world)[-1] == "succeeded"
+
+
+@pytest.mark.parametrize("options", ["", "canary=1,promote=5s"])
+def test_a_power_cut_does_not_fail_a_good_release(options: str) -> None:
+    world = started()
+    world.play(f"deploy app image=app:2 monitor=10s action=rollback {options}\nrun 2s")
+    (new,) = (each for each in world.tables.all(Task) if each.revision_id == world.revision("svc-app").id)
+    world.report(new, TaskState.FAILED, "lost: the host restarted", TaskReason.LOST)
+    world.run(60)
+    assert (running(world), outcomes(world)[-1]) == (["app:2"], "succeeded")
 
 
 def test_a_later_failure_does_not_change_an_outcome() -> None:
