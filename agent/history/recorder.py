@@ -85,11 +85,11 @@ class HistoryRecorder:
 
     async def sample(self) -> None:
         """Take one sample, and save the minute if it ends with that."""
-        events, running = Counter[tuple[str, str]](), list(self._running())
-        if self._sampled_s is not None:  # else they wait for the first sample that counts
-            events, self._events = self._events, events
+        events, running = self._events, list(self._running())
+        self._events = Counter()
         self._kills = {id: kills for id, kills in self._kills.items() if id in self._tasks.records}
         await self._try(lambda: self._sample(running, events))
+        self._events += events  # those that wait for a sample that counts
 
     async def read(self, asked: ReadUsageHistory) -> AsyncGenerator[UsageSeries, None]:
         """Yield the series of the node, and then those of services."""
@@ -140,7 +140,8 @@ class HistoryRecorder:
                     id, revision.spec.name, record.pid, own_network, most.nano_cpus, most.memory_bytes
                 )
 
-    def _sample(self, running: Sequence[SampledTask], events: Mapping[tuple[str, str], int]) -> None:
+    def _sample(self, running: Sequence[SampledTask], events: Counter[tuple[str, str]]) -> None:
+        """Empties `events`, unless the sample is of no use."""
         now_s, clock_s = time.monotonic(), time.time()
         used = self._readings.take(running)
         before_s, self._sampled_s = self._sampled_s, now_s
@@ -148,7 +149,8 @@ class HistoryRecorder:
             before_s is None or not 0 < now_s - before_s <= _MINUTE_S
         ):  # it has stood still, which leaves a gap
             return
-        for (name, metric), number in events.items():
+        while events:
+            (name, metric), number = events.popitem()
             used[name][metric] = number
         at_s = int(clock_s - (now_s - before_s) / 2) // _MINUTE_S * _MINUTE_S
         if at_s != self._minute.at_s:

@@ -197,10 +197,12 @@ def test_a_minute_has_the_mean_and_the_peak_of_four_samples_across_a_deploy(node
         node.read(since_s=0)
 
 
-def test_an_agent_that_stood_still_leaves_a_gap(node: Node) -> None:
+def test_an_agent_that_stood_still_leaves_a_gap_but_loses_no_kill(node: Node) -> None:
     node.sample(t1=(501, 100))
+    node.happen(ProcessesKilled("t1", 2))
     node.sample(165, t1=(600, 100))
     node.sample(t1=(602, 100))
+    assert node.total("oom_kills") == 2
     assert node.read()["web"].metrics["cpu"].sums == [10**6, 0, 0, 2 * 10**6]
 
 
