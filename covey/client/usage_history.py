@@ -18,6 +18,8 @@ from covey.wire.channel import Channel
 
 from .all_nodes import NodeAnswer, ask_nodes
 
+_JITTER_MS = limits.usage_history_period_s * 1000 // 2  # less than a sample
+
 
 class UsagePoint(NamedTuple):
     """A metric from `at_s` on, in its unit. `total` is the increase of a counter: CPU seconds, bytes or events."""
@@ -57,12 +59,19 @@ class Usage:
             if point := self._point(metric, *(each[part] for each in columns)):
                 yield UsagePoint(at_s, *point[1:])
 
-    def gaps(self) -> list[tuple[int, int]]:
-        """List the times without samples that lie between times with samples."""
+    def gaps(self, joined_s: int = 0) -> list[tuple[int, int]]:
+        """List the times without samples, but not those before a node joined, or whose samples may still come."""
         runs, at_s = list[tuple[int, int, bool]](), self.start_s
         for is_sampled, steps in groupby(self._sampled_ms, bool):
             runs.append((at_s, at_s := at_s + len(list(steps)) * self.step_s, is_sampled))
-        return [(begin_s, end_s) for begin_s, end_s, is_sampled in runs[1:-1] if not is_sampled]
+        gaps = [(begin_s, end_s) for begin_s, end_s, is_sampled in runs if not is_sampled]
+        if gaps and gaps[-1][0] >= self._end_s - self.step_s:
+            gaps.pop()
+        if gaps and gaps[0][0] == self.start_s <= joined_s:
+            _, end_s = gaps.pop(0)
+            if end_s > joined_s + self.step_s:  # its first sample may be in the next step
+                gaps.insert(0, (joined_s, end_s))
+        return gaps
 
     @property
     def _end_s(self) -> int:
@@ -73,12 +82,27 @@ class Usage:
         """Right for tasks that run side by side, and for one that moves to another node within a step."""
         return list(map(min, _added([each.sampled_ms for each in self._parts]), self._recorded_ms))
 
+    @cached_property
+    def _moves(self) -> list[int]:
+        """The steps in which a service that ran on one node has moved: together, its nodes have sampled one step."""
+        moves, was_on_one = list[int](), False
+        columns = zip(self._recorded_ms, *(each.sampled_ms[:] for each in self._parts), strict=True)
+        for place, (recorded_ms, *sampled_ms) in enumerate(columns):
+            if len(sampled_ms) - sampled_ms.count(0) <= 1:
+                was_on_one = sum(sampled_ms) > max(recorded_ms - _JITTER_MS, 0)
+            elif was_on_one := was_on_one and sum(sampled_ms) < recorded_ms + _JITTER_MS:
+                moves.append(place)
+        return moves
+
     def _columns(self, metric: UsageMetric) -> tuple[Sequence[int], Sequence[int], Sequence[int]]:
         times_ms = self._recorded_ms if metric in EVENTS else self._sampled_ms
         values = [each.metrics[metric.name] for each in self._parts if metric.name in each.metrics]
         if not values:
             return times_ms, [0] * len(times_ms), [0] * len(times_ms)
-        return times_ms, _added([each.sums for each in values]), _added([each.peaks for each in values])
+        peaks = _added([each.peaks for each in values])
+        for place in self._moves if len(values) > 1 and metric not in EVENTS else ():
+            peaks[place] = max(each.peaks[place] for each in values)
+        return times_ms, _added([each.sums for each in values]), peaks
 
     @staticmethod
     def _point(

@@ -55,6 +55,17 @@ def history_rows(kind: str, name: str, usage: Usage) -> Iterator[dict[str, str]]
             yield dict(zip(FIELD_HEADERS, (*cells, total_text(metric, point.total)), strict=True))
 
 
+def table_notes(total: Usage) -> Iterator[str]:
+    """Say where the table covers less than was asked for, or is less exact than it looks."""
+    first = next(total.points(CPU), None)
+    if first is None:
+        yield "nothing is recorded in this range"
+    elif first.at_s > total.start_s + total.step_s:
+        yield f"nothing is recorded in this range before {minute_text(first.at_s)}"
+    if total.step_s > 60:
+        yield f"PEAK AT is the beginning of a step of {total.step_s // 60} minutes"
+
+
 def history_json(kind: str, name: str, usage: Usage) -> dict[str, object]:
     """Return all figures, with every point."""
     metrics = dict[str, object]()

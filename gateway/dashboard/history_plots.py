@@ -5,7 +5,7 @@ from functools import partial
 from typing import NamedTuple
 
 from covey import usage_metrics as metrics
-from covey.client.usage_history import Usage
+from covey.client.usage_history import Usage, UsagePoint
 from covey.model.quantity import counted, first_few
 from covey.usage_metrics import UsageMetric
 from covey.wording.usage_history import minute_text, value_text
@@ -33,12 +33,12 @@ class UsageEvent(NamedTuple):
 
 
 class HistoryPlot(NamedTuple):
-    """`keys` are the classes and the words of its legend."""
+    """`keys` are the classes, the words and the times of its legend."""
 
     title: str
     hint: str
     drawn: Plot
-    keys: Sequence[tuple[str, str]]
+    keys: Sequence[tuple[str, str, str]]
 
 
 def history_plots(usage: Usage, axis: TimeAxis, step_s: int) -> Iterator[HistoryPlot]:
@@ -46,7 +46,7 @@ def history_plots(usage: Usage, axis: TimeAxis, step_s: int) -> Iterator[History
     for title, hint, shown, limit in _PLOTS:
         if shown[0] in _ONLY_IF_USED and not any(map(usage.has, shown)):
             continue
-        lines, keys, highest = list[PlotLine](), list[tuple[str, str]](), 0.0
+        lines, keys, highest = list[PlotLine](), list[tuple[str, str, str]](), 0.0
         for metric, colour in zip(shown, ("c0", "c4"), strict=False):
             if whole := usage.summary(metric):
                 means, peaks = _samples(usage, metric, step_s)
@@ -56,13 +56,13 @@ def history_plots(usage: Usage, axis: TimeAxis, step_s: int) -> Iterator[History
                 ]
                 mean, peak = value_text(metric, whole.mean), value_text(metric, whole.peak)
                 word = "lowest" if metric is metrics.DISK_FREE else "peak"
-                keys.append(
-                    (colour, f"{metric.title}: mean {mean}, {word} {peak} at {minute_text(whole.at_s)}")
-                )
+                text = f"{metric.title}: mean {mean}, {word} {peak}"
+                keys.append((colour, text, f"at {minute_text(whole.at_s)}"))
                 highest = max(highest, whole.peak)
         if limit and usage.has(limit) and (levels := [e for e in _samples(usage, limit, step_s)[1] if e[1]]):
             lines.append(PlotLine(limit.title, "limit", [e for e in levels if e[1] <= highest * 10]))
-            keys.append(("limit", f"{limit.title} of all tasks: {value_text(limit, levels[-1][1])}"))
+            last = [each.peak for each in usage.points(limit) if each.peak][-1]
+            keys.append(("limit", f"{limit.title} of all tasks: {value_text(limit, last)}", ""))
         label, binary = partial(value_text, shown[0]), shown[0] is metrics.MEMORY
         drawn = plot(lines, axis, (), label, binary=binary, step_ns=step_s * _SECOND)
         yield HistoryPlot(title, hint, drawn, keys)
@@ -75,21 +75,36 @@ def _samples(
     return [(e.at_s * _SECOND, e.mean) for e in points], [(e.at_s * _SECOND, e.peak) for e in points]
 
 
-def task_events(usage: Usage, services: Mapping[str, Usage]) -> Iterator[UsageEvent]:
-    """Yield the restarts and kills. They are named after those of the `services` that had some at about that time."""
+def task_events(usage: Usage, services: Mapping[str, Usage], pause_s: int = 0) -> Iterator[UsageEvent]:
+    """Yield the restarts and kills. Those of the same services count as one event if at most `pause_s` apart."""
     for metric, kind, words in (
         (metrics.RESTARTS, "restart", ("restart", "restarts")),
         (metrics.OOM_KILLS, "kill", ("kill for memory", "kills for memory")),
     ):
-        names, step_s = dict[int, list[str]](), max((each.step_s for each in services.values()), default=1)
-        for name, each in services.items():
-            for point in each.points(metric) if each.has(metric) else ():
-                names.setdefault(point.at_s, []).extend([name] if point.total else [])
-        for point in (e for e in usage.points(metric) if e.total) if usage.has(metric) else ():
-            of = names.get(point.at_s - point.at_s % step_s)
-            yield UsageEvent(
-                point.at_s, kind, counted(int(point.total), *words) + (f": {first_few(of)}" if of else "")
-            )
+        runs = dict[str, list[list[UsagePoint]]]()
+        for point, names in _named_points(usage, services, metric):
+            own = runs.setdefault(names, [])
+            if not own or point.at_s - own[-1][-1].at_s > pause_s:
+                own.append([])
+            own[-1].append(point)
+        for names, run in ((names, run) for names, own in runs.items() for run in own):
+            number = counted(int(sum(each.total for each in run)), *words)
+            last = f" (the last at {minute_text(run[-1].at_s)})" if len(run) > 1 else ""
+            yield UsageEvent(run[0].at_s, kind, f"{number}{names}{last}")
+
+
+def _named_points(
+    usage: Usage, services: Mapping[str, Usage], metric: UsageMetric
+) -> Iterator[tuple[UsagePoint, str]]:
+    """The `services` may have longer steps. Then it is not always known which of them a point is about."""
+    totals, step_s = dict[int, dict[str, float]](), max((e.step_s for e in services.values()), default=1)
+    for name, each in services.items():
+        for point in (e for e in each.points(metric) if e.total) if each.has(metric) else ():
+            totals.setdefault(point.at_s, {})[name] = point.total
+    for point in (e for e in usage.points(metric) if e.total) if usage.has(metric) else ():
+        of = totals.get(point.at_s - point.at_s % step_s, {})
+        is_known = len(of) == 1 or sum(of.values()) == point.total
+        yield point, f"{':' if is_known else ' among'} {first_few(list(of))}" if of else ""
 
 
 def event_marks(events: Iterable[UsageEvent], axis: TimeAxis) -> list[tuple[float, str, str]]:

@@ -37,6 +37,9 @@ _DEFAULT = "24h"
 _TABLE_POINTS = 200  # for each service in a table; the plots have only one series, and get more
 _ROWS = 15  # of services, nodes and events
 _GAPS = 200
+_LOOP_PAUSE_S = (
+    600  # restarts that follow each other so soon are one row, so that a crash loop hides no release
+)
 _SECOND = 10**9
 _COLUMNS = {
     "cpu": (metrics.CPU,),
@@ -68,6 +71,7 @@ class ShownHistory(NamedTuple):
     events: Sequence[tuple[str, UsageEvent]] = ()
     services: Sequence[UsageRow] = ()
     nodes: Sequence[UsageRow] = ()
+    services_step_s: int = 0
 
 
 async def cluster_usage(visit: Visit) -> Html:
@@ -138,18 +142,19 @@ async def _read(
     if usage is None or usage.summary(metrics.REQUESTS) is None:
         return ShownHistory(problems)
     marked = {service} if service else {name for name, ids in answers[-1].hosts.items() if ids}
-    events = [*_release_events(releases, revisions, marked), *task_events(usage, others)]
-    events = sorted((each for each in events if each.at_s >= usage.start_s), reverse=True)
+    changes = [each for each in _release_events(releases, revisions, marked) if each.at_s >= usage.start_s]
+    listed = sorted([*changes, *task_events(usage, others, max(_LOOP_PAUSE_S, usage.step_s))], reverse=True)
     names, step_s = {node.id: node_name(node) for node in nodes}, max(step_s, usage.step_s)
     return ShownHistory(
         [*problems, *unread],
         step_s,
         list(history_plots(usage, axis, step_s)),
-        event_marks(events, axis),
-        list(_gaps(own, own.hosts[service] if service else own.nodes, names, axis))[-_GAPS:],
-        [(minute_text(each.at_s), each) for each in events[:_ROWS]],
+        event_marks(sorted([*changes, *task_events(usage, others)], reverse=True), axis),
+        list(_gaps(own, own.hosts[service] if service else own.nodes, nodes, axis))[-_GAPS:],
+        [(minute_text(each.at_s), each) for each in listed[:_ROWS]],
         [_row(name, name, each) for name, each in others.items()],
         [_row(id, names[id], each) for id, each in own.nodes.items() if len(nodes) > 1 and not service],
+        max((each.step_s for each in others.values()), default=0),
     )
 
 
@@ -185,10 +190,16 @@ def _release_events(
 
 
 def _gaps(
-    history: UsageHistory, ids: Collection[str], names: Mapping[str, str], axis: TimeAxis
+    history: UsageHistory, ids: Collection[str], nodes: Sequence[Node], axis: TimeAxis
 ) -> Iterator[tuple[float, float, str]]:
-    for begin_s, end_s, id in sorted((*gap, each) for each in ids for gap in history.nodes[each].gaps()):
-        text = f"no figures from {names[id]} from {minute_text(begin_s)} to {minute_text(end_s)}"
+    gaps = (
+        (*gap, node_name(node))
+        for node in nodes
+        if node.id in ids
+        for gap in history.nodes[node.id].gaps(node.meta.created_at_ns // _SECOND)
+    )
+    for begin_s, end_s, name in sorted(gaps):
+        text = f"no figures from {name} from {minute_text(begin_s)} to {minute_text(end_s)}"
         yield *axis.bar(begin_s * _SECOND, end_s * _SECOND), text
 
 

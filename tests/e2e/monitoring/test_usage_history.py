@@ -51,7 +51,7 @@ def test_the_history_has_the_requests_that_were_sent(dev: DevCluster) -> None:
     dev.until("all requests", lambda: recorded(dev, "counted")["requests"] == 8)
     dev.until("the error", lambda: recorded(dev, "counted")["server_errors"] == 1)
     dev.covey("service", "rm", "counted")
-    assert "server errors" in dev.covey("stats", "--since", "10m", "counted")
+    assert "server errors" in dev.covey("stats", "--since", "7d", "counted")
     assert "there is no service 'never'" in dev.refused("stats", "--since", "10m", "never")
     assert "is not a time" in dev.refused("stats", "--since", "yesterday")
 

@@ -90,6 +90,7 @@ def give_history(dev: DevCluster, node: str, file: Path) -> None:
 
 
 def stats_warnings(dev: DevCluster, node: str = "m1") -> str:
-    """What `covey stats --since` prints on stderr."""
+    """What `covey stats --since` prints on stderr, without notes."""
     variables = os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket(node)}"}
-    return warm_covey.run(("stats", "--since", "1h"), variables, TIMEOUT_S).stderr
+    lines = warm_covey.run(("stats", "--since", "1h"), variables, TIMEOUT_S).stderr.splitlines(keepends=True)
+    return "".join(each for each in lines if not each.startswith("Note: "))

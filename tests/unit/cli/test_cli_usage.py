@@ -59,6 +59,7 @@ def test_all_commands_exist() -> None:
         ("service create IMAGE", "'IMAGE'"),
         ("service create", "Missing argument 'IMAGE'"),
         ("service scale web", "'web' is not SERVICE=REPLICAS"),
+        ("stats --since 7days", "'7days' is not a time"),
         ("service logs --since never web", "'never' is not a time"),
         ("service ls --filter color=red", "the keys are id, name, mode, label"),
         ("network create --gateway 10.0.0.1 n", "--gateway 10.0.0.1: there is no subnet for it"),

@@ -3,7 +3,7 @@
 import asyncio
 import dataclasses
 import re
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from typing import Any
 
 import pytest
@@ -11,14 +11,15 @@ from msgspec.structs import replace
 
 from covey import usage_metrics as metrics
 from covey.client.cluster import ClusterClient
-from covey.client.usage_history import UsageHistory, read_history
+from covey.client.usage_history import Usage, UsageHistory, read_history
 from covey.errors import InvalidArgument, Unavailable
 from covey.model import objects as o
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import NodeState
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.usage_pb2 import UsageSeries
-from covey.wording.usage_history import history_json, history_rows
+from covey.wording.usage_history import history_json, history_rows, table_notes
+from gateway.dashboard.history_plots import task_events
 from gateway.dashboard.pages import usage, usage_history
 from gateway.read_model import StateTables
 from tests.unit.gateway.test_dashboard_pages import WEB, html_of, tables_with, visit_of
@@ -95,6 +96,69 @@ def test_all_nodes_send_the_longest_step_of_one_and_a_task_that_moves_counts_onc
     assert (web.step_s, [each.mean for each in web.points(metrics.MEMORY)]) == (600, [MEMORY])
 
 
+def usage_of(*nodes: Sequence[int], metric: str = "memory", step_s: int = 60) -> Usage:
+    """Each node has a number for each step: its samples of a service with a peak of 1, and so many events."""
+    parts = [
+        UsageSeries(start_s=START, step_s=step_s, sampled_ms=[15_000 * n for n in each]) for each in nodes
+    ]
+    for part, samples in zip(parts, nodes, strict=True):
+        part.metrics[metric].sums.extend(samples)
+        part.metrics[metric].peaks.extend(min(each, 1) for each in samples)
+    return Usage(parts, [1000 * step_s] * len(nodes[0]))
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "peaks"),
+    [
+        pytest.param([4, 1, 0], [0, 3, 4], [1, 1, 1], id="it moves"),
+        pytest.param([4, 1, 1], [0, 2, 3], [1, 1, 1], id="and back"),
+        pytest.param([4, 2, 0], [0, 3, 4], [1, 2, 1], id="the new task starts first"),
+        pytest.param([4, 4, 1], [0, 4, 1], [1, 2, 2], id="two tasks end early in a step"),
+        pytest.param([1, 1, 1], [0, 1, 1], [1, 2, 2], id="short jobs side by side"),
+    ],
+)
+def test_the_peak_of_a_service_that_moves_counts_once(
+    first: list[int], second: list[int], peaks: list[int]
+) -> None:
+    assert [each.peak for each in usage_of(first, second).points(metrics.MEMORY)] == peaks
+
+
+@pytest.mark.parametrize(
+    ("samples", "joined_s", "minutes"),
+    [
+        pytest.param([0, 0, 4, 0], -600, [(0, 2)], id="off since before the range"),
+        pytest.param([4, 4, 0, 0], -600, [(2, 4)], id="it records no more"),
+        pytest.param([0, 0, 4, 4], 110, [], id="it has joined since"),
+        pytest.param([0, 0, 0, 4], 60, [(1, 3)], id="it was upgraded later"),
+    ],
+)
+def test_outages_at_the_ends_of_a_range_are_gaps(
+    samples: list[int], joined_s: int, minutes: list[tuple[int, int]]
+) -> None:
+    assert usage_of(samples).gaps(START + joined_s) == [(START + 60 * a, START + 60 * b) for a, b in minutes]
+
+
+def test_the_table_says_if_the_history_is_shorter_than_the_range() -> None:
+    assert [list(table_notes(usage_of(each))) for each in ([0, 4, 4], [0, 0, 4], [0, 0, 0])] == [
+        [],
+        ["nothing is recorded in this range before 2024-10-04 00:02"],
+        ["nothing is recorded in this range"],
+    ]
+
+
+def test_a_crash_loop_is_one_event_and_no_service_is_blamed_for_the_restart_of_another() -> None:
+    def texts(total: list[int], pause_s: int, **services: int) -> list[str]:
+        named = {name: usage_of([n], metric="restarts", step_s=600) for name, n in services.items()}
+        return [each.text for each in task_events(usage_of(total, metric="restarts"), named, pause_s)]
+
+    assert texts([3, 0, 2, 0, 0, 1], 120, web=6) == [
+        "5 restarts: web (the last at 2024-10-04 00:02)",
+        "1 restart: web",
+    ]
+    assert texts([1, 0, 1], 0, db=1, web=1) == ["1 restart among db, web"] * 2
+    assert texts([2, 0, 0], 0, db=1, web=1) == ["2 restarts: db, web"]
+
+
 def page(handler: Any, id: str = "", **query: str) -> str:
     channel: Any = Nodes()
     visit = visit_of(StateTables(node={each.id: each for each in NODES}), {"id": id}, **query)
@@ -108,6 +172,8 @@ def test_an_outage_is_a_gap_and_the_page_names_services_restarts_and_silent_node
     text = page(usage_history.cluster_usage, range="1h", sort="-memory")
     assert "no figures from a from 2024-10-04 00:02 to 2024-10-04 00:05" in text
     assert all(each in text for each in ("1 restart: web", "from node hangs: it does not answer", "removed"))
+    assert "Each peak was within" not in text
+    assert "Each peak was within 60 minutes" in page(usage_history.cluster_usage, range="7d")
     assert "Nothing is recorded" in page(usage_history.node_usage, "old")
 
 

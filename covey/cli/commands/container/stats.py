@@ -1,6 +1,7 @@
 """`covey stats`."""
 
 import json
+import re
 import time
 from collections.abc import Callable, Sequence
 
@@ -35,7 +36,7 @@ from covey.wording.usage import FIELD_HEADERS, usage_fields, usage_table
 @click.option("--no-stream", is_flag=True, help="Print the statistics once, and exit.")
 @click.option(
     "--since",
-    help="Print the history of services since this time: 12h for twelve hours ago, or a date such as "
+    help="Print the history of services since this time: 12h or 7d ago, or a date such as "
     "2030-01-31T12:00:00Z. Without a service, also that of the nodes and the cluster.",
 )
 @output_format
@@ -58,7 +59,7 @@ def stats(
     """
     if since is not None:
         now_ns = time.time_ns()
-        since_ns = as_usage_error(lambda: amounts.since_ns(since, now_ns))
+        since_ns = as_usage_error(lambda: amounts.since_ns(_days_as_hours(since), now_ns))
         if since_ns > now_ns:
             raise click.UsageError(f"--since {since!r} is in the future; a date without a zone is in UTC")
         run(lambda: _print_history(host, targets, since_ns // 10**9, now_ns // 10**9, form))
@@ -85,6 +86,11 @@ def stats(
                 await watch.stop()
 
     run(work)
+
+
+def _days_as_hours(text: str) -> str:
+    """Go's durations have no days, but the history is about them."""
+    return re.sub(r"^(\d{1,5})d$", lambda days: f"{int(days[1]) * 24}h", text)
 
 
 async def _print_history(
@@ -118,8 +124,7 @@ async def _print_history(
             click.echo(json.dumps(wording.history_json(*each), ensure_ascii=False))
     else:
         click.echo(table(list(wording.FIELD_HEADERS.values()), (list(row.values()) for row in rows)))
-        if history.total.step_s > 60:
-            print_notes([f"PEAK AT is the beginning of a step of {history.total.step_s // 60} minutes"])
+        print_notes(wording.table_notes(history.total))
 
 
 async def _service_name(cluster: ClusterClient, target: str) -> str:
