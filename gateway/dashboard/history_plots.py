@@ -57,15 +57,23 @@ def history_plots(usage: Usage, axis: TimeAxis, step_s: int) -> Iterator[History
                 mean, peak = value_text(metric, whole.mean), value_text(metric, whole.peak)
                 word = "lowest" if metric is metrics.DISK_FREE else "peak"
                 text = f"{metric.title}: mean {mean}, {word} {peak}"
-                keys.append((colour, text, f"at {minute_text(whole.at_s)}"))
+                keys.append(
+                    (colour, text, f"at {minute_text(whole.at_s)}" if whole.peak or word == "lowest" else "")
+                )
                 highest = max(highest, whole.peak)
         if limit and usage.has(limit) and (levels := [e for e in _samples(usage, limit, step_s)[1] if e[1]]):
             lines.append(PlotLine(limit.title, "limit", [e for e in levels if e[1] <= highest * 10]))
-            last = [each.peak for each in usage.points(limit) if each.peak][-1]
-            keys.append(("limit", f"{limit.title} of all tasks: {value_text(limit, last)}", ""))
+            keys.append(_limit_key(usage, limit))
         label, binary = partial(value_text, shown[0]), shown[0] is metrics.MEMORY
         drawn = plot(lines, axis, (), label, binary=binary, step_ns=step_s * _SECOND)
-        yield HistoryPlot(title, hint, drawn, keys)
+        yield HistoryPlot(title, hint, drawn, keys or [("", "no task ran when a sample was taken", "")])
+
+
+def _limit_key(usage: Usage, limit: UsageMetric) -> tuple[str, str, str]:
+    points = list(usage.points(limit))
+    last = next(each for each in reversed(points) if each.peak)
+    ended = "" if last is points[-1] else f"until {minute_text(last.at_s + usage.step_s)}"
+    return "limit", f"{limit.title} of all tasks: {value_text(limit, last.peak)}", ended
 
 
 def _samples(

@@ -72,6 +72,7 @@ class ShownHistory(NamedTuple):
     services: Sequence[UsageRow] = ()
     nodes: Sequence[UsageRow] = ()
     services_step_s: int = 0
+    events_step_s: int = 0
 
 
 async def cluster_usage(visit: Visit) -> Html:
@@ -143,7 +144,9 @@ async def _read(
         return ShownHistory(problems)
     marked = {service} if service else {name for name, ids in answers[-1].hosts.items() if ids}
     changes = [each for each in _release_events(releases, revisions, marked) if each.at_s >= usage.start_s]
-    listed = sorted([*changes, *task_events(usage, others, max(_LOOP_PAUSE_S, usage.step_s))], reverse=True)
+    listed = [*changes, *task_events(usage, others, max(_LOOP_PAUSE_S, usage.step_s))]
+    # A restart has the time of its step, but may be the result of a release in that.
+    listed.sort(key=lambda e: (e.at_s + (e.kind != "release") * (usage.step_s - 1), e), reverse=True)
     names, step_s = {node.id: node_name(node) for node in nodes}, max(step_s, usage.step_s)
     return ShownHistory(
         [*problems, *unread],
@@ -155,6 +158,7 @@ async def _read(
         [_row(name, name, each) for name, each in others.items()],
         [_row(id, names[id], each) for id, each in own.nodes.items() if len(nodes) > 1 and not service],
         max((each.step_s for each in others.values()), default=0),
+        usage.step_s,
     )
 
 

@@ -15,14 +15,16 @@ from covey.client.usage_history import Usage, UsageHistory, read_history
 from covey.errors import InvalidArgument, Unavailable
 from covey.model import objects as o
 from covey.model.stacks import NAMESPACE_LABEL
-from covey.model.states import NodeState
+from covey.model.states import NodeState, TaskState
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.usage_pb2 import UsageSeries
 from covey.wording.usage_history import history_json, history_rows, table_notes
-from gateway.dashboard.history_plots import task_events
+from gateway.dashboard.charts import TimeAxis
+from gateway.dashboard.history_plots import history_plots, task_events
+from gateway.dashboard.page import Visit
 from gateway.dashboard.pages import usage, usage_history
 from gateway.read_model import StateTables
-from tests.unit.gateway.test_dashboard_pages import WEB, html_of, tables_with, visit_of
+from tests.unit.gateway.test_dashboard_pages import WEB, html_of, tables_with, task, visit_of
 
 START = 20_000 * 86_400
 MEMORY = 2**20
@@ -184,11 +186,37 @@ def test_every_range_is_drawn(range: str) -> None:
         page(usage_history.cluster_usage, range=f"{range}x")
 
 
+def test_without_a_range_the_page_of_a_service_has_its_live_plots() -> None:
+    visit = visit_of(tables_with([task(TaskState.RUNNING)]), {"name": "web"})
+
+    async def live(visit: Visit) -> Any:  # the recorder needs a loop
+        return usage.usage(visit)
+
+    text = html_of(live, visit)
+    assert all(each in text for each in ("Processor over time", "Memory over time", ">7 days<"))
+
+
+def test_the_legend_says_when_a_limit_has_ended_and_why_a_plot_is_empty() -> None:
+    def legend(samples: list[int], limited: list[int]) -> list[tuple[str, str]]:
+        part = UsageSeries(start_s=START, step_s=60, sampled_ms=samples)
+        part.metrics["memory_limit"].sums.extend(limited)
+        part.metrics["memory_limit"].peaks.extend(limited)
+        _, memory, *_ = history_plots(Usage([part], [60_000] * 2), TimeAxis(0, 120 * 10**9), 60)
+        return [each[1:] for each in memory.keys]
+
+    assert legend([60_000] * 2, [MEMORY] * 2) == [
+        ("memory: mean 0B, peak 0B", ""),
+        ("memory limit of all tasks: 1MiB", ""),
+    ]
+    assert legend([60_000] * 2, [MEMORY, 0])[1][1] == "until 2024-10-04 00:01"
+    assert legend([0, 0], [0, 0]) == [("no task ran when a sample was taken", "")]
+
+
 def test_the_page_of_a_service_marks_its_releases_and_its_other_revisions() -> None:
     class Manager(ClusterClient):
         async def stack_history(self, name: str) -> list[o.Release]:
             changed = (o.ReleasedService("web", "s", 7, changed=True),)
-            return [o.Release(stack=name, number=4, started_at_ns=(START + 300) * 10**9, services=changed)]
+            return [o.Release(stack=name, number=4, started_at_ns=(START + 310) * 10**9, services=changed)]
 
     channel: Any = Nodes()
     tables = tables_with([], replace(WEB, labels={NAMESPACE_LABEL: "shop"}))
@@ -204,4 +232,7 @@ def test_the_page_of_a_service_marks_its_releases_and_its_other_revisions() -> N
         each in text for each in ("release 4 of shop: web", "revision 8 of web", "1 restart", ">Live<")
     )
     assert "revision 7 of" not in text
+    assert text.rindex("1 restart") < text.rindex("release 4"), (
+        "it may be the result, so it is listed as later"
+    )
     assert "no figures from a" in text
