@@ -75,9 +75,10 @@ def _is_allowed_now(ctx: ServiceContext, slot: Slot, last: Task) -> bool:
     The policy may have changed. Or it was never asked: the task had been told to stop with its node, and ended by
     itself before a pass could replace it. With a window the answer changes with time alone, so it is not asked again.
 
-    After a task of an older revision, a rollout brings the next one, unless it is paused or waits at its canaries.
+    After a task of an older revision, a rollout brings the next one, unless it is paused, held, or at its canaries.
     """
-    if ctx.is_stale(last) and not (ctx.service.update_status.state.paused or ctx.service.trial):
+    service = ctx.service
+    if ctx.is_stale(last) and not (service.update_status.state.paused or service.hold or service.trial):
         return False
     changed = last.revision_id != ctx.revision.id
     policy = ctx.revision.spec.task.restart

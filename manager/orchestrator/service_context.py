@@ -148,10 +148,17 @@ class ServiceContext:
         return meets_constraints(self.revision, node)
 
     def last_task(self, slot: Slot) -> Task | None:
-        """Return the task to which the restart policy applies: the newest; of a job, preferably one of this iteration."""
+        """Return the task to which the restart policy applies: the newest; of a job, preferably one of this iteration.
+
+        One that was meant to run until this pass comes first. Newer ones beside it were of an update that was undone.
+        """
         if not self.is_job:
-            return slot.newest
+            return max(slot.tasks, key=lambda task: (self._was_wanted(task), age_key(task)), default=None)
         return max(slot.tasks, key=lambda task: (not self.is_stale(task), age_key(task)), default=None)
+
+    def _was_wanted(self, task: Task) -> bool:
+        before = self.plan.draft.base.get(Task, task.id)
+        return before is not None and before.desired_state.wants_up
 
     def may_still_run(self, task: Task) -> bool:
         """Tell whether a task may still run: it has not ended, and its node could say so."""

@@ -194,6 +194,23 @@ def test_the_old_version_returns_after_a_power_loss() -> None:
     assert running(world) == ["app:1"]
 
 
+@pytest.mark.parametrize("later", ["image=app:3", "image=app:3 canary=1"])
+@pytest.mark.parametrize("job", ["m:1", "m:2"])
+@pytest.mark.parametrize("loss", ["down", "drain", "delete"])
+def test_a_replica_that_loses_its_node_is_replaced_also_after_a_rollback(
+    later: str, job: str, loss: str
+) -> None:
+    """The newest task of its slot is then that of the update which was rolled back."""
+    world = deployed(app="order=start-first action=rollback monitor=1s")
+    world.play("break m:2\nlose app:2\ndeploy app image=app:2\nrun 5s")
+    (old,) = world.running("svc-app")
+    world.play(f"deploy app {later}; migrate image={job}\nrun 3s")
+    before = running(world)
+    world.play(f"{loss} {old.node_id}\nrun 10s")
+    assert running(world) == before
+    assert old.node_id not in {each.node_id for each in world.running("svc-app")}
+
+
 def test_an_old_failure_of_a_job_only_warns_a_later_deploy() -> None:
     world = deployed()
     world.play("break m:2\ndeploy migrate image=m:2\nrun 1s")
