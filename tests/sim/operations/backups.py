@@ -59,7 +59,7 @@ class TheLastGoodBackupStays(Promise):
         for last in earlier[-1:]:
             if last.size_bytes >= _MB and 2 * new.size_bytes < last.size_bytes:
                 self._protected[last] = "a shrinking"
-            if new.origin != last.origin:
+            if last.rows and new.origin != last.origin:
                 self._protected[last] = "a restore or a start on other data"
         for each in removed:
             if cause := self._protected.get(each):
