@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from covey.client.cluster import ClusterClient
 from devcluster import namespaces
 from devcluster.paths import OUTSIDE, address_of
 from tests.support.clusters.dev_cluster import DevCluster
@@ -68,7 +67,7 @@ def test_a_refused_key_is_a_problem_until_it_is_replaced(
     dev: DevCluster, server: NameServer, tmp_path: Path
 ) -> None:
     def problems() -> list[str]:
-        found = dev.call(ClusterClient.status).problems
+        found = dev.call(lambda cluster: cluster.status(problems=True)).problems
         assert KEY not in str(found)
         return [each.cause for each in found if each.kind == "dns-records"]
 
