@@ -61,6 +61,27 @@ def test_blank_hosts_become_a_locked_cluster_that_is_upgraded(tmp_path: Path) ->
         remove_cluster(paths)
 
 
+@pytest.mark.campaign
+def test_adding_a_host_again_or_twice_at_once_gives_no_false_advice(tmp_path: Path) -> None:
+    paths, hosts = ClusterPaths(f"twice{os.getpid()}"), FakeHosts(tmp_path)
+    for name in ("m1", "w1"):
+        hosts.add_blank(name, paths.socket(name))
+    add = ("-H", "ssh://m1", "node", "add", "--package")
+    first = (*add, build_package(tmp_path), "--init", "--advertise-addr", address_of("m1"), "m1")
+    try:
+        boot_hosts(paths, DevClusterConfig(workers=1))
+        hosts.covey(*first, "--risky-changes", "refuse")
+        assert "Warning" not in hosts.covey(*first, "--risky-changes", "refuse")
+        assert "were not applied" in hosts.covey(*first, "--risky-changes", "warn")
+        token = hosts.covey("-H", "ssh://m1", "join-token", "-q", "worker").strip()
+        hosts.set("w1", postinst=f"covey join --token {token} {address_of('m1')}:2377")
+        told = hosts.covey(*add, build_package(tmp_path, "0.7.0"), "w1")
+        assert "w1 is a worker of this cluster already" in told
+        assert told.index("w1 gets Covey 0.7.0, but m1 runs") < told.index("Installing")
+    finally:
+        remove_cluster(paths)
+
+
 def add_all(hosts: FakeHosts, dev: SeveralManagers) -> str:
     """Returns the unlock key."""
     for name in dev.config.nodes:

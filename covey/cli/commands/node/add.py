@@ -122,7 +122,7 @@ async def _create(
     if info.cluster_id and info.role is NodeRole.MANAGER:
         await wait_until_back(remote.host, remote, info.version, timeout_ns)
         echo(f"{info.node_name} is a manager of cluster {info.cluster_id} already. Nothing was changed.")
-        _warn_of_unused(remote, info, options)
+        await _warn_of_unused(remote.host, remote, info, options)
         await _check_encryption(remote.host, info.node_id, is_asked="encrypt_networks" in options)
         await _refuse_differences(remote, info, supply.version, btrfs_bytes)
         return
@@ -158,7 +158,6 @@ async def _join(
 ) -> None:
     manager = await _manager_info(host)
     async with connect(host) as cluster:
-        nodes = await cluster.nodes()
         token = await cluster.join_token(NodeRole.WORKER if role is None else role, False)
     if manager.join_refusal:
         raise FailedPrecondition(manager.join_refusal)
@@ -166,16 +165,19 @@ async def _join(
     info = await remote.info() if remote.is_active else DaemonInfo()
     _refuse_other_cluster(remote, info, manager.cluster_id)
     if not info.cluster_id:
+        _warn_of_other_version(remote, manager, supply.version)
         supply.use_cluster(host, manager.cluster_id)
         builders = await _called_manager(host, manager) if supply.builds else []
         info = await _install(remote, supply, builders, btrfs_bytes, manager.cluster_id)
+    async with connect(host) as cluster:  # only now: another command may have added the host meanwhile
+        nodes = await cluster.nodes()
     if info.cluster_id:
         _refuse_other_membership(remote, info, {node.id for node in nodes}, role)
         await wait_until_back(host, remote, info.version, timeout_ns)
         echo(
             f"{info.node_name} is a {enum_text(info.role)} of this cluster already, with Covey {info.version}."
         )
-        _warn_of_unused(remote, info, options)
+        await _warn_of_unused(host, remote, info, options)
         await _check_encryption(host, info.node_id)
         await _refuse_differences(remote, info, supply.version, btrfs_bytes)
         return
@@ -226,15 +228,28 @@ def _warn_of_namesake(nodes: Sequence[Node], name: str) -> None:
         )
 
 
-def _warn_of_unused(remote: RemoteHost, info: DaemonInfo, options: dict[str, Any]) -> None:
-    """Warn that options do not change a host that is a node already."""
+def _warn_of_other_version(remote: RemoteHost, manager: DaemonInfo, version: str) -> None:
+    if manager.version != version:
+        print_warnings(
+            [
+                f"{remote.hostname} gets Covey {version}, but {manager.node_name} runs {manager.version}; bring all "
+                "nodes to one version afterwards, by `covey cluster upgrade` with the newer command"
+            ]
+        )
+
+
+async def _warn_of_unused(host: Host, remote: RemoteHost, info: DaemonInfo, options: dict[str, Any]) -> None:
+    """Warn of options that would have changed a host, if it were not a node already."""
+    async with connect(host) as cluster:
+        spec = (await cluster.cluster()).spec
     harmless = {
+        **{name: getattr(spec, name, None) for name in options},
         "advertise_address": info.advertise_address,
         "data_address": info.data_address,
         "availability": Availability.ACTIVE,
         "encrypt_networks": True,  # `_check_encryption` compares it
     }
-    if any(harmless.get(name) != value for name, value in options.items()):
+    if any((harmless[name] or None) != (value or None) for name, value in options.items()):
         print_warnings(
             [
                 f"the options were not applied: the node keeps its settings and the address {info.advertise_address}. To "
