@@ -103,7 +103,7 @@ class Host:
                 )
             raise Unavailable(
                 f"coveyd is not running at {self.daemon_socket}; start it (systemctl start coveyd, or covey dev up), "
-                "or set COVEY_HOST to the socket of another coveyd"
+                "or name the host of your cluster: export COVEY_HOST=ssh://root@HOST"
             )
 
     def check_manager(self) -> None:

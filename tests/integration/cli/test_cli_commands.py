@@ -217,6 +217,7 @@ def test_the_exit_code_without_coveyd() -> None:
     for words in ("info", "service ls", "init"):
         _, err = covey(None, *words.split(), code=3)
         assert err.startswith("Error: coveyd is not running at /nonexistent/covey.sock; start it")
+        assert "export COVEY_HOST=ssh://" in err
     assert "Server: cannot connect" in covey(None, "version")[0]
 
 

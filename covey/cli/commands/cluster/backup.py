@@ -84,7 +84,7 @@ async def save_backup(host: Host, file: Path, passphrase: str | None) -> None:
             f"{file}: {size}, encrypted. It contains the keys of the cluster. Keep the passphrase in another place."
         )
         return
-    echo(f"{file}: {size}, readable by root only. It contains the keys of the cluster.")
+    echo(f"{file}: {size}, readable only by its owner. It contains the keys of the cluster.")
     print_warnings(
         ["the backup is not encrypted; use --passphrase-file if anybody else may get a copy of it"]
     )
