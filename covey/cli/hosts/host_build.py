@@ -20,6 +20,8 @@ _NO_DOWNLOAD = 69  # of deploy/deb/build.sh
 _KILLED = 137
 _MARK = b"\ncovey:package\n"
 _STEP = re.compile(r"\[\d/\d\] [ -~]+")
+_RETRY = re.compile(r"WARNING: Retrying \(Retry\(total=[1-9]")  # pip's last try says the same
+_WRONG_HASH = re.compile(r"(?m)^ +Got +[0-9a-f]{64}$")  # the end of a report that may be long
 _ERROR_LINES, _LINE_BYTES, _READ_BYTES = 8, 500, 1 << 16
 _INSTEAD = "or give --package FILE, which `make deb` builds on another machine"
 
@@ -97,10 +99,7 @@ async def build_package(remote: RemoteHost, source: bytes, time_s: int, file: Pa
                 ssh.stdin.transport.abort()
     done = script_result(remote.login, code, b"", "\n".join(said).encode())
     if done.code == _NO_DOWNLOAD:
-        raise CannotBuildHere(
-            f"{remote.login} cannot download the Python packages for its build. Let it reach a package index (it reads "
-            f"/etc/pip.conf and /etc/environment), {_INSTEAD}. pip said:\n{done.errors}"
-        )
+        raise _failed_download(remote, done.errors)
     if done.code == _KILLED:
         raise CannotBuildHere(
             f"the build on {remote.login} was killed, probably for lack of memory; free some there, {_INSTEAD}"
@@ -110,6 +109,18 @@ async def build_package(remote: RemoteHost, source: bytes, time_s: int, file: Pa
             f"the build on {remote.login} failed; correct the cause and run this command again, {_INSTEAD}. "
             f"The host said:\n{done.errors or 'nothing; the build was stopped there'}"
         )
+
+
+def _failed_download(remote: RemoteHost, said: str) -> CannotBuildHere:
+    if _WRONG_HASH.search(said):
+        return CannotBuildHere(
+            f"{remote.login} has downloaded a damaged or altered Python package. Check the package index and the "
+            f"proxy that it uses, {_INSTEAD}. pip said:\n{said}"
+        )
+    return CannotBuildHere(
+        f"{remote.login} cannot download the Python packages for its build. Let it reach a package index (it reads "
+        f"/etc/environment, and /etc/pip.conf if all users may), {_INSTEAD}. pip said:\n{said}"
+    )
 
 
 async def _check_room(remote: RemoteHost) -> None:
@@ -164,6 +175,6 @@ async def _show_steps(remote: RemoteHost, errors: asyncio.StreamReader, said: de
             if _STEP.fullmatch(line):
                 echo(f"{remote.hostname}: {line}")
                 said.clear()
-            else:
+            elif not _RETRY.match(line):
                 said.append(line)
     said.append(rest.decode(errors="replace"))

@@ -10,6 +10,7 @@ from dataclasses import dataclass, fields
 from typing import BinaryIO, NamedTuple, Self
 
 from covey import limits
+from covey.cli.app import print_notes
 from covey.client.daemon import DaemonInfo, connect_daemon
 from covey.client.host import Host
 from covey.client.remote_address import RemoteAddress
@@ -21,6 +22,7 @@ from .package_file import PackageFile, PackageVersion
 
 _NO_SUDO, _IS_NEWER, _APT_IS_BUSY = 77, 78, 79
 _ERROR_BYTES_MAX = 2_000
+_WAITS_FOR_APT = "covey:waits-for-apt"
 
 _AS_ROOT = f"""
 [ "$(id -u)" != 0 ] || exec sh -c "$0" sh "$@"
@@ -50,11 +52,13 @@ echo "covey:stored_cluster_id=$(grep -o '"cluster_id": *"[^"]*' node.json | cut 
 # apt itself waits only for dpkg's lock, and not for those of its lists and archives.
 PATIENTLY = f"""
 patiently() {{
-    log=$1 end=$(($(date +%s) + {limits.host_apt_lock_timeout_s}))
+    log=$1 end=$(($(date +%s) + {limits.host_apt_lock_timeout_s})) told=
     shift
     until LC_ALL=C "$@" </dev/null >"$log" 2>&1; do
         grep -q '^E: Could not get lock' "$log" || return 1
         [ "$(date +%s)" -lt $end ] || {{ grep '^E: ' "$log" >&2; exit {_APT_IS_BUSY}; }}
+        [ -n "$told" ] || echo {_WAITS_FOR_APT} >&2
+        told=yes
         sleep 2
     done
 }}
@@ -313,8 +317,22 @@ async def run_script(
 ) -> ScriptResult:
     """Run a script as root. Raises an error with the remedy if ssh or sudo fail, or the time is over."""
     async with started_script(login, [script, *arguments], given or DEVNULL, timeout_s) as ssh:
-        output, errors = await ssh.communicate()
-    return script_result(login, await ssh.wait(), output, errors)
+        assert ssh.stdout
+        assert ssh.stderr
+        output, errors = await asyncio.gather(ssh.stdout.read(), _read_errors(login, ssh.stderr))
+        code = await ssh.wait()
+    return script_result(login, code, output, errors)
+
+
+async def _read_errors(login: RemoteAddress, stream: asyncio.StreamReader) -> bytes:
+    """Return the end of a script's standard error. If the script waits for another apt, say so at once."""
+    errors, mark = b"", f"{_WAITS_FOR_APT}\n".encode()
+    while piece := await stream.read(_ERROR_BYTES_MAX):
+        errors = errors[-_ERROR_BYTES_MAX:] + piece
+        if mark in errors:
+            errors = errors.replace(mark, b"")
+            print_notes([f"another apt is running on {login}; waiting for it to finish"])
+    return errors
 
 
 @asynccontextmanager

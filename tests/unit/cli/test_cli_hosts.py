@@ -125,11 +125,14 @@ def test_a_failed_installation_is_not_complete_and_a_changed_file_is_not_install
     assert hosts.installations() == ["h1", "h1"]
 
 
-def test_the_locks_of_a_first_boot_are_waited_for(hosts: FakeHosts) -> None:
+def test_the_locks_of_a_first_boot_are_waited_for(
+    hosts: FakeHosts, capsys: pytest.CaptureFixture[str]
+) -> None:
     package = read_package(str(build_package(hosts.folder)))
     hosts.set("h1", **{"locked-qq": "", "locked-qy": "", "no-lists": ""})
     asyncio.run(inspect("h1").install(asyncio.run(inspect("h1").choose([package]))))
     assert inspect("h1").has(package)
+    assert capsys.readouterr().err.count("another apt is running on ssh://h1") == 2
 
 
 @pytest.mark.parametrize("is_installed", [False, True])

@@ -24,7 +24,7 @@ TIME_S = 1_769_860_800
 FILES = ("CHANGELOG.md", "README.md", "SECURITY.md", "pyproject.toml", "requirements-host.lock", "covey/a.py")
 BUILD = """
 echo "build ${HOST##*/}" >>"$HOSTS/calls"
-[ ! -e "$HOST/offline" ] || { echo "No matching distribution" >&2; exit 69; }
+[ ! -e "$HOST/offline" ] || { cat "$HOST/offline" >&2; exit 69; }
 printf '\\ncovey:package\\n'
 cat "$HOST/package"
 """
@@ -102,7 +102,7 @@ def test_a_workers_package_goes_nowhere_else(hosts: FakeHosts) -> None:
 
 def test_the_next_host_builds_if_one_cannot(hosts: FakeHosts, monkeypatch: pytest.MonkeyPatch) -> None:
     m1, m2, w1 = (remote(hosts, name) for name in ("m1", "m2", "w1"))
-    hosts.set("m1", offline="")
+    hosts.set("m1", offline="No matching distribution")
     assert builders(hosts, [m1, w1], [m1, m2]) == "m2 m2"
     assert builders(hosts, [w1], [m1], cluster="b") == "w1"
     with pytest.raises(FailedPrecondition, match=r"(?s)package index.*--package FILE.*No matching"):
@@ -111,6 +111,16 @@ def test_the_next_host_builds_if_one_cannot(hosts: FakeHosts, monkeypatch: pytes
     with pytest.raises(FailedPrecondition, match=r"w1 has .* of free memory"):
         builders(hosts, [w1], [], cluster="b")
     assert builds(hosts) == "m1 m2 m1 w1 m1"
+
+
+def test_a_failed_download_is_told_briefly_and_by_its_cause(hosts: FakeHosts) -> None:
+    m1 = remote(hosts, "m1")
+    hosts.set("m1", offline="".join(f"WARNING: Retrying (Retry(total={left}, ...\n" for left in (2, 1, 0)))
+    with pytest.raises(FailedPrecondition, match=r"reach a package index.*said:\n.*total=0.*$"):
+        builders(hosts, [m1], [m1])
+    hosts.set("m1", offline=f"        Expected sha256 {'a' * 64}\n             Got        {'b' * 64}\n\n")
+    with pytest.raises(FailedPrecondition, match="damaged or altered"):
+        builders(hosts, [m1], [m1])
 
 
 def test_nothing_is_built_for_a_host_with_this_version_or_a_later_one(hosts: FakeHosts) -> None:
