@@ -156,7 +156,7 @@ class Buildah:
             options += [f"--platform={platform}"] if platform and not is_own else []  # it asks a registry
             wanted = BaseRequest(name, platform, pulls, familiar_name(name) in self._build.names)
             given = self._bases(self, wanted) if self._bases and not is_own else ""
-            image_id = given or self._ask("pull", *options, "--", name).split()[-1]
+            image_id = given or self._pull(name, options)
             described = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])
             config = {key: value for key, value in (described.get("config") or {}).items() if value}
             self._images[name, platform] = StageBase(
@@ -172,6 +172,12 @@ class Buildah:
                 start_interval_ns=start_interval_of(config),
             )
         return self._images[name, platform]
+
+    def _pull(self, name: str, options: list[str]) -> str:
+        failure = FailedPrecondition(
+            "buildah cannot pull it, as it says above; check the name and your login"
+        )
+        return self._ask("pull", *options, "--", name, failure=failure).split()[-1]
 
     @property
     def base_ids(self) -> set[str]:
@@ -256,7 +262,8 @@ class Buildah:
     def _build_command(self) -> list[str]:
         # As Docker: a cache of layers, and the format that has HEALTHCHECK and SHELL.
         argv = ["buildah", "build", "--layers", "--format=docker", f"--iidfile={self._folder / 'id'}"]
-        return [*argv, "--identity-label=false", *self._step_options()]
+        # Without --force-rm, each failed build leaves a container, whose images cannot be pruned.
+        return [*argv, "--force-rm", "--identity-label=false", *self._step_options()]
 
     def _step_options(self) -> list[str]:
         """Return the options that let RUN steps do what they can in Docker."""
@@ -294,10 +301,10 @@ class Buildah:
         named = self._build.dockerfile
         return replace(self._build, context=str(context), dockerfile=named and str(context / named))
 
-    def _ask(self, *words: str) -> str:
+    def _ask(self, *words: str, failure: FailedPrecondition | None = None) -> str:
         with tempfile.TemporaryFile(dir=self._folder) as answer:
             if code := run_builder(["buildah", *words], self._environment, quiet=self._quiet, answer=answer):
-                raise build_failed(self._what, "buildah", code)
+                raise failure or build_failed(self._what, "buildah", code)
             answer.seek(0)
             return answer.read().decode()
 

@@ -100,7 +100,6 @@ def _without_files(job: BuildJob, work: Path) -> Build:
         "cgroup_manager": "cgroupfs",  # systemd would put steps into a scope outside the limits
         "cgroup_parent": BuildCgroup(job.config).of_steps,
         "pull_never": True,  # the agent pulls
-        "force_rm": True,
         "tag": (),  # only the cluster has names
     }
     if job.strict_confinement:

@@ -155,6 +155,22 @@ def test_only_what_changed_restarts_and_a_failed_build_changes_nothing(shop: Wor
 
 
 @pytest.mark.campaign
+def test_a_failed_build_names_its_line_and_leaves_no_container(shop: Workshop) -> None:
+    for text, reason in (
+        (
+            f"FROM {shop.dev.web}:nope\n",
+            f"line 1 of the Dockerfile names {shop.dev.web}:nope: buildah cannot pull it",
+        ),
+        (f"FROM {shop.dev.web}:1\nRUN false\n", "line 2 of the Dockerfile (RUN false): exit code 1"),
+    ):
+        shop.write("Dockerfile", text)
+        assert reason in shop.covey("build", "-t", "failed", ".", code=1)
+    assert (
+        subprocess.check_output(["buildah", "containers", "-q"], env=shop.variables, timeout=TIMEOUT_S) == b""
+    )
+
+
+@pytest.mark.campaign
 def test_a_name_with_a_registry_is_the_clusters_only_in_the_deploy_that_built_it(shop: Workshop) -> None:
     shop.site(".", "built")
     shop.write("stack.yml", f"services: {{web: {{build: ., image: '{shop.dev.web}:2', {QUICK}}}}}")
