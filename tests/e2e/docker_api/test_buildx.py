@@ -64,7 +64,7 @@ def test_docker_builds_with_buildx(client: BuildxClient, dev: DevCluster) -> Non
     client.write({"Dockerfile": f"FROM {dev.web}:1\n{steps}\n", "unnamed": "x" * 5_000_000, **files})
     said = client.run("docker build -t app --secret id=word,src=word .")
     assert "[2/3] COPY src /src" in said
-    assert f"writing image {client.run('docker images -q --no-trunc app')}" in said
+    assert f"writing image {client.run('docker images -q --no-trunc app:latest')}" in said
     assert "transferring" in said
     assert "MB" not in said
     assert client.inside("app", "ls /src; cat /src/kept") == ["kept", "HUSH"]
