@@ -164,7 +164,11 @@ class NodeProxy:
 
     def read_activity(self) -> str:
         """See `Proxy`."""
-        return self._api.ask("show stat routes 1 -1") if self._running else ""
+        if self._running:
+            return self._api.ask("show stat routes 1 -1")
+        if self._api.is_listening():  # with counters of 0 now, all its old requests would later count as new
+            raise Unavailable("HAProxy is not taken over yet")
+        return ""
 
     def read_log(self, asked: ReadRouteLog) -> AsyncGenerator[RouteLog, None]:
         """See `Proxy`."""

@@ -45,8 +45,7 @@ class RouteWatcher:
     async def run(self, report: Callable[[tuple[RouteFault, ...]], None]) -> None:
         """Report the faults whenever they change, until cancelled."""
         reported: tuple[RouteFault, ...] = ()
-        while True:
-            await asyncio.sleep(aligned_s(ROUTE_CHECK_S))
+        while True:  # the first reading is at once, so that all requests of a new HAProxy count
             if (faults := await self.check()) != reported:
                 for each in set(faults) - set(reported):
                     log.warning(
@@ -54,6 +53,7 @@ class RouteWatcher:
                     )
                 reported = faults
                 report(faults)
+            await asyncio.sleep(aligned_s(ROUTE_CHECK_S))
 
     async def check(self) -> tuple[RouteFault, ...]:
         """Read the counters once, probe what is suspect, and return the faults."""

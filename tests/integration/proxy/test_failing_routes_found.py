@@ -6,6 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from agent.proxy.route_watcher import RouteWatcher
+from covey.model.error_limits import RouteAnswers
 from covey.model.objects import RouteFault
 from tests.support.routes.proxy_bed import PORT, ProxyBed, route, table_of
 from tests.support.waiting import wait_until
@@ -26,3 +27,21 @@ def test_a_dead_route_is_named_although_its_clients_leave_before_the_answer(bed:
     assert wait_until("the fault", lambda: bed.wait(watcher.check)) == (
         RouteFault("plain.test", PORT, "refused"),
     )
+
+
+def test_requests_from_before_the_agent_are_not_counted_although_it_takes_over_late(bed: ProxyBed) -> None:
+    table, answers = table_of({"shop": ([route("plain.test", plain_http=True)], [1])}), list[RouteAnswers]()
+    bed.start_tasks(1)
+    bed.apply(table)
+    for _ in range(5):
+        bed.client.get("http://plain.test")
+    bed.stop_agent()
+    bed.start_agent()
+    watcher = RouteWatcher(bed.proxy, lambda: [table], answers.extend)
+    bed.wait(watcher.check)
+    bed.apply(table)
+    bed.wait(watcher.check)
+    assert answers == []
+    bed.client.get("http://plain.test")
+    wait_until("the new request", lambda: bed.wait(watcher.check) or answers)
+    assert answers == [RouteAnswers("shop", 1, 0)]
