@@ -189,7 +189,9 @@ class _Start:
         if theirs.service_id != self.mine.service_id:
             hint = f"stop or remove {theirs.service_name}, or give each its own files"
         else:
-            hint = "update without canaries (--update-canary 0)" if self.record.task.canary else OWN_VOLUMES
+            hint = (
+                "update without canaries (--update-canary 0)" if self._is_one_a_canary(other) else OWN_VOLUMES
+            )
         text = f"task {other.name} already runs the database in {what}; hint: {hint}"
         return VolumeWait(text, TaskReason.AWAITS_SERVER)
 
@@ -216,9 +218,12 @@ class _Start:
         return self.now_ms >= self.since_ms + limits.database_scan_wait_ms
 
     def _replaces(self, other: TaskRecord, theirs: VolumeUse) -> bool:
-        """Tell whether this task takes the other's place. A canary is meant to run beside it."""
+        """Tell whether this task takes the other's place. A canary is meant to run beside it, whichever starts first."""
         is_in_slot = (theirs.service_name, theirs.slot) == (self.mine.service_name, self.mine.slot)
-        return is_in_slot and (other.goal >= Goal.STOP or not self.record.task.canary)
+        return is_in_slot and (other.goal >= Goal.STOP or not self._is_one_a_canary(other))
+
+    def _is_one_a_canary(self, other: TaskRecord) -> bool:
+        return self.record.task.canary or other.task.canary
 
     def _has_database(self, other: TaskRecord) -> bool:
         """Tell whether the spec of either task, or what was found in the other, suggests a server with files."""

@@ -102,6 +102,15 @@ def test_of_two_tasks_of_a_slot_that_come_together_one_starts() -> None:
     assert host.starts == ["new", "old"]
 
 
+def test_a_task_starts_beside_the_canary_of_its_slot() -> None:
+    host = TaskHost()
+    assign(host, new(canary=True))
+    assign(host, new(canary=True), task("old"))
+    host.tick(limits.database_scan_wait_ms)
+    host.run()
+    assert host.starts == ["new", "old"]
+
+
 def test_a_task_that_waits_can_be_stopped() -> None:
     host = with_old_task()
     assign(host, task("old"), new())
