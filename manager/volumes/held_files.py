@@ -22,7 +22,7 @@ from covey.model.objects import (
 )
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import stack_of
-from covey.model.states import MountKind, ServiceModeKind
+from covey.model.states import MountKind, ServiceModeKind, TaskState
 from covey.model.storage import is_on_file_server, may_hold_data, mounted_storage, storage_of
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volumes import is_folder, volume_name
@@ -64,6 +64,9 @@ class SlotHistory:
         if service is not None and self._spec is not None:
             kind = self._spec.mode.kind
             ran = (t for t in view.find(Task, BY_SERVICE, service.id) if t.node_id and may_have_run(t))
+            if kind is ServiceModeKind.REPLICATED and not service.pending_delete:
+                # Of a slot that was scaled away, an old task on a silent node outlasts the later ones.
+                ran = (each for each in ran if each.desired_state < TaskState.REMOVE)
             in_order = sorted(ran, key=lambda each: (bool(placed([each])), each.meta.created_at_ns, each.id))
             self.last_tasks = {slot_key(kind, t): t for t in (in_order[-1:] if kind.job else in_order)}
 

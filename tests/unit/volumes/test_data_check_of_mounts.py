@@ -3,8 +3,9 @@
 import pytest
 
 from covey.errors import FailedPrecondition
+from covey.model.objects import Task
 from covey.model.specs import ClusterSpec, DataWait, Mount, UpdateConfig
-from covey.model.states import MountKind, TaskState, UpdateOrder
+from covey.model.states import MountKind, NodeState, TaskState, UpdateOrder
 from covey.model.volumes import ANONYMOUS_LABEL, FOLDERS_LABEL
 from tests.support.planners.data_changes import (
     NO_FILES,
@@ -247,3 +248,14 @@ def test_a_folder_is_still_data_between_a_scale_from_zero_and_the_first_start() 
     kinds(cluster, lambda: cluster.scale("svc-db", 0))
     cluster.scale("svc-db", 1)
     assert updated(cluster, mounting(nfs())) == [OTHER]
+
+
+def test_an_old_task_on_a_lost_node_does_not_stand_for_a_slot_that_was_scaled_away() -> None:
+    cluster = started(service())
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.wait(20)
+    updated(cluster, on("b"))
+    updated(cluster, mounting(volume("new")))
+    kinds(cluster, lambda: cluster.scale("svc-db", 0))
+    assert [each.node_id for each in cluster.tables.all(Task)] == ["a"]
+    assert updated(cluster, mounting(volume())) == [OLDER]
