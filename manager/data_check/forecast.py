@@ -96,7 +96,24 @@ class Forecast:
             return NextFiles(storage)  # it waits for them, if need be
         else:
             nodes = self._next_nodes(slot, data, held, history)
-        return NextFiles(storage) if held.node_id in nodes else NextFiles(storage, leaves=True, nodes=nodes)
+        if held.node_id in nodes:
+            return NextFiles(storage)
+        if self._go_to_an_earlier_slot(nodes, slot, data, held):
+            nodes = self.ready_nodes - nodes - {held.node_id} or nodes
+        return NextFiles(storage, leaves=True, nodes=nodes)
+
+    def _go_to_an_earlier_slot(
+        self, nodes: frozenset[str], slot: SlotKey, data: SlotData, held: HeldFiles
+    ) -> bool:
+        """Tell whether a slot is offered one spare copy, which another replica that leaves the same files gets first."""
+        if self._volumes is None or held.copy is None or len(nodes) != 1 or self.spec.mode.kind.job:
+            return False
+        if not any(
+            each.service == self.service.name and each.slot < slot.number for each in held.copy.claims
+        ):
+            return False
+        filled, _ = self._volumes.spare_nodes(self.task(slot))
+        return nodes <= filled and not self._binds_further_slot(slot, data)
 
     def nodes_of(self, slot: SlotKey, *, is_first: bool) -> frozenset[str] | None:
         """Return the nodes that a slot can get; None if it has no data to follow."""

@@ -1,5 +1,7 @@
 """The data check, and its remedies, for a host that has joined again as another node."""
 
+import pytest
+
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Node
 from covey.model.risks import RiskKind
@@ -8,6 +10,7 @@ from covey.model.volumes import FOLDERS_LABEL
 from manager.control.nodes import remove_node
 from manager.control.volumes.other_copy import use_volume
 from tests.support.planners.data_changes import (
+    NO_FILES,
     folder,
     kinds,
     on,
@@ -20,7 +23,7 @@ from tests.support.planners.data_changes import (
 from tests.support.planners.data_cluster import with_constraints
 
 
-def rejoined(cluster):
+def rejoined(cluster, replicas=1):
     cluster.set_node("a", NodeState.DOWN)
     cluster.run(1)
     old = cluster.tables.get(Node, "a")
@@ -28,8 +31,9 @@ def rejoined(cluster):
     cluster.describe("a2", hostname="a", feature_level=old.description.feature_level)
     cluster.volume("a2", "data", used=True)
     cluster.run(3)
-    (waiting,) = cluster.waiting("svc-db")
-    return waiting.status.err
+    waiting = cluster.waiting("svc-db")
+    assert len(waiting) == replicas
+    return waiting[0].status.err
 
 
 def test_a_host_that_joins_again_gets_a_remedy_that_works() -> None:
@@ -98,3 +102,17 @@ def test_an_earlier_restore_on_such_a_host_does_not_count_again() -> None:
     cluster.wait(20)
     assert not cluster.location("b").restored_on
     assert len(cluster.waiting("svc-db")) == 1
+
+
+@pytest.mark.parametrize(("is_gathered", "lacking"), [(True, []), (False, [(NO_FILES, (2,))])])
+def test_only_replicas_that_stay_together_all_get_the_copy_on_such_a_host(is_gathered, lacking) -> None:
+    cluster = started(service("", volume(read_only=True), name="web"), started(service()))
+    kinds(cluster, lambda: cluster.scale("svc-db", 2))
+    assert cluster.where("svc-db") == ["a", "a"]
+    if not is_gathered:
+        kinds(cluster, lambda: cluster.remove("svc-web"))
+    rejoined(cluster, replicas=2)
+    risks = cluster.risks_of(lambda: cluster.write(lambda draft: remove_node(draft, "a", force=False)))
+    cluster.wait(20)
+    assert [(each.kind, each.slots) for each in risks] == lacking
+    assert [each == "a2" for each in cluster.where("svc-db")] == [True, is_gathered]
