@@ -55,7 +55,7 @@ CopyEvent = Literal[
     "write",  # a task or a restore has written to it
     "claim",  # the scheduler or a restore gives it to a slot
     "borrow",  # the scheduler gives it to a one-off task, which makes no claim
-    "drop",  # a slot gives up a claim that it never used
+    "drop",  # a slot gives up a claim that it never used, or to a copy that it only reads by now
     "leave",  # slots go to another copy
     "use",  # `covey volume use` chooses it
     "supersede",  # another copy is chosen, and no slot claims this one

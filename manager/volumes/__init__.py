@@ -41,7 +41,7 @@ Invariants:
 
 * A slot has at most one claim for a mount. If the slot has exactly one task, the claim is on that task's node.
 * A copy that loses its last claim to another node is *superseded*. No task follows it, and no prune removes it.
-  A task that had no claim to a copy never supersedes it.
+  A task that had no claim to a copy never supersedes it. Nor does a reader, while other services mount the volume.
 * A *lost* copy, whose files have vanished from its node, keeps its claims and still binds: its tasks wait on that node.
 * Volumes on file servers and in memory bind no task. Neither do those of global services, whose slot is the node.
 * Below feature level 3 nothing of this is stored, and tasks are placed without regard to their volumes.

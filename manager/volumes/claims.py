@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable
 
 from msgspec.structs import replace
 
+from covey.derived.copy_state import CopyState, copy_state
 from covey.derived.known_copies import down_at_ns, is_out_of_reach
 from covey.derived.lost_data import data_on, is_restored, is_scaled_away
 from covey.derived.slot_key import slot_number
@@ -149,10 +150,13 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, now_ns:
     """Claim the volumes that a task writes to on a node, and release its slot's claims to copies on other nodes."""
     for location in volumes.claimed(task):
         if location.node_id != node.id and (own := volumes.claim_of(location, task)) is not None:
-            replicas = _replicas_that_follow(volumes, location, own, node)
-            rest = [e for e in location.claims if e == own or not (e in replicas or _is_idle(draft, e))]
-            leaving = (own, *replicas, *_jobs_that_follow(draft, rest, own))
-            draft.put(vacate(draft, location, (*leaving, *idle_claims(draft, location, leaving)), now_ns))
+            if _stays_current(volumes, task, location):
+                draft.put(copies.dropped(location, own))
+            else:
+                replicas = _replicas_that_follow(volumes, location, own, node)
+                rest = [e for e in location.claims if e == own or not (e in replicas or _is_idle(draft, e))]
+                leaving = (own, *replicas, *_jobs_that_follow(draft, rest, own))
+                draft.put(vacate(draft, location, (*leaving, *idle_claims(draft, location, leaving)), now_ns))
             volumes.forget()
     for name, writes in volumes.names(task, node).items():
         known = draft.get(VolumeLocation, location_id(node.id, name))
@@ -168,6 +172,13 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, now_ns:
         if location != known:
             draft.put(location)
             volumes.forget()
+
+
+def _stays_current(volumes: ServiceVolumes, task: Task, location: VolumeLocation) -> bool:
+    """Tell whether other services keep a copy that a slot leaves. One that only reads by now begins no newer copy."""
+    if volumes.names(task, volumes.node_of(location))[location.name] or location.restored_on:
+        return False
+    return copy_state(location) is CopyState.CURRENT and any(volumes.sharing.other_users(location.name))
 
 
 def _replicas_that_follow(

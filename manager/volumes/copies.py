@@ -169,7 +169,7 @@ def borrowed(copy: VolumeLocation, *, begins_copy: bool) -> VolumeLocation:
 
 
 def dropped(copy: VolumeLocation, claim: VolumeClaim | None) -> VolumeLocation:
-    """A slot gives up a claim that it never used."""
+    """A slot gives up a claim that it never used, or to a copy that it only reads by now."""
     return _checked("drop", copy, replace(copy, claims=tuple(each for each in copy.claims if each != claim)))
 
 

@@ -91,7 +91,7 @@ class VolumeSharing:
         """Say which other service needs the files on several nodes, directly or through further volumes."""
         names, pinned = list(self.wanted), list[frozenset[str]]()
         for name in names:  # the loop appends to `names`
-            for service, spec in self._other_users(name):
+            for service, spec in self.other_users(name):
                 other = VolumeSharing(self._view, service, spec)
                 if other._spreads():
                     return f"service {service.name} needs volume {name} on several nodes"
@@ -164,12 +164,12 @@ class VolumeSharing:
 
     def partners(self, name: str) -> list[Service]:
         """List the other replicated services that mount a volume; none if all of them, and this one, only read it."""
-        found = [(other, spec) for other, spec in self._other_users(name) if _takes_part(spec)]
+        found = [(other, spec) for other, spec in self.other_users(name) if _takes_part(spec)]
         mounts = (each for _, spec in found for each in local_mounts(spec) if each.source == name)
         is_written = self.common.get(name, False) or not all(each.read_only for each in mounts)
         return sorted((other for other, _ in found), key=lambda each: each.name) if is_written else []
 
-    def _other_users(self, name: str) -> Iterator[tuple[Service, ServiceSpec]]:
+    def other_users(self, name: str) -> Iterator[tuple[Service, ServiceSpec]]:
         """Yield the other replicated and global services that mount a volume."""
         for revision in self._view.find(Revision, BY_VOLUME, name):
             other, spec = self._view.get(Service, revision.service_id), revision.spec

@@ -254,3 +254,14 @@ def test_a_report_names_no_readers_that_are_being_removed() -> None:
     cluster.remove("svc-nginx")
     (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", on("b")))
     assert "nginx" not in risk.text
+
+
+def test_a_former_writer_that_leaves_a_copy_takes_no_other_service_off_it() -> None:
+    cluster = started(service("", volume(read_only=True), name="web"), started(service()))
+    updated(cluster, mounting(volume(read_only=True)))
+    assert updated(cluster, on("b")) == [NO_FILES]
+    assert cluster.where("svc-db") == ["b"]
+    assert not cluster.location("a").superseded
+    cluster.crash("svc-web")
+    cluster.wait(20)
+    assert cluster.where("svc-web") == ["a"]
