@@ -6,7 +6,7 @@
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -19,7 +19,7 @@ from manager.store.view import BY_SERVICE
 from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
 from tests.sim.files import stack
-from tests.sim.files.disks import FILE_SERVER, Mounted, Place, difference
+from tests.sim.files.disks import FILE_SERVER, Mounted, Place, Rows, difference
 from tests.sim.operations.told import find_service
 
 if TYPE_CHECKING:
@@ -65,7 +65,10 @@ class Surprises:
         self.world = world
         self.seen = Counter[str]()
         self._chosen: dict[tuple[str, str], str] = {}  # by volume and service: the host that was asked for
-        self._restored_ms: dict[Place, float] = {}  # when a restore has last replaced the files
+        self._restored: dict[Place, tuple[float, Rows]] = {}  # when and with what it was last restored
+        self._left: set[Place] = (
+            set()
+        )  # the copies whose writers have gone on without them, and were allowed to
         self._given_up: set[Place] = set()  # the copies whose writers were reported to leave them
         self._had: dict[Slot, _Had] = {}
         self._wrote_ms: dict[
@@ -134,7 +137,7 @@ class Surprises:
 
     def on_restore(self, place: Place) -> None:
         """That counts for the slots that had these files, even if another copy is chosen afterwards."""
-        self._restored_ms[place] = self.world.clock.now_ms
+        self._restored[place] = self.world.clock.now_ms, self.world.disks.rows[place]
         self.on_choice(place)
 
     def on_commit(self, commit: Commit) -> None:
@@ -188,6 +191,8 @@ class Surprises:
             if had and old.is_data and (how := difference(old.rows, now.rows if now else frozenset())):
                 text = f"has {how} files at {path}: {now.place if now else 'no mount'} after {old.place}"
                 self._judge(container, FILES, path, text, self._excuse(container, had, old, now))
+                if old.writes and now and now.place.source == old.place.source:
+                    self._left.add(old.place)
             elif (
                 had
                 and _is_unseen(old.place)
@@ -197,7 +202,7 @@ class Surprises:
         for path, now in mounts.items():
             if path not in before or (before[path].place != now.place and not before[path].is_data):
                 self._check_new_place(container, path, now)
-            elif before[path].place != now.place and now.place in self.world.disks.moved_away:
+            elif before[path].place != now.place and self._is_superseded(container, now.place):
                 self._happened.add(
                     (FILES, container.revision.spec.name, path)
                 )  # even if it has all of its rows
@@ -206,6 +211,11 @@ class Surprises:
         for host, source in (each.place for each in mounts.values()):
             if had and self._chosen.get((source, container.revision.spec.name), host) != host:
                 del self._chosen[source, container.revision.spec.name]
+
+    def _is_superseded(self, container: RunningContainer, place: Place) -> bool:
+        """Whether a move has left a copy, or another one has been chosen."""
+        chosen = self._chosen.get((place.source, container.revision.spec.name), place.host)
+        return place in self.world.disks.moved_away or chosen != place.host
 
     def on_late_start(self, container: RunningContainer) -> None:
         self._started_late.add(container.revision.spec.name)
@@ -281,9 +291,7 @@ class Surprises:
 
     def _is_leaving(self, last: RunningContainer, place: Place) -> bool:
         """Whether a slot has been told to leave the files that it last had."""
-        chosen = self._chosen.get((place.source, last.revision.spec.name), place.host)
-        is_allowed = stack.allows(self._asked(last), place.host)
-        return place in self.world.disks.moved_away or chosen != place.host or not is_allowed
+        return self._is_superseded(last, place) or not stack.allows(self._asked(last), place.host)
 
     def _server_excuse(self, container: RunningContainer, state: tuple[str, str]) -> str:
         if state in self._split:
@@ -326,16 +334,19 @@ class Surprises:
         is_destroyed = not self.world.has_host(old.place.host) and old.place.host != FILE_SERVER
         if is_destroyed and self._was_unknown(had):
             return "removed node"
+        if self._came_before_report(container, had, is_same_source=is_same_source):
+            return "start not yet reported"
         if now is None or not is_same_source:
-            if self._heard.get(had.container.task.id, float("inf")) > self._mounts_changed_ms(
-                container.revision
-            ):
-                return "start not yet reported"
+            if is_destroyed and not old.writes and old.place in self._left:
+                return (
+                    "reader of a removed old copy"  # it has not run since, so other mounts take nothing away
+                )
             # A declaration covers the removal of the node, after which other mounts take nothing away.
             is_covered = is_destroyed or (now and (now.place.source, spec.name) in self._chosen)
             return self._declared(container) if is_covered else ""
-        if now.place == old.place and self._restored_ms.get(old.place, -1) >= had.at_ms:
-            return "restored"
+        restored_ms, rows = self._restored.get(old.place, (-1, Rows()))
+        if restored_ms >= had.at_ms and (now.place == old.place or rows <= now.rows):
+            return "restored"  # and perhaps moved since
         if not old.writes and old.place in self._given_up:
             return "reader of a reported copy"
         if not old.writes and self._was_scaled_away(had):
@@ -348,15 +359,24 @@ class Surprises:
             return "reader"  # it follows the service that writes, whose change was judged
         return "data wait" if self._has_waited(container, had) else self._declared(container)
 
-    def _mounts_changed_ms(self, revision: Revision) -> float:
-        """Return when a service got the mounts of a revision. Later changes have no reason to report them."""
+    def _came_before_report(self, container: RunningContainer, had: _Had, *, is_same_source: bool) -> bool:
+        """Whether a slot got other mounts, or was sent off its node, before the managers knew that it had started."""
+        heard_ms, revision = self._heard.get(had.container.task.id, float("inf")), container.revision
+        if not is_same_source:
+            return heard_ms > self._changed_ms(revision, lambda spec: spec.task.container.mounts)
+        host = self.world.host_of(had.container.node)
+        had_data = any(each.is_data and len(each.rows) > each.writes for each in had.mounts.values())
+        is_sent_off = not (had_data or stack.allows(revision.spec, host))
+        return is_sent_off and heard_ms > self._changed_ms(revision, lambda spec: stack.allows(spec, host))
+
+    def _changed_ms(self, revision: Revision, part: Callable[[ServiceSpec], object]) -> float:
+        """Return when a service got this part of a revision. Later changes have no reason to report it."""
         own = [
             e
             for e in self.world.history.revisions.values()
             if e.service_id == revision.service_id and e.number <= revision.number
         ]
-        mounts = revision.spec.task.container.mounts
-        last_other = max((e.number for e in own if e.spec.task.container.mounts != mounts), default=0)
+        last_other = max((e.number for e in own if part(e.spec) != part(revision.spec)), default=0)
         return min(self.world.made_ms[each.id] for each in own if each.number > last_other)
 
     def _was_unknown(self, had: _Had) -> bool:
