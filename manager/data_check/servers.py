@@ -77,7 +77,7 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
                 yield (storage, name), danger(RiskKind.SECOND_COPY, files, text, copies, len(set(running)))
             elif not is_tool(view, forecast.service) and (holders := _out_of_reach(forecast, storage)):
                 text = texts.starts_elsewhere(view, name, storage, holders, forecast.sharing.allowed_nodes)
-                yield (storage, ""), danger(RiskKind.SECOND_COPY, files, text, 1, 0)
+                yield (storage, ""), danger(RiskKind.SECOND_COPY, files, text, 1, len(running))
 
 
 def _nodes_of_servers(forecast: Forecast, storage: Storage) -> list[str]:

@@ -4,7 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey.model.risks import RiskKind
-from covey.model.states import Availability, NodeState
+from covey.model.specs import ServiceMode
+from covey.model.states import Availability, NodeState, ServiceModeKind
 from covey.model.volumes import FOLDERS_LABEL
 from tests.support.planners.data_changes import (
     NO_FILES,
@@ -230,3 +231,11 @@ def test_two_databases_that_wait_for_their_folder_get_no_second_copy() -> None:
     cluster = started(replace(spec, name="new"), started(spec))
     assert kinds(cluster, lambda: cluster.set_node("a", availability=Availability.DRAIN)) == []
     assert cluster.where("svc-new") == []
+
+
+def test_a_database_that_is_confined_to_a_copy_on_which_it_runs_gets_no_new_one() -> None:
+    cluster = started(service("image=postgres"))
+    kinds(cluster, lambda: cluster.remove("svc-db"))
+    everywhere = replace(service("image=postgres"), mode=ServiceMode(ServiceModeKind.GLOBAL))
+    assert kinds(cluster, lambda: cluster.create(everywhere, "again")) == [RiskKind.SECOND_COPY]
+    assert updated(cluster, on("b"), "again") == []
