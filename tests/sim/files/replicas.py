@@ -63,7 +63,9 @@ class ReplicaFiles:
         )
         told = {each.kind: each.text for each in self._risks if (each.service, each.path) == (name, path)}
         sharing = spec.task.placement.volume_sharing
-        if RiskKind.SPLIT_VOLUME in told and (len(has) < 2 or sharing == "separate"):
+        # As with a drained worker, it may still happen: nothing warns when a drained manager becomes active.
+        may_spread = spec.mode.kind.everywhere and any(stack.allows(spec, e) for e in self.world.managers)
+        if RiskKind.SPLIT_VOLUME in told and ((len(has) < 2 and not may_spread) or sharing == "separate"):
             raise InvariantViolation(f"a false alarm: {told[RiskKind.SPLIT_VOLUME]}")
         if RiskKind.LEFT_COPY in told and (had <= has or sharing == "separate"):
             raise InvariantViolation(f"a false alarm: {told[RiskKind.LEFT_COPY]}")
