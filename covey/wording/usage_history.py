@@ -1,10 +1,12 @@
 """The figures of `covey stats --since`. Pure."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 
-from covey.client.usage_history import Usage
-from covey.model.quantity import data_size, elapsed_text, memory_size
+from covey.client.usage_history import Usage, UsageHistory
+from covey.model.names import node_name
+from covey.model.objects import Node
+from covey.model.quantity import counted, data_size, elapsed_text, memory_size
 from covey.usage_metrics import CPU, DISK_FREE, LIMITS, MEMORY, METRICS, OOM_KILLS, RESTARTS, UsageMetric
 
 FIELD_HEADERS: Mapping[str, str] = {
@@ -16,6 +18,7 @@ FIELD_HEADERS: Mapping[str, str] = {
     "PeakAt": "PEAK AT (UTC)",
     "Total": "TOTAL",
 }
+_GAP_NOTES = 5
 
 
 def value_text(metric: UsageMetric, value: float) -> str:
@@ -64,6 +67,23 @@ def table_notes(total: Usage) -> Iterator[str]:
         yield f"nothing is recorded in this range before {minute_text(first.at_s)}"
     if total.step_s > 60:
         yield f"PEAK AT is the beginning of a step of {total.step_s // 60} minutes"
+
+
+def gap_notes(history: UsageHistory, nodes: Sequence[Node]) -> list[str]:
+    """Name those of `nodes` that lack a part of the range, longest gap first, so that no sum is taken for whole."""
+    first = next(history.total.points(CPU), None) if history.total else None
+    found = list[tuple[int, str]]()
+    for node, usage in ((each, history.nodes[each.id]) for each in nodes if each.id in history.nodes):
+        gaps = usage.gaps(node.meta.created_at_ns // 10**9)
+        # `table_notes` speaks of the time before any node has recorded.
+        if gaps := [each for each in gaps if first and each[1] > first.at_s + usage.step_s]:
+            begin_s, end_s = max(gaps, key=lambda gap: gap[1] - gap[0])
+            more = f", and in {counted(len(gaps) - 1, 'other gap')}" if gaps[1:] else ""
+            times = f"from {minute_text(begin_s)} to {minute_text(end_s)}{more}"
+            found.append((begin_s - end_s, f"node {node_name(node)} has no figures {times}"))
+    notes = [text for _, text in sorted(found)]
+    left = len(notes) - _GAP_NOTES
+    return notes if left <= 1 else [*notes[:_GAP_NOTES], f"{left:,} more nodes have gaps"]
 
 
 def history_json(kind: str, name: str, usage: Usage) -> dict[str, object]:

@@ -18,7 +18,7 @@ from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import NodeState, TaskState
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.usage_pb2 import UsageSeries
-from covey.wording.usage_history import history_json, history_rows, table_notes
+from covey.wording.usage_history import gap_notes, history_json, history_rows, table_notes
 from gateway.dashboard.charts import TimeAxis
 from gateway.dashboard.history_plots import history_plots, task_events
 from gateway.dashboard.page import Visit
@@ -91,6 +91,20 @@ def test_a_service_has_no_points_while_no_node_had_its_tasks_and_missing_nodes_a
     ]
     found: Any = history_json("service", "web", web)["metrics"]
     assert found["cpu"]["points"][3] == {"at": "2024-10-04T00:06:00Z", "mean": 10, "peak": 100, "total": 6}
+
+
+def test_notes_name_the_nodes_that_lack_a_part_of_the_range() -> None:
+    def notes(**samples: Sequence[int]) -> list[str]:
+        own = {id: usage_of(each) for id, each in samples.items()}
+        history = UsageHistory(usage_of(*samples.values()), own, {}, {}, [])
+        return gap_notes(history, [node(id) for id in (*samples, "silent")])
+
+    assert notes(whole=[4] * 6, rebooted=[4, 0, 4, 0, 0, 4], turned_on=[0, 0, 0, 4, 4, 4]) == [
+        "node turned_on has no figures from 2024-10-04 00:00 to 2024-10-04 00:03",
+        "node rebooted has no figures from 2024-10-04 00:03 to 2024-10-04 00:05, and in 1 other gap",
+    ]
+    assert notes(a=[0, 0, 4, 4, 4], b=[0, 0, 0, 4, 0]) == notes(a=[0, 0, 0]) == []
+    assert notes(**{f"n{n}": [4, 0, 4] for n in range(9)})[5:] == ["4 more nodes have gaps"]
 
 
 def test_all_nodes_send_the_longest_step_of_one_and_a_task_that_moves_counts_once_in_the_mean() -> None:

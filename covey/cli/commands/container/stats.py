@@ -124,7 +124,10 @@ async def _print_history(
             click.echo(json.dumps(wording.history_json(*each), ensure_ascii=False))
     else:
         click.echo(table(list(wording.FIELD_HEADERS.values()), (list(row.values()) for row in rows)))
+    if form != "json":
         print_notes(wording.table_notes(history.total))
+    hosts = {id for ids in history.hosts.values() for id in ids}
+    print_notes(wording.gap_notes(history, [node for node in nodes if node.id in hosts or not targets]))
 
 
 async def _service_name(cluster: ClusterClient, target: str) -> str:

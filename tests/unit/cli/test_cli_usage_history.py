@@ -1,0 +1,31 @@
+"""`covey stats --since` says where its figures cover less than was asked for."""
+
+from contextlib import nullcontext
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from covey.cli.app import run_command
+from covey.errors import NotFound
+from tests.unit.gateway.test_usage_history_pages import START, Nodes, node
+
+STATS = "covey.cli.commands.container.stats"
+
+
+@pytest.mark.parametrize("form", ["table", "{{.Total}}", "json"])
+@pytest.mark.parametrize("services", [(), ("web",)])
+def test_notes_say_what_is_missing_in_each_format(
+    form: str, services: tuple[str, ...], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    cluster = Mock(
+        nodes=AsyncMock(return_value=[node("a"), node("b")]), get_service=AsyncMock(side_effect=NotFound(""))
+    )
+    monkeypatch.setattr(f"{STATS}.open_manager", Mock(return_value=nullcontext(Nodes())))
+    monkeypatch.setattr(f"{STATS}.ClusterClient", Mock(return_value=cluster))
+    monkeypatch.setattr(f"{STATS}.time", Mock(time_ns=lambda: (START + 599) * 10**9))
+    words = ["-H", "unix:///unused", "stats", "--since", "1h", "--format", form, *services]
+    assert run_command(words) == 0
+    assert capsys.readouterr().err.splitlines() == [
+        *["Note: nothing is recorded in this range before 2024-10-04 00:00"] * (form != "json"),
+        "Note: node a has no figures from 2024-10-04 00:02 to 2024-10-04 00:05",
+    ]
