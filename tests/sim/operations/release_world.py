@@ -206,8 +206,8 @@ class ReleaseWorld(OperatorWorld):
         )
 
     def has_been_fine(self) -> bool:
-        """Whether no earlier errors excuse those of a change that comes now."""
-        return self.clock.now_ms - self.failed_ms > 30_000 and self.clock.now_ms - self.faulty_ms > 65_000
+        """Whether no earlier errors excuse those of a change that comes now. It is compared with the last minute."""
+        return self.clock.now_ms - max(self.failed_ms, self.faulty_ms) > 65_000
 
     def is_stuck(self, told: Told) -> bool:
         return stack.is_faulty(told.asked) or super().is_stuck(told)
