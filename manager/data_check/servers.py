@@ -16,6 +16,7 @@ from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import SEPARATE, most_replicas
 from covey.model.volumes import is_common
 from manager.store.view import BY_SERVICE, BY_VOLUME, View
+from manager.volumes.claims import idle_claims
 from manager.volumes.held_files import SlotHistory, nodes_of_database
 from manager.volumes.rejoined_hosts import rejoined_as
 
@@ -148,10 +149,13 @@ def _out_of_reach(forecast: Forecast, storage: Storage) -> set[str]:
         nodes = nodes_of_database(forecast.view, forecast.spec, storage)
         return set() if not nodes or _reaches_folder(forecast, storage, nodes) else set(nodes)
     copies = copies_to_follow(forecast.view.find(VolumeLocation, BY_VOLUME, storage.volume))
+    if all(claim.service != forecast.service.name for each in copies for claim in each.claims):
+        # What scaling down has left of another service is not that one's database.
+        copies = [each for each in copies if not idle_claims(forecast.view, each, ())] or copies
     holders = {each.node_id for each in copies if each.used}
-    followed = {copy.name for each in forecast.data(SlotKey(1)).copies for copy in each}
+    is_followed = any(copy in copies for each in forecast.data(SlotKey(1)).copies for copy in each)
     is_restored = any(each.restored_on in forecast.sharing.allowed_nodes for each in copies)
-    is_reached = storage.volume in followed or holders & forecast.sharing.allowed_nodes or is_restored
+    is_reached = is_followed or holders & forecast.sharing.allowed_nodes or is_restored
     return set() if is_reached else holders
 
 

@@ -239,3 +239,11 @@ def test_a_database_that_is_confined_to_a_copy_on_which_it_runs_gets_no_new_one(
     everywhere = replace(service("image=postgres"), mode=ServiceMode(ServiceModeKind.GLOBAL))
     assert kinds(cluster, lambda: cluster.create(everywhere, "again")) == [RiskKind.SECOND_COPY]
     assert updated(cluster, on("b"), "again") == []
+
+
+def test_the_copy_that_scaling_down_has_left_is_a_second_one_for_another_service() -> None:
+    cluster = started(service("image=postgres replicas=2"))
+    kept, left = cluster.where("svc-db")
+    kinds(cluster, lambda: cluster.scale("svc-db", 1))
+    (risk,) = cluster.risks_of(lambda: cluster.create(on(left)(service("image=postgres", name="other"))))
+    assert f"its constraints exclude node {kept}, which has the database" in risk.text
