@@ -248,9 +248,17 @@ class Surprises:
                 if self._is_taken_back(container, now.place)
                 else self._declared(container)
             )
+            if not excuse and self._joins_a_replica(container, path, now.place):
+                excuse = "known before"
             self._judge(container, FILES, path, text, excuse)
         elif self.world.disks.elsewhere(now.place):
             self._happened.add((FILES, container.revision.spec.name, path))
+
+    def _joins_a_replica(self, container: RunningContainer, path: str, place: Place) -> bool:
+        """Whether another slot of the service has these files at the path. Its coming to them was judged."""
+        own = self._slot(container)
+        others = (e for e in self._had if e.service == own.service and e != own and self._is_wanted(e))
+        return any(at.place == place for each in others if (at := self._had[each].mounts.get(path)))
 
     def _is_taken_back(self, container: RunningContainer, place: Place) -> bool:
         """Whether another slot was sent to write to an old copy after a report. Which one starts first is chance."""
