@@ -98,11 +98,11 @@ def published_texts(cluster: Cluster) -> list[str]:
 
 
 def foreign_texts(records: AddressRecords) -> list[str]:
-    """Warn of the addresses that Covey never removes."""
+    """Warn of the addresses that Covey never removes. Those of a failing name may be a proxy's."""
     own = {each.address for each in records.addresses}
     return [
         f"{each.name} also has {listed(others)}, which Covey does not publish and never removes; if that is a node, "
         "state it: covey node update --dns-address ADDRESS NODE"
         for each in records.names
-        if (others := [address for address in each.addresses if address not in own])
+        if not each.error and (others := [address for address in each.addresses if address not in own])
     ]

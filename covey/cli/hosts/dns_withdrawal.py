@@ -112,7 +112,7 @@ class DnsWithdrawal:
 
     async def until_published(self) -> None:
         """Wait until all nodes that are healthy again are in DNS."""
-        poll, is_told = Poll(_POLL_S, self.timeout_ns / 1e9), False
+        poll, awaited = Poll(_POLL_S, self.timeout_ns / 1e9), set[str]()
         while True:
             records, nodes = await self._look()
             healthy = wanted_addresses(records, nodes).healthy
@@ -125,13 +125,14 @@ class DnsWithdrawal:
                 or each.state == AddressState.RETURNING
                 or (each.node_id in rebooted and each.state in (AddressState.REBOOTING, AddressState.DOWN))
             }
-            if not names:
+            # A name has an address once one of its servers gives it, but is settled only once all do.
+            if not names and (not awaited or all(each.is_settled for each in records.names)):
                 return
-            if not is_told:
-                is_told = True
+            if not awaited:
                 echo(f"{listed(sorted(names))}: waiting until it is published in DNS again")
+            awaited = names or awaited
             if not await poll.again():
-                raise self._stuck(f"{listed(sorted(names))} is not in DNS again", records)
+                raise self._stuck(f"{listed(sorted(awaited))} is not in DNS again", records)
 
     def _stuck(self, what: str, records: AddressRecords) -> FailedPrecondition:
         errors = "".join(f"; {error_text(each)}" for each in records.names if each.error)

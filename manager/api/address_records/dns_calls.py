@@ -44,11 +44,15 @@ async def _ask(server: str, name: str) -> dict[str, int] | Unavailable:
 
 async def _ask_all(zone: DnsZone, name: str) -> Served:
     """Servers that do not answer are left out, as resolvers leave them out."""
-    answers = await asyncio.gather(*(_ask(each, name) for each in await name_servers.servers_of(zone)))
-    if not (given := [each for each in answers if isinstance(each, dict)]):
+    servers = await name_servers.servers_of(zone)
+    answers = await asyncio.gather(*(_ask(each, name) for each in servers))
+    given = {server: each for server, each in zip(servers, answers, strict=True) if isinstance(each, dict)}
+    if not given:
         raise Unavailable(str(answers[0]))
-    by_any = frozenset(address for each in given for address in each)
-    return Served(by_any, by_any.intersection(*given), max((t for e in given for t in e.values()), default=0))
+    by_any = frozenset(address for each in given.values() for address in each)
+    ttl_s = max((ttl_s for each in given.values() for ttl_s in each.values()), default=0)
+    by_server = tuple((server, frozenset(each)) for server, each in given.items())
+    return Served(by_any, by_any.intersection(*given.values()), ttl_s, by_server)
 
 
 async def _update(zone: DnsZone, call: CallProvider) -> frozenset[str]:

@@ -116,10 +116,13 @@ class RecordServer:
         """
         zone = zones[name]
         is_first = name == next(each for each in zones if zones[each] == zone)
+        kept = get_cluster(self._store).address_records or AddressRecords()
+        is_changing = any(each.name == name and not each.is_settled for each in kept.names)
+        lagging = {each.address for each in kept.addresses} if is_changing else None
 
         def steps() -> RecordSteps[Served]:
             served = yield from ask_servers(name)
-            found = yield from checked_list(name, zone, served, None)
+            found = yield from checked_list(name, zone, served, lagging)
             if writes and (is_first or zone.provider == RFC_2136):
                 yield ConfirmLead()
                 yield from call_provider(CallProvider(name, "test"))

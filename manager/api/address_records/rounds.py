@@ -5,6 +5,7 @@ first, and the provider only if they give something else than they should. So a 
 repaired like any other difference, and at rest the provider gets only the daily test.
 """
 
+import re
 from collections.abc import Generator, Set
 from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple, TypeVar
@@ -30,11 +31,12 @@ TTL_SPREAD_MS = (
 
 
 class Served(NamedTuple):
-    """The addresses that any of the answering name servers gives, those that all give, and the longest TTL."""
+    """The addresses that any answering name server gives, those that all give, the longest TTL, and each answer."""
 
     by_any: frozenset[str] = frozenset()
     by_all: frozenset[str] = frozenset()
     ttl_s: int = 0
+    by_server: tuple[tuple[str, frozenset[str]], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,31 +94,56 @@ def call_provider(call: CallProvider) -> RecordSteps[frozenset[str]]:
         verb = {"list": "list its records", "test": "take a test change"}.get(
             call.action, "change its records"
         )
-        raise RecordsFault(
-            f"the DNS provider does not {verb}; check the credentials and their rights", error
-        ) from None
+        raise RecordsFault(f"the DNS provider does not {verb}; {_remedy(str(error))}", error) from None
     return found
+
+
+def _remedy(error: str) -> str:
+    """Notifications leave out the provider's words, so this must fit them."""
+    if not (status := re.match(r"HTTP status (\d{3})", error)):
+        return "check that the managers reach it, and the credentials and their rights"
+    if status[1] == "429":
+        return "it limits the rate of calls: wait, and check what else uses the account"
+    if status[1] >= "500":
+        return "it reports a fault of its own: see its status page or its log"
+    return "check the credentials and their rights"
 
 
 def checked_list(
     name: str, zone: DnsZone, served: Served, own: Set[str] | None
 ) -> RecordSteps[frozenset[str]]:
-    """Return what the provider lists, if the name servers agree. They may lag for the `own` addresses; None: for none."""
+    """Return what the provider lists, if the name servers agree. They may lag for the `own` addresses; None: for none.
+
+    They may then also lag for the others, if all give a listed address: a proxy would hide each one.
+    """
     found = yield from call_provider(CallProvider(name, "list"))
+    if own is not None and served.by_all & found:
+        return found
     differing = served.by_any ^ found if own is None else served.by_any - found - own
     if differing and not found and name != zone.name:
         wildcard = yield from ask_servers(f"_covey-no-name.{name.partition('.')[2]}")
         differing -= wildcard.by_any  # it answers until the name has a record of its own
     if differing:
         raise RecordsFault(
-            f"its name servers give {_text(served.by_any)}, but the provider lists {_text(found)}; turn a proxy such "
-            "as Cloudflare's off for the name, and check that the zone is served by this provider"
+            f"its name servers give {_text(served.by_any, found)}, but the provider lists "
+            f"{_text(found, served.by_any)}; wait if the records have just changed; otherwise turn a proxy such as "
+            "Cloudflare's off for the name, and check that the zone is served by this provider"
         )
     return found
 
 
-def _text(addresses: Set[str]) -> str:
-    return listed(in_order(addresses)) or "no address"
+def _text(addresses: Set[str], others: Set[str] = frozenset()) -> str:
+    """Those that the `others` lack come first, because a long list is cut."""
+    return listed(sorted(in_order(addresses), key=others.__contains__)) or "no address"
+
+
+def _wrong_answer_text(served: Served, wanted: WantedAddresses) -> str:
+    """Name the first server that is wrong, and how."""
+    for server, given in served.by_server:
+        ways = {"still gives": given & wanted.removable(served.by_any), "lacks": wanted.present - given}
+        if said := [f"{verb} {_text(each)}" for verb, each in ways.items() if each]:
+            return f": {server} {', and '.join(said)}"
+    return ""
 
 
 def _is_right(served: Served, wanted: WantedAddresses) -> bool:
@@ -139,6 +166,7 @@ class NameKeeper:
         self._test_fault: RecordsFault | None = None
         self._test_ms = now_ms + (0 if stored.error or is_new_login else FIRST_TEST_MS)
         self._ttl_set_ms: int | None = None
+        self._ttl_spared = frozenset[str]()  # they were no node's when the TTL was set
 
     def is_due(self, wanted: WantedAddresses, now_ms: int) -> bool:
         """Tell whether a round should begin."""
@@ -151,8 +179,8 @@ class NameKeeper:
         self._wanted, self._fault, self.served, self._begun_ms = wanted, None, None, now_ms
         try:
             self.served = served = yield from ask_servers(self.name)
-            if served.ttl_s <= self.zone.address_ttl_s:
-                self._ttl_set_ms = None
+            if served.ttl_s <= self.zone.address_ttl_s or self._ttl_spared & wanted.healthy:
+                self._ttl_set_ms, self._ttl_spared = None, frozenset()
             if not _is_right(served, wanted) or self._needs_ttl(served):
                 yield from self._correct(served, now_ms)
             if now_ms >= self._test_ms:
@@ -188,7 +216,7 @@ class NameKeeper:
         # Last, because it is least urgent. Not while a node is silent: some providers need to remove a record for it.
         if any(map(self._needs_ttl, (before, served))) and self._wanted.healthy == self._wanted.present:
             yield from self._change("ttl", self._wanted.healthy & found, found)
-            self._ttl_set_ms = now_ms
+            self._ttl_set_ms, self._ttl_spared = now_ms, found - self._wanted.healthy
 
     def _change(
         self, action: Literal["add", "remove", "ttl"], addresses: frozenset[str], expected: frozenset[str]
@@ -229,8 +257,9 @@ class NameKeeper:
             return _with_fault(stored, fault, now_ns) if is_told else stored
         if is_overdue:
             cause = (
-                f"its name servers do not give the right addresses after {duration_text(self.zone.timeout_ns)}; check "
-                "that all get the zone from this provider, and that nothing else changes the records"
+                f"its name servers do not give the right addresses after {duration_text(self.zone.timeout_ns)}"
+                f"{_wrong_answer_text(served or Served(), self._wanted)}; check that all get the zone from this "
+                "provider, and that nothing else changes the records"
             )
             return _with_fault(stored, RecordsFault(cause), now_ns)
         return stored

@@ -3,9 +3,11 @@
 import asyncio
 import os
 from collections.abc import Iterator
+from pathlib import Path
 from typing import TypeVar
 
 import pytest
+from msgspec.structs import replace
 
 from covey.errors import Unavailable
 from covey.model.address_records import WantedAddresses
@@ -147,7 +149,7 @@ def test_the_write_test_leaves_nothing_and_fails_without_rights(server: NameServ
 def test_a_name_behind_a_proxy_is_refused_and_never_written(server: NameServer, started: Providers) -> None:
     server.add(ZONE, "A", PROXY_ADDRESS, 300)
     started.proxied[ZONE], zone = A, zone_at(server, "cloudflare")
-    with pytest.raises(RecordsFault, match=f"give {PROXY_ADDRESS}, but the provider lists {A}; turn a proxy"):
+    with pytest.raises(RecordsFault, match=f"give {PROXY_ADDRESS}, but the provider lists {A}; .* a proxy"):
         check(zone, ZONE)
     assert not keep(zone, ZONE, wanting(A, B)).is_settled
     assert {each.split()[0] for each in started.requests} == {"GET"}
@@ -178,6 +180,28 @@ def test_the_round_that_corrects_the_records_ends_their_problem(server: NameServ
     keeper = NameKeeper(stored, zone, 0, is_new_login=True)
     run(zone, keeper.round(wanting(A), 0), wanting(A))
     assert (server.addresses(ZONE), keeper.finish(stored, 0, 1).error) == ([f"{A} 60"], "")
+
+
+def test_a_secondary_that_is_behind_is_named_and_holds_up_no_withdrawal(
+    server: NameServer, tmp_path: Path
+) -> None:
+    with run_name_server(tmp_path, HOST, 5310) as behind:
+        for where, addresses in ((server, (A, B)), (behind, (A, B, FOREIGN))):
+            for each in addresses:
+                where.add(ZONE, "A", each)
+        zone = zone_at(server, "rfc2136", name_servers=f"{server.address} {behind.address}")
+        stored = keep(replace(zone, timeout_ns=0), ZONE, wanting(A, C, absent=(B,)))
+    assert server.addresses(ZONE) == [f"{A} 60", f"{C} 60"]
+    assert f": {behind.address} still gives {B}, and lacks {C}; " in stored.error
+
+
+def test_the_ttl_of_an_address_is_lowered_once_it_is_a_nodes(server: NameServer) -> None:
+    server.add(ZONE, "A", A)
+    server.add(ZONE, "AAAA", SIX, 600)
+    keeper = NameKeeper(PublishedName(ZONE), zone := zone_at(server, "rfc2136"), 0)
+    for wanted, ttl_s in ((wanting(A), 600), (wanting(A, SIX), 60)):
+        run(zone, keeper.round(wanted, 0), wanted)
+        assert server.addresses(ZONE) == [f"{A} 60", f"{SIX} {ttl_s}"]
 
 
 def test_a_late_update_does_not_remove_what_has_become_the_last_address(server: NameServer) -> None:

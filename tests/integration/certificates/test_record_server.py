@@ -166,6 +166,37 @@ def test_a_patch_sees_its_host_go_and_return(
     assert "h2: waiting 1s, until resolvers have forgotten it" in capsys.readouterr().out
 
 
+def test_a_patch_waits_for_a_secondary_and_enable_takes_its_lag(
+    server: NameServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario(behind: NameServer) -> None:
+        async with leading(server, name_servers=f"{server.address} {behind.address}") as manager:
+            await manager.enable(NAME)
+            await until(manager.is_settled)
+            await manager.change("n2", with_reboot)
+            await until(lambda: not manager.is_settled())
+            assert server.addresses(NAME) == BOTH[:1]
+            await manager.enable(NAME)
+            behind.sql("delete from records where content = '192.0.2.2'")
+            await until(manager.is_settled)
+
+            await manager.change("n2", rebooted)
+            withdrawal = DnsWithdrawal(cast(AnyManager, manager), 60 * 10**9)
+            waiting = asyncio.create_task(withdrawal.until_published())
+            await until(lambda: server.addresses(NAME) == BOTH)
+            await asyncio.sleep(2.5 * PLAN_PERIOD_S)  # nothing may happen
+            assert not waiting.done()
+            behind.add(NAME, "A", "192.0.2.2")
+            await waiting
+
+    monkeypatch.setattr(limits, "dns_return_ms", 1_000)
+    with run_name_server(tmp_path / "behind", HOST, 5310) as second:
+        for each in (server, second):
+            each.add(NAME, "A", "192.0.2.1")
+            each.add(NAME, "A", "192.0.2.2")
+        asyncio.run(scenario(second))
+
+
 def test_a_plan_does_not_count_the_addresses_of_a_wildcard_for_a_name(server: NameServer) -> None:
     async def scenario() -> None:
         async with leading(server) as manager:

@@ -17,9 +17,16 @@ from covey.model.objects import AddressRecords, Cluster, Node, NodeCondition, No
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeState
 from covey.problems.routes import address_records
-from covey.wording.address_records import fault_texts, progress_text, served_state_text
+from covey.wording.address_records import fault_texts, foreign_texts, progress_text, served_state_text
 from manager.api.address_records.planner import AddressPlanner
-from manager.api.address_records.rounds import AskServers, CallProvider, NameKeeper, Served
+from manager.api.address_records.rounds import (
+    AskServers,
+    CallProvider,
+    NameKeeper,
+    RecordsFault,
+    Served,
+    call_provider,
+)
 from manager.certificates.dns_zones import DnsZone
 from manager.control.nodes import update_node
 from manager.store.draft import Draft
@@ -190,6 +197,27 @@ def test_a_provider_that_hangs_is_a_problem_after_the_timeout_of_the_zone() -> N
     with pytest.raises(StopIteration):
         steps.throw(Unavailable("no answer in time"))
     assert keeper.finish(name, 120_000, 1).detail == "no answer in time"
+
+
+@pytest.mark.parametrize(
+    ("error", "remedy"),
+    [
+        ("HTTP status 403 {}", "; check the credentials"),
+        ("HTTP status 429 {}", "limits the rate"),
+        ("HTTP status 502 Bad Gateway", "a fault of its own"),
+        ("cloudflare does not answer within 120 s", "the managers reach it"),
+    ],
+)
+def test_the_remedy_fits_the_failure_of_the_provider(error: str, remedy: str) -> None:
+    next(steps := call_provider(CallProvider("a.test", "list")))
+    with pytest.raises(RecordsFault, match=remedy):
+        steps.throw(Unavailable(error))
+
+
+def test_nobody_is_advised_to_state_the_address_of_a_proxy() -> None:
+    name = PublishedName("a.test", (A,))
+    assert len(foreign_texts(AddressRecords("zones", (name,)))) == 1
+    assert foreign_texts(AddressRecords("zones", (replace(name, error="turn a proxy off"),))) == []
 
 
 def test_an_aaaa_record_does_not_replace_the_last_a_record() -> None:

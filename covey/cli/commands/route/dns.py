@@ -86,6 +86,7 @@ def enable(host: Host, names: Sequence[str], zones: str, planned: bool) -> None:
             if planned:
                 echo("This is only a plan; nothing was changed, and no write was tested.")
             else:
+                echo("The leader now keeps the records. Waiting until all name servers give them.")
                 _report(await _until_settled(cluster), ttls_s)
 
     run(work)
