@@ -102,6 +102,10 @@ class _Summary(Struct):
     snapshot_id: str = ""
 
 
+class _NoData(Unavailable):
+    """restic refuses to read a part of an empty repository."""
+
+
 class _LockedExclusively(Conflict):
     """Another restic has the exclusive lock. It may be deleting data, so its lock must not be removed by force."""
 
@@ -160,9 +164,12 @@ class Restic:
         This takes no lock, so the caller must see to it that nobody writes meanwhile.
         """
         data = [f"--read-data-subset={read_bytes // 1024}K"] if read_bytes else []
-        await self._run(
-            "check", "--no-lock", "--quiet", *data, timeout_s=limits.backup_series_check_timeout_s
-        )
+        try:
+            await self._run(
+                "check", "--no-lock", "--quiet", *data, timeout_s=limits.backup_series_check_timeout_s
+            )
+        except _NoData:
+            await self.check()
 
     async def save(self, name: str, data: AsyncIterator[bytes], at_ns: int, tags: Iterable[str] = ()) -> str:
         """Write a snapshot with one file, and return the beginning of its id. If `data` raises, restic is interrupted."""
@@ -318,6 +325,8 @@ class Restic:
         if (damage := _DAMAGE.search(stderr)) and not _SERVER_TROUBLE.search(stderr.replace(where, "")):
             line = stderr[stderr.rfind("\n", 0, damage.start()) + 1 :].partition("\n")[0]
             return Corrupt(f"{where} is damaged ({self._reason(line)})")
+        if "Cannot read from a repository having size 0" in stderr:
+            return _NoData(f"{where} is empty")
         return self._unavailable(stderr)
 
     def _reason(self, stderr: str) -> str:

@@ -72,6 +72,13 @@ async def backups(catalog: Catalog) -> list[Backup]:
     return list((await catalog.contents(ONE)).series.backups)
 
 
+async def test_a_catalog_without_series_passes_its_check(tmp_path: Path) -> None:
+    """It is checked when a destination is named again before its first backup."""
+    catalog = Catalog(Repository(str(tmp_path), PASSWORD))
+    await catalog.open(create=True)
+    assert not await catalog.renew_lost_keys()
+
+
 async def test_only_whole_backups_are_listed_and_counted(server: RestServer) -> None:
     catalog = Catalog(server.destination)
     restic, good = Restic(await catalog.repository(ONE)), await back_up(catalog, b"good")
