@@ -66,6 +66,7 @@ def test_a_boot_without_room_stops_it_before_any_host(hosts: Hosts) -> None:
     offer_update(host, "linux-image-test", fields="Depends: linux-image-2-test\n")
     told = patched(hosts, code=1)
     assert "need about 7.699MiB; remove old kernels there with `apt-get autoremove --purge`" in told
+    assert "`apt-get purge` the linux-image package that `uname -r` does not name" in told
     assert (version_of(host, "linux-image-test"), version_of(hosts[2], "plain")) == ("1", "1")
     host.run("mount -o remount,size=15m /boot")
     assert "h1: install 2 packages" in patched(hosts, "--plan")

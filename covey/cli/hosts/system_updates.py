@@ -117,7 +117,9 @@ async def _run_apt(remote: RemoteHost, script: str, failure: str) -> SystemUpdat
         free, needed = (memory_size(int(kib) * 1024) for kib in done.errors.split()[-2:])
         raise FailedPrecondition(
             f"/boot on {remote.login} has {free} free, and its updates need about {needed}; remove old kernels "
-            "there with `apt-get autoremove --purge`, and run this command again, or leave its node out with --skip"
+            "there with `apt-get autoremove --purge`. That keeps two; if it frees too little, `apt-get purge` the "
+            "linux-image package that `uname -r` does not name. Then run this command again, or leave its node out "
+            "with --skip"
         )
     if done.code:
         raise FailedPrecondition(
