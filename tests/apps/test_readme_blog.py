@@ -29,27 +29,35 @@ def test_the_blog_of_the_readme(dev: DevAppCluster, tmp_path: Path) -> None:
     )
 
     variables = blog.variables | {"PATH": f"{ROOT}/.venv/bin:{blog.variables['PATH']}"}
-    done = subprocess.run(
-        ["bash", "-euc", script],
-        cwd=blog.folder,
-        env=variables,
-        capture_output=True,
-        text=True,
-        timeout=900,
-        check=False,
-    )
+
+    def follow(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            ["bash", *options, "-c", script],
+            cwd=folder,
+            env=variables,
+            capture_output=True,
+            text=True,
+            timeout=900,
+            check=False,
+        )
+
+    done = follow(blog.folder, "-eu")
     assert (done.returncode, warnings_in(done.stderr)) == (0, []), done.stderr
     blog.request("/wp-admin/install.php")
     blog.install()
     blog.post()
     blog.upload()
 
+    # A colleague has only the stack's file. New passwords would lock the site out of its database.
+    follow(file.parent).check_returncode()
+    blog.check_data()
+    assert "cluster.state" in blog.covey("backup", "ls")
+
     for service in ("blog_db", "blog_web"):
         blog.covey("backup", "run", service)
     blog.covey("exec", "blog_web", "rm", "-r", "wp-content/uploads")
-    blog.covey(
-        "exec", "blog_db", "sh", "-c", 'mariadb -p"$MARIADB_ROOT_PASSWORD" -e "delete from blog.wp_posts"'
-    )
+    delete = 'mariadb -u blog -p"$(cat $MARIADB_PASSWORD_FILE)" -e "delete from blog.wp_posts"'
+    blog.covey("exec", "blog_db", "sh", "-c", delete)
     for service in ("blog_db", "blog_web"):
         blog.covey("service", "stop", service)
         blog.covey("backup", "restore", "--force", service)
