@@ -53,7 +53,7 @@ class Usage:
     def points(self, metric: UsageMetric, step_s: int = 0) -> Iterator[UsagePoint]:
         """Yield the steps that are recorded, or longer ones."""
         step_s, columns = max(step_s, self.step_s), self._columns(metric)
-        for at_s in range(self.start_s - self.start_s % step_s, self._end_s, step_s):
+        for at_s in range(self.start_s - self.start_s % step_s, self.end_s, step_s):
             first = (at_s - self.start_s) // self.step_s
             part = slice(max(first, 0), first + step_s // self.step_s)
             if point := self._point(metric, *(each[part] for each in columns)):
@@ -65,7 +65,7 @@ class Usage:
         for is_sampled, steps in groupby(self._sampled_ms, bool):
             runs.append((at_s, at_s := at_s + len(list(steps)) * self.step_s, is_sampled))
         gaps = [(begin_s, end_s) for begin_s, end_s, is_sampled in runs if not is_sampled]
-        if gaps and gaps[-1][0] >= self._end_s - self.step_s:
+        if gaps and gaps[-1][0] >= self.end_s - self.step_s:
             gaps.pop()
         if gaps and gaps[0][0] == self.start_s <= joined_s:
             _, end_s = gaps.pop(0)
@@ -74,7 +74,8 @@ class Usage:
         return gaps
 
     @property
-    def _end_s(self) -> int:
+    def end_s(self) -> int:
+        """The end of the last step, which is still running."""
         return self.start_s + len(self._recorded_ms) * self.step_s
 
     @cached_property

@@ -69,6 +69,12 @@ def table_notes(total: Usage) -> Iterator[str]:
         yield f"PEAK AT is the beginning of a step of {total.step_s // 60} minutes"
 
 
+def gap_text(usage: Usage, begin_s: int, end_s: int) -> str:
+    """Say when a gap was. One that lasts has no end."""
+    begin = minute_text(begin_s)
+    return f"since {begin}" if end_s == usage.end_s else f"from {begin} to {minute_text(end_s)}"
+
+
 def gap_notes(history: UsageHistory, nodes: Sequence[Node]) -> list[str]:
     """Name those of `nodes` that lack a part of the range, longest gap first, so that no sum is taken for whole."""
     first = next(history.total.points(CPU), None) if history.total else None
@@ -79,7 +85,7 @@ def gap_notes(history: UsageHistory, nodes: Sequence[Node]) -> list[str]:
         if gaps := [each for each in gaps if first and each[1] > first.at_s + usage.step_s]:
             begin_s, end_s = max(gaps, key=lambda gap: gap[1] - gap[0])
             more = f", and in {counted(len(gaps) - 1, 'other gap')}" if gaps[1:] else ""
-            times = f"from {minute_text(begin_s)} to {minute_text(end_s)}{more}"
+            times = gap_text(usage, begin_s, end_s) + more
             found.append((begin_s - end_s, f"node {node_name(node)} has no figures {times}"))
     notes = [text for _, text in sorted(found)]
     left = len(notes) - _GAP_NOTES

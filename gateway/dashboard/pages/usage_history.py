@@ -16,7 +16,7 @@ from covey.model.objects import Node, Release, Revision
 from covey.model.quantity import first_few
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseKind
-from covey.wording.usage_history import minute_text, total_text, value_text
+from covey.wording.usage_history import gap_text, minute_text, total_text, value_text
 
 from ..charts import TimeAxis
 from ..history_plots import HistoryPlot, UsageEvent, event_marks, history_plots, task_events
@@ -197,14 +197,13 @@ def _gaps(
     history: UsageHistory, ids: Collection[str], nodes: Sequence[Node], axis: TimeAxis
 ) -> Iterator[tuple[float, float, str]]:
     gaps = (
-        (*gap, node_name(node))
+        (*gap, node_name(node), gap_text(history.nodes[node.id], *gap))
         for node in nodes
         if node.id in ids
         for gap in history.nodes[node.id].gaps(node.meta.created_at_ns // _SECOND)
     )
-    for begin_s, end_s, name in sorted(gaps):
-        text = f"no figures from {name} from {minute_text(begin_s)} to {minute_text(end_s)}"
-        yield *axis.bar(begin_s * _SECOND, end_s * _SECOND), text
+    for begin_s, end_s, name, times in sorted(gaps):
+        yield *axis.bar(begin_s * _SECOND, end_s * _SECOND), f"no figures from {name} {times}"
 
 
 def _row(id: str, name: str, usage: Usage) -> UsageRow:

@@ -103,6 +103,7 @@ def test_notes_name_the_nodes_that_lack_a_part_of_the_range() -> None:
         "node turned_on has no figures from 2024-10-04 00:00 to 2024-10-04 00:03",
         "node rebooted has no figures from 2024-10-04 00:03 to 2024-10-04 00:05, and in 1 other gap",
     ]
+    assert notes(full_disk=[4, 0, 0]) == ["node full_disk has no figures since 2024-10-04 00:01"]
     assert notes(a=[0, 0, 4, 4, 4], b=[0, 0, 0, 4, 0]) == notes(a=[0, 0, 0]) == []
     assert notes(**{f"n{n}": [4, 0, 4] for n in range(9)})[5:] == ["4 more nodes have gaps"]
 
