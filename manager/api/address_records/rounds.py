@@ -174,11 +174,13 @@ class NameKeeper:
 
     def round(self, wanted: WantedAddresses, now_ms: int) -> RecordSteps[None]:
         """Compare, and correct."""
-        if wanted != self._wanted:
+        if wanted != (earlier := self._wanted):
             self._retries = 0
         self._wanted, self._fault, self.served, self._begun_ms = wanted, None, None, now_ms
         try:
             self.served = served = yield from ask_servers(self.name)
+            if wanted != earlier and _is_right(served, earlier):  # the last change has arrived in a pause
+                self._wrong_since_ms = None
             if served.ttl_s <= self.zone.address_ttl_s or self._ttl_spared & wanted.healthy:
                 self._ttl_set_ms, self._ttl_spared = None, frozenset()
             if not _is_right(served, wanted) or self._needs_ttl(served):

@@ -214,6 +214,22 @@ def test_the_remedy_fits_the_failure_of_the_provider(error: str, remedy: str) ->
         steps.throw(Unavailable(error))
 
 
+def test_a_second_change_gets_the_whole_timeout_if_the_first_has_arrived() -> None:
+    name = PublishedName("a.test")
+    keeper = NameKeeper(name, DnsZone("a.test", "any", {}, (), 60, 0, 60 * 10**9), 0)
+    for now_ms, given, listed in (
+        (0, frozenset[str](), frozenset({A})),
+        (70_000, frozenset({A}), frozenset({A, B})),
+    ):
+        steps = keeper.round(wanted := WantedAddresses(listed, frozenset(), listed), now_ms)
+        next(steps)
+        steps.send(Served(given, given))
+        steps.send(listed)
+        with pytest.raises(StopIteration):
+            steps.send(wanted)
+        assert keeper.finish(name, now_ms, 1).error == ""
+
+
 def test_nobody_is_advised_to_state_the_address_of_a_proxy() -> None:
     name = PublishedName("a.test", (A,))
     assert len(foreign_texts(AddressRecords("zones", (name,)))) == 1
