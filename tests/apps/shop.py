@@ -4,7 +4,7 @@ import json
 import secrets
 import time
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -109,18 +109,20 @@ class Shop(Sample):
         return output
 
     def release(self, mistake: Mistake | None = None) -> str:
-        """Deploy the next version, which has a migration. The mistake is in this version only."""
+        with self.next_version(mistake):
+            return self.deploy(exit_code=1 if mistake else 0)
+
+    @contextmanager
+    def next_version(self, mistake: Mistake | None = None) -> Iterator[None]:
+        """Prepare the next version, which has a migration. The mistake is in this version only."""
         self.edit("app/shop/settings.py", f'VERSION = "{self.version}"', f'VERSION = "{self.version + 1}"')
         self.version += 1
         migration = _MIGRATION.format(after=self._newest_migration, column=f"note_{self.version}")
         self._newest_migration = f"{self.version:04}_note"
         (self.folder / f"app/shop/migrations/{self._newest_migration}.py").write_text(migration)
-        if mistake is None:
+        with self._making(mistake) if mistake else nullcontext():
             self.load_image()
-            return self.deploy()
-        with self._making(mistake):
-            self.load_image()
-            return self.deploy(exit_code=1)
+            yield
 
     def fail_and_recover(self, mistake: Mistake) -> str:
         """Return the output of the deploy, which must tell the cause. BROKEN_PAGE needs customers."""

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.hosts.dns_site import FIXED, KEPT, dns_site, stalls, visiting
+from tests.support.hosts.dns_site import AIM_S, FIXED, KEPT, dns_site, stalls, visiting
 from tests.support.hosts.systemd_hosts import Hosts
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
-AIM_S, WATCHED_S = 120, 140
+WATCHED_S = AIM_S + 20
 
 
 def test_no_request_is_stalled_two_minutes_after_the_loss_of_a_worker_or_the_leader(

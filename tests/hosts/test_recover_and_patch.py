@@ -19,7 +19,8 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
 @pytest.fixture(scope="module")
 def team(hosts: Hosts, package: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Team]:
     with readme_cluster(hosts, package):
-        made = Team(HostCluster(hosts, ROOT), tmp_path_factory.mktemp("team"), SEED)
+        cluster = HostCluster(hosts, ROOT, package=["--package", str(package)])
+        made = Team(cluster, tmp_path_factory.mktemp("team"), SEED)
         made.open()
         yield made
 

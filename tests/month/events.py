@@ -1,9 +1,10 @@
 """The ordinary events of a month. Each uses the commands that the manual gives for it."""
 
+import json
 import re
 
 from tests.apps import shop as releases
-from tests.month.host_events import cut_off_host, lost_host, patched_hosts
+from tests.month.host_events import cut_off_host, lost_host, patched_hosts, renamed_and_lost, two_lost_hosts
 from tests.month.team import Team
 from tests.support.hosts.systemd_hosts import APT, Host
 
@@ -35,6 +36,33 @@ def erroring_release(team: Team) -> None:
     with team.visitors(team.shop):
         assert releases.BROKEN_PAGE.cause in team.shop.fail_and_recover(releases.BROKEN_PAGE)
     assert "\n  an update failed, so shop_web went back" in team.status()
+
+
+def interrupted_deploy(team: Team) -> None:
+    """A pipeline is cancelled in two deploys. The managers complete the good release, and take back the bad one."""
+    shop = team.shop
+
+    def outcomes() -> list[str]:
+        return [
+            each["outcome"]
+            for each in json.loads(team.cluster.covey("stack", "history", "-f", "json", "shop"))
+        ]
+
+    def interrupt(*expected: str) -> None:
+        tasks, command = team.cluster.running_tasks("shop_web"), ("stack", "deploy", "--rollback-on-failure")
+        shop.variables["RELEASE"] = str(shop.version)
+        with team.cluster.follow([*command, "-c", "stack.yml", "shop"], shop.variables, shop.folder):
+            team.cluster.until("the rollout to begin", lambda: team.cluster.running_tasks("shop_web") - tasks)
+        team.cluster.until("the outcome", lambda: "in-progress" not in outcomes())
+        team.cluster.until(f"the outcomes {expected}", lambda: outcomes()[: len(expected)] == list(expected))
+        team.covey("stack", "history", "shop")
+
+    with team.visitors():
+        with shop.next_version():
+            interrupt("succeeded")
+        team.good_version = shop.version
+    with team.visitors(), shop.next_version(releases.BAD_WORKER):
+        interrupt("succeeded", "failed")
 
 
 def careless_changes(team: Team) -> None:
@@ -78,7 +106,7 @@ def drain_and_reboot(team: Team) -> None:
     host = team.chance.choice(cluster.nodes)
     with_data = {team.shop: ("shop_db", "shop_redis", "shop_web"), team.blog: ("blog_db", "blog_wordpress")}
     interrupted = [app for app, services in with_data.items() if host.name in cluster.nodes_of(*services)]
-    with team.visitors(*interrupted), cluster.through(*cluster.others(host)):
+    with team.visitors(*interrupted), cluster.without(host):
         team.covey("node", "update", "--availability", "drain", host.name)
         cluster.until("the drain to end", lambda: "Draining" not in cluster.covey("node", "ls"))
         host.reboot()
@@ -92,7 +120,7 @@ def package_updates(team: Team) -> None:
     host = team.chance.choice(cluster.nodes)
     print(host.name)
     proxy, tasks = host.run(_PROXY), cluster.running_tasks()
-    with team.visitors(), cluster.through(*cluster.others(host)):
+    with team.visitors(), cluster.without(host):
         host.run(f"{APT} install --reinstall {_PACKAGES}")
         host.until(f"test ! -e /proc/{proxy}")
         team.until_every_host_serves()
@@ -110,6 +138,7 @@ def _cut(team: Team, *cut: Host) -> None:
     print(*(each.name for each in cut))
     numbers, others = [each.number for each in cut], cluster.others(*cut)
     with team.visitors(team.shop, team.blog, team.etcd), cluster.through(*others or cut):
+        cluster.expect_loss()
         cluster.hosts.cut(*numbers)
         if others:
             cluster.until("the node to be down", lambda: " Down " in cluster.covey("node", "ls"))
@@ -147,4 +176,5 @@ def restore(team: Team) -> None:
 EVENTS = (
     *(good_release, bad_release, erroring_release, careless_changes, rollback, scaling, drain_and_reboot),
     *(package_updates, patched_hosts, power_cut, cut_off_host, lost_host, removed_volumes, restore),
+    *(interrupted_deploy, two_lost_hosts, renamed_and_lost),
 )

@@ -3,8 +3,10 @@
 import json
 import os
 import random
+import signal
 import socket
 import subprocess
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -12,21 +14,27 @@ from pathlib import Path
 
 from covey.errors import Unavailable
 from tests.apps.app_cluster import COMMAND_S, connect_from
+from tests.month.records import Records
 from tests.support.hosts.systemd_hosts import Host, Hosts
 from tests.support.waiting import wait_until, wait_until_none
 
 RECOVERY_S = 400
+_FOLLOWED_S = 2400
 
 
 class HostCluster:
-    """Commands go by ssh to the first of `entries`, and clients to any. `code` is the folder of the `covey` command."""
+    """Commands go by ssh to the first of `entries`. Clients go to any, or by the `records` once Covey keeps them.
+
+    `code` is the folder of the `covey` command, and `package` the flags with which it adds a host.
+    """
 
     domain = "test"
 
-    def __init__(self, hosts: Hosts, code: Path, btrfs: str = "") -> None:
-        self.hosts, self.code = hosts, code
+    def __init__(self, hosts: Hosts, code: Path, btrfs: str = "", package: Sequence[str] = ()) -> None:
+        self.hosts, self.code, self.package = hosts, code, package
         self.btrfs = btrfs  # for new hosts
         self.nodes = self.entries = list(hosts)
+        self.records: Records | None = None
 
     @contextmanager
     def through(self, *entries: Host) -> Iterator[None]:
@@ -36,6 +44,37 @@ class HostCluster:
             yield
         finally:
             self.entries = before
+
+    @contextmanager
+    def only(self, host: Host) -> Iterator[None]:
+        """Send all clients to this host, whatever the records say."""
+        records, self.records = self.records, None
+        try:
+            with self.through(host):
+                yield
+        finally:
+            self.records = records
+
+    @contextmanager
+    def without(self, host: Host) -> Iterator[None]:
+        """Keep clients away from a host for work by hand."""
+        records = self.records
+        assert records is not None
+        with self.through(*self.others(host)):
+            self.covey("node", "update", "--dns-address", "none", host.name)
+            self.until("the cached record to expire", lambda: host.address not in records.addresses())
+            yield
+            self.covey("node", "update", "--dns-address", "auto", host.name)
+
+    def expect_loss(self) -> None:
+        if self.records:
+            self.records.expect_loss()
+
+    def until_published(self) -> None:
+        """Wait until clients get the addresses of all nodes, and no others."""
+        if records := self.records:
+            wanted = {each.address for each in self.nodes}
+            self.until_none("wrong addresses", lambda: wanted ^ set(records.addresses()))
 
     def named(self, name: str) -> Host:
         return next(each for each in self.nodes if each.name == name)
@@ -53,9 +92,8 @@ class HostCluster:
         folder: Path,
         timeout_s: float = COMMAND_S,
     ) -> subprocess.CompletedProcess[str]:
-        own = [f"COVEY_HOST=ssh://root@{self.entries[0].address}", f"PYTHONPATH={self.code}"]
         return subprocess.run(
-            [*self.hosts.outside.prefix, "env", "-C", folder, *own, "covey", *arguments],
+            [*self._prefix(folder), "covey", *arguments],
             env=variables,
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -63,6 +101,43 @@ class HostCluster:
             timeout=timeout_s,
             check=False,
         )
+
+    @contextmanager
+    def follow(
+        self, arguments: Sequence[str], variables: Mapping[str, str], folder: Path
+    ) -> Iterator[Iterator[str]]:
+        """Run a command that must succeed, and yield its lines. Leaving early kills it."""
+
+        def lines() -> Iterator[str]:
+            assert process.stdout is not None
+            for line in process.stdout:
+                print(time.strftime("%X"), line, end="", flush=True)
+                yield line.strip()
+            assert process.wait() == 0
+
+        print(f"\n{time.strftime('%X')} $ covey", *arguments, flush=True)
+        with subprocess.Popen(
+            [*self._prefix(folder), "timeout", str(_FOLLOWED_S), "covey", *arguments],
+            env=variables,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            process_group=0,
+        ) as process:
+            try:
+                yield lines()
+            finally:
+                if process.poll() is None:
+                    os.killpg(process.pid, signal.SIGKILL)
+
+    def _prefix(self, folder: Path) -> list[str]:
+        return [
+            *(*self.hosts.outside.prefix, "env", "-C", str(folder)),
+            f"COVEY_HOST=ssh://root@{self.entries[0].address}",
+            f"PYTHONPATH={self.code}",
+            f"XDG_CACHE_HOME={self.hosts.folder / 'cache'}",
+        ]
 
     def covey(self, *arguments: str, timeout_s: float = COMMAND_S) -> str:
         done = self.attempt(arguments, os.environ, self.hosts.folder, timeout_s)
@@ -73,6 +148,8 @@ class HostCluster:
         return done.stdout
 
     def connect(self, port: int, timeout_s: float) -> socket.socket:
+        if records := self.records:
+            return records.connect(port, timeout_s)
         return connect_from(self.hosts.namespace, (random.choice(self.entries).address, port), timeout_s)
 
     def root_certificate(self) -> str:

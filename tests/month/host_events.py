@@ -4,22 +4,19 @@ import json
 import os
 import re
 import secrets
-import signal
-import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
-from tests.month.team import SAVED, Team
+from tests.month.team import Team
 from tests.support.commands.pages import BLOCK, ROOT
 from tests.support.hosts.package_source import offer_update, version_of
-from tests.support.hosts.systemd_hosts import Host, prepare
+from tests.support.hosts.systemd_hosts import Host
+from tests.support.hosts.workstation import use_index
 
 _BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 _PACKAGE = "asks-for-reboot"
 _VOLUMES = "/var/lib/covey/volumes"
-_PATCH_S = 2400
 _GUIDE = ROOT / "docs/how-to/when-a-host-is-lost.md"
 
 
@@ -53,40 +50,26 @@ def patched_hosts(team: Team) -> None:
 
 @contextmanager
 def _patch(team: Team, logins: list[str]) -> Iterator[Iterator[Host]]:
-    """Run the command, and yield each host that it reboots. Clients avoid that one. Leaving early kills the command."""
-    cluster, command = team.cluster, ["covey", "-H", f"ssh://{logins[0]}", "cluster", "patch", *logins]
+    """Run the command, and yield each host that it reboots. Leaving early kills the command.
 
-    def follow() -> Iterator[Host]:
-        assert process.stdout is not None
-        for line in process.stdout:
-            print(time.strftime("%X"), line, end="", flush=True)
-            name, _, step = line.strip().partition(": ")
+    Clients that use no records avoid that host.
+    """
+    cluster, command = team.cluster, ["-H", f"ssh://{logins[0]}", "cluster", "patch", *logins]
+
+    def rebooted() -> Iterator[Host]:
+        for name, _, step in (each.partition(": ") for each in lines):
             if step == "draining":
                 cluster.entries = cluster.others(cluster.named(name))
             elif step == "rebooting":
                 yield cluster.named(name)
-        assert process.wait() == 0
 
-    print(f"\n{time.strftime('%X')} $", *command, flush=True)
-    argv = [*cluster.hosts.outside.prefix, "timeout", str(_PATCH_S), *command]
-    with subprocess.Popen(
-        argv,
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        process_group=0,
-    ) as process:
-        try:
-            yield follow()
-        finally:
-            if process.poll() is None:
-                os.killpg(process.pid, signal.SIGKILL)
+    with cluster.follow(command, os.environ, cluster.hosts.folder) as lines:
+        yield rebooted()
 
 
-def lost_host(team: Team, host: Host | None = None) -> None:
-    """A host with a database is lost for good, and a new one is added."""
-    cluster, package = team.cluster, prepare()
+def lost_host(team: Team, host: Host | None = None, saved: Collection[str] = ()) -> None:
+    """A host with a database is lost for good, and a new one is added. The `saved` services get no further backup."""
+    cluster = team.cluster
     host = host or cluster.named(*cluster.nodes_of(team.chance.choice(("shop_db", "blog_db"))))
 
     def cut() -> None:
@@ -94,8 +77,32 @@ def lost_host(team: Team, host: Host | None = None) -> None:
         cluster.hosts.cut(host.number)
 
     with team.visitors(team.shop, team.blog, team.etcd):
-        _replace(team, host, _to_do(_recover(team, host, cut)), package)
+        _replace(team, host, _to_do(_recover(team, host, cut, saved)))
     assert " Down " not in team.covey("node", "ls")
+
+
+def two_lost_hosts(team: Team) -> None:
+    """The host of the shop's database is lost, and then the one to which the database was switched."""
+    for _ in range(2):
+        lost_host(team, team.cluster.named(*team.cluster.nodes_of("shop_db")))
+
+
+def renamed_and_lost(team: Team) -> None:
+    """The blog's database is renamed, and loses its host before it has a backup under the new name."""
+    with team.visitors():
+        team.covey("backup", "run", "blog_db")
+    _rename_in_blog(team, "db", "mariadb")
+    lost_host(team, team.cluster.named(*team.cluster.nodes_of("blog_mariadb")), saved=["blog_mariadb"])
+    _rename_in_blog(team, "mariadb", "db")
+
+
+def _rename_in_blog(team: Team, old: str, new: str) -> None:
+    blog = team.blog
+    for place in ("\n  {}:\n    image", "WORDPRESS_DB_HOST: {}", "depends_on: {{{}:"):
+        blog.edit("compose.yaml", place.format(old), place.format(new))
+    team.saved[f"blog_{new}"] = team.saved.pop(f"blog_{old}")
+    with team.visitors(blog):
+        blog.covey("compose", "up", "-d", "--remove-orphans")
 
 
 def cut_off_host(team: Team) -> None:
@@ -119,15 +126,17 @@ def cut_off_host(team: Team) -> None:
     team.covey("volume", "rm", "--force", "rescued")
 
 
-def _recover(team: Team, host: Host, take_away: Callable[[], None]) -> str:
+def _recover(team: Team, host: Host, take_away: Callable[[], None], saved: Collection[str] = ()) -> str:
     """Lose a host soon after the backups, and bring the applications back as Covey advises. Returns what it says."""
     cluster = team.cluster
-    services = [each for each in SAVED if host.name in cluster.nodes_of(each)]
+    services = [each for each in team.saved if host.name in cluster.nodes_of(each)]
     for each in services:
-        team.covey("backup", "run", each)
+        if each not in saved:
+            team.covey("backup", "run", each)
     cluster.until_sent(*team.standbys.values())
     print(f"\n{time.strftime('%X')} {host.name} is lost, with the data of {services}", flush=True)
     cluster.nodes = cluster.entries = cluster.others(host)
+    cluster.expect_loss()
     take_away()
     cluster.until("the node to be down", lambda: " Down " in cluster.covey("node", "ls"))
     team.etcd.until_written()
@@ -153,11 +162,12 @@ def _to_do(said: str) -> str:
     return to_do
 
 
-def _replace(team: Team, host: Host, to_do: str, package: Path) -> None:
+def _replace(team: Team, host: Host, to_do: str) -> None:
     cluster = team.cluster
     team.follow(to_do, f"node demote {host.name}")
     (new,) = cluster.hosts.up(max(each.number for each in cluster.hosts) + 1, btrfs=cluster.btrfs)
-    team.follow(to_do, "node add --role manager", "--package", str(package), f"root@{new.address}")
+    use_index(new)
+    team.follow(to_do, "node add --role manager", *cluster.package, f"root@{new.address}")
     _replace_member(team, int(re.findall(r"start --empty etcd_etcd\.(\d)", to_do)[0]))
     team.follow(to_do, f"node rm {host.name}")
     cluster.nodes = [*cluster.nodes, new]

@@ -17,8 +17,6 @@ from tests.apps.stores import Etcd
 from tests.month.host_cluster import HostCluster
 from tests.support.hosts.served_tasks import https, until_serves
 
-SAVED = ("shop_db", "shop_web", "blog_db", "blog_wordpress")  # the services with backups
-
 
 class Team:
     def __init__(self, cluster: HostCluster, folder: Path, seed: int) -> None:
@@ -29,6 +27,12 @@ class Team:
         self.good_version = self.shop.version
         self.requests = Counter[str]()
         self.standbys = dict[str, str]()  # the volume of each service that has one
+        self.saved = {  # the services with backups, and where their writes are recorded
+            "shop_db": (self.shop, "orders"),
+            "shop_web": (self.shop, "uploads"),
+            "blog_db": (self.blog, "posts"),
+            "blog_wordpress": (self.blog, "uploads"),
+        }
         # These hosts have no cgroup controllers.
         self.shop.edit("stack.yml", "      resources: {limits: {memory: 256M}}\n", "")
         html, db = '    volumes: ["html:/var/www/html"]\n', '    volumes: ["db:/var/lib/mysql"]\n'
@@ -66,12 +70,7 @@ class Team:
 
     def give_up(self, service: str, moment: str) -> None:
         """Stop expecting what a service has acknowledged after a moment that Covey has named."""
-        app, name = {
-            "shop_db": (self.shop, "orders"),
-            "shop_web": (self.shop, "uploads"),
-            "blog_db": (self.blog, "posts"),
-            "blog_wordpress": (self.blog, "uploads"),
-        }[service]
+        app, name = self.saved[service]
         record, after_s = getattr(app, name), datetime.fromisoformat(moment.replace(" UTC", "Z")).timestamp()
         later = [key for key in list(record) if app.acknowledged_s[key] > after_s]
         print(f"{service} may lose {len(later)} of {len(record)} {name}, those after {moment}", flush=True)
@@ -123,6 +122,8 @@ class Team:
         for app, each in visits.items():
             when = "during outages" if app in interrupted else "otherwise"
             self.requests.update({f"sent {when}": len(each.sent), f"failed {when}": len(each.lost)})
+        if records := self.cluster.records:
+            assert not records.unexcused
         shop.check_serves(self.good_version)
         shop.check_stored()
         # The shop does not retry a job that has failed for lack of its database.
@@ -143,6 +144,6 @@ class Team:
         cluster.until_none("unsettled services or managers", cluster.unsettled)
         for host in cluster.nodes:
             until_serves(cluster.hosts, https(host), 3)  # the README's service
-            with cluster.through(host):
+            with cluster.only(host):
                 cluster.until(f"{host.name} to serve all applications", serves)
         print(f"every host served after {time.monotonic() - began_s:.0f} s", flush=True)

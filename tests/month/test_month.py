@@ -10,30 +10,35 @@ from pathlib import Path
 import pytest
 import yaml
 
-from covey.cli.hosts.package_file import read_package
+from covey.version import VERSION
 from tests.month.events import EVENTS
 from tests.month.host_cluster import HostCluster
-from tests.month.team import SAVED, Team
+from tests.month.records import kept_records
+from tests.month.team import Team
 from tests.support.hosts.readme_cluster import readme_cluster
 from tests.support.hosts.systemd_hosts import Hosts, build_package
+from tests.support.hosts.workstation import package_servers, use_index
 from tests.support.releases.released import LATEST, ROOT, Release
 from tests.support.runs.campaign import SEED
 
 EVENTS_S = 60 * float(os.environ.get("COVEY_MONTH_MINUTES", "45"))
 NEW_KEYS: tuple[str, ...] = ()  # the keys of stack files that were added since the last release
 BTRFS = "4G"
-pytestmark = [pytest.mark.root, pytest.mark.timeout(EVENTS_S + 9000)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(EVENTS_S + 12_000)]
 
 
-def test_a_month(hosts: Hosts, package: Path, tmp_path: Path) -> None:
+def test_a_month(hosts: Hosts, tmp_path: Path) -> None:
     release = Release(tmp_path / "release")
-    hosts.up(1, 2, 3, btrfs=BTRFS)
-    with readme_cluster(hosts, build_package(LATEST), release.folder):
+    use_index(*hosts.up(1, 2, 3, btrfs=BTRFS))
+    with readme_cluster(hosts, build_package(LATEST), release.folder), package_servers(hosts):
         team = Team(HostCluster(hosts, release.folder, BTRFS), tmp_path, SEED)
         open_on_the_last_release(team)
-        upgrade(team, package)
-        protect(team)
-        play_events(team)
+        upgrade(team)
+        with kept_records(hosts) as records:
+            team.cluster.records = records
+            protect(team)
+            play_events(team)
+            print(f"connections that a lost host stalled: {records.stalled}")
         team.cluster.until(
             "a clean audit", lambda: "No problems on 3" in team.cluster.covey("system", "audit")
         )
@@ -58,24 +63,18 @@ def open_on_the_last_release(team: Team) -> None:
         for_the_last_release(team.etcd.folder / "stack.yml"),
     ):
         team.open()
-    for service in SAVED:
+    for service in team.saved:
         team.covey("backup", "run", service)
 
 
-def upgrade(team: Team, package: Path) -> None:
+def upgrade(team: Team) -> None:
     """No request fails, and no task restarts."""
     cluster = team.cluster
     tasks, cluster.code = cluster.running_tasks(), ROOT
     with team.visitors():
-        team.covey(
-            "cluster",
-            "upgrade",
-            "--package",
-            str(package),
-            *(f"root@{each.address}" for each in cluster.nodes),
-        )
+        team.covey("cluster", "upgrade", *(f"root@{each.address}" for each in cluster.nodes))
     versions = cluster.covey("node", "ls", "--format={{.EngineVersion}}").split()
-    assert versions == [read_package(str(package)).covey_version] * 3
+    assert versions == [VERSION] * 3
     assert cluster.running_tasks() == tasks
 
 
@@ -101,5 +100,6 @@ def play_events(team: Team) -> None:
         played[event.__name__] += 1
         print(f"\n=== {time.strftime('%X')} event {played.total()}: {event.__name__}", flush=True)
         event(team)
+        team.cluster.until_published()
         team.status()
     print(f"\nevents: {dict(played)}\nrequests: {dict(team.requests)}")

@@ -16,6 +16,7 @@ from tests.support.routes.name_server import NameServer, run_name_server
 
 BY_UPDATE, BY_API, FIXED = "other.test", "www.acme.test", "fixed.other.test"
 KEPT = (BY_UPDATE, BY_API)
+AIM_S = 120  # after a loss, no later request may be stalled
 
 
 class Visit(NamedTuple):

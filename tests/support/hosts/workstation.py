@@ -49,11 +49,19 @@ def _publish(hosts: Hosts) -> None:
 
 
 @contextmanager
-def workstation(hosts: Hosts, machine: Host) -> Iterator[Shell]:
-    """Yield the login shell of a user without root on a blank host. She has pipx, git, and the key for all hosts."""
+def package_servers(hosts: Hosts) -> Iterator[None]:
+    """Serve the repository, and the index of `use_index`."""
     _publish(hosts)
     server = [sys.executable, "-m", "http.server", "-b", OUTSIDE, "-d", str(hosts.folder / "served"), "8000"]
     with running([*hosts.outside.prefix, *server], hosts.folder / "served.txt"):
+        hosts.outside.until(f"curl -qsf {GIT_URL}/HEAD")
+        yield
+
+
+@contextmanager
+def workstation(hosts: Hosts, machine: Host) -> Iterator[Shell]:
+    """Yield the login shell of a user without root on a blank host. She has pipx, git, and the key for all hosts."""
+    with package_servers(hosts):
         use_index(machine)
         key = machine.upload(hosts.folder / "system/ssh.key")
         machine.run(f"""
@@ -63,6 +71,5 @@ def workstation(hosts: Hosts, machine: Host) -> Iterator[Shell]:
             install -o anna -m 600 {key} ~anna/.ssh/id_ed25519
             printf 'StrictHostKeyChecking accept-new\\nLogLevel ERROR\\n' >~anna/.ssh/config
         """)
-        machine.until(f"curl -sf {GIT_URL}/HEAD")
         user = ["setpriv", "--reuid=anna", "--regid=anna", "--init-groups", "--reset-env"]
         yield Shell("anna", [*machine.prefix, *user, "bash", "-lc", 'cd && exec "$@"', "bash"])
