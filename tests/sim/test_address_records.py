@@ -152,6 +152,7 @@ class World:
 
 def simulate(seed: int) -> World:
     world = World(seed)
+    world.tick()  # a node that is removed before this was never known to the feature
     while world.now_ms < FAULTS_MS:
         if world.rng.random() < 0.04:
             world.disturb()
