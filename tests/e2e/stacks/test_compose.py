@@ -68,9 +68,10 @@ def shop(dev: DevCluster, tmp_path: Path) -> Folder:
 
 
 def test_a_project_goes_up_and_down(shop: Folder) -> None:
-    shop.write(DB.replace("'data:/data'", "'data:/data', './html:/x'"))
+    # The claim to a folder outlasts its service, and other tests of this cluster have a `shop_db`.
+    shop.write(DB.replace("db:", "writer:", 1).replace("'data:/data'", "'data:/data', './html:/x'"))
     assert "made the folder" in shop.compose("up", "-d")
-    shop.compose("exec", "db", "sh", "-c", "echo a > /x/a; exit 3", code=3)
+    shop.compose("exec", "writer", "sh", "-c", "echo a > /x/a; exit 3", code=3)
     assert (shop.path / "html/a").read_text() == "a\n"
     assert "| db is up" in shop.covey("compose", "logs").stdout
     assert "Removing volume shop_data" in shop.compose("down", "-v", "--yes")

@@ -152,6 +152,7 @@ def test_lines_show_only_fields_that_name_something(caplog) -> None:
         "digest",
         "host",
         "address",
+        "dns_address",
         "path",
         "service",
         "node",
