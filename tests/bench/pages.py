@@ -104,6 +104,7 @@ SECTIONS = {
     "test_backup_speed.py": ("Scheduled backups", ""),
     "test_standbys.py": ("Standby copies", ""),
     "test_switch_speed.py": ("Switches after a loss", ""),
+    "test_usage_history.py": ("The usage history", ""),
     "test_dns_speed.py": ("DNS", ""),
     "test_forming.py": ("Forming a cluster", ""),
     "test_command_speed.py": ("The `covey` command", ""),
