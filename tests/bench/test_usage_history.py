@@ -70,7 +70,7 @@ def test_usage_history(table: Benchmark, tmp_path: Path) -> None:
         dev, swarm = DevCluster(paths, CLUSTER), covey_swarm(paths, CLUSTER)
         dev.until_gateways_answer()
         add_rest(table, dev, swarm, "No tasks")
-        swarm.request("POST", "/networks/create", {"Name": "bench", "Driver": "overlay"})
+        dev.covey("network", "create", "--subnet", "10.200.0.0/22", "bench")
         for name in SERVICES:
             swarm.request("POST", "/services/create", swarm.spec(1) | {"Name": name, "Mode": {"Global": {}}})
         tasks = len(SERVICES) * len(CLUSTER.nodes)
