@@ -19,8 +19,8 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
 
 CLUSTER = DevClusterConfig(managers=1, workers=2)
 SERVICES = [f"application_service-{number:03}" for number in range(10 if QUICK else 100)]
-WINDOW_S = 60  # four samples, and one write
-_SETTLE_S = 10
+WINDOW_S = 60  # the length of a measurement: four samples, and one write
+_SETTLE_S = 10  # for work after the start of an agent that is too little for `wait_idle` to notice
 
 
 def add_rest(table: Benchmark, dev: DevCluster, swarm: Swarm, row: str) -> None:

@@ -37,9 +37,8 @@ _DEFAULT = "24h"
 _TABLE_POINTS = 200  # for each service in a table; the plots have only one series, and get more
 _ROWS = 15  # of services, nodes and events
 _GAPS = 200
-_LOOP_PAUSE_S = (
-    600  # restarts that follow each other so soon are one row, so that a crash loop hides no release
-)
+# Restarts that follow each other so soon are one row, so that a crash loop hides no release.
+_LOOP_PAUSE_S = 600
 _SECOND = 10**9
 _COLUMNS = {
     "cpu": (metrics.CPU,),
