@@ -245,7 +245,7 @@ def one_off_state(service: Service, task: Task, policy: RestartPolicy = _NEVER) 
             policy, task.restarts, failed=state is not TaskState.COMPLETE
         )
         return OneOffState.RESTARTING if restarts else OneOffState.EXITED
-    if service.unstarted:
+    if service.unstarted and state < TaskState.STARTING:  # a restored cluster may have forgotten the start
         return OneOffState.CREATED
     if task.status.paused:
         return OneOffState.PAUSED
