@@ -17,6 +17,7 @@ from manager.volumes.lost_data import accept_loss
 
 from .better_copies import empty_start_risks, gone_back_risks, removed_node_risks
 from .data_directories import directory_risks
+from .forecast import sides
 from .old_copies import old_copy_risks
 from .replicas import replica_risks
 from .risks import warn_or_refuse
@@ -63,9 +64,18 @@ def find_risks(draft: Draft) -> list[Risk]:
         of_slots += list(empty_start_risks(draft.base, draft, service, of_slots))
         risks += [*of_slots, *gone_back_risks(draft.base, draft, service)]
         risks += directory_risks(draft.base, draft, service, {each.path for each in of_slots})
-        risks += server_risks(draft.base, draft, service, {each.path for each in of_slots})
-        risks += replica_risks(draft.base, draft, service)
+        risks += _risks_of_replicas(draft, service, {each.path for each in of_slots})
     return [*risks, *removed_node_risks(draft)]
+
+
+def _risks_of_replicas(draft: Draft, service: Service, reported: set[str]) -> list[Risk]:
+    """List the risks of a service's number of replicas. One that both sides of a trial have is listed once."""
+    risks = list[Risk]()
+    for without, forecast in sides(draft.base, draft, service):
+        known = {(each.kind, each.path) for each in risks}
+        found = (*server_risks(without, forecast, reported), *replica_risks(draft.base, without, forecast))
+        risks += (each for each in found if (each.kind, each.path) not in known)
+    return risks
 
 
 def _concerned(draft: Draft) -> list[Service]:

@@ -1,14 +1,14 @@
 """Says which slots a service will have, and where each will find its files. It asks the scheduler's own sources."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import chain
 from typing import NamedTuple
 
 from covey.derived.slot_key import SlotKey, slot_key
-from covey.derived.stable_revision import current_revision
+from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.missing_data import data_wait_ns
-from covey.model.objects import Node, Service, Storage, Task
+from covey.model.objects import Node, Revision, Service, Storage, Task
 from covey.model.specs import FOREVER_NS, Mount
 from covey.model.states import Availability, NodeState, TaskState
 from covey.model.storage import storage_at
@@ -32,12 +32,12 @@ class NextFiles(NamedTuple):
 
 
 class Forecast:
-    """What the planners will make of the current revision of a service."""
+    """What the planners will make of a revision of a service, by default its current one."""
 
-    def __init__(self, view: View, service: Service) -> None:
-        revision = current_revision(view, service)
+    def __init__(self, view: View, service: Service, revision: Revision | None = None) -> None:
+        revision = revision or current_revision(view, service)
         self.view, self.service, self.spec = view, service, revision.spec
-        self.sharing = VolumeSharing(view, service)
+        self.sharing = VolumeSharing(view, service, revision.spec)
         self._volumes = volumes_of(view, service, revision)
 
     def slots(self, history: SlotHistory) -> Sequence[SlotKey]:
@@ -197,3 +197,15 @@ class Forecast:
         )
         waits = data_wait_ns(get_cluster(self.view).spec, self.spec, node) == FOREVER_NS
         return node_id in self.open_nodes or not (self.open_nodes and is_replaced and waits)
+
+
+def sides(before: View, after: View, service: Service) -> Iterator[tuple[Forecast | None, Forecast]]:
+    """Yield the forecasts without and with a change: of the current revision, and during a trial of the stable one.
+
+    Scaling then adds or removes tasks of the stable revision, which may have other mounts than the candidate.
+    """
+    earlier = before.get(Service, service.id)
+    yield earlier and Forecast(before, earlier), Forecast(after, service)
+    if earlier is not None and earlier.trial and service.trial:
+        without = Forecast(before, earlier, stable_revision(before, earlier))
+        yield without, Forecast(after, service, stable_revision(after, service))

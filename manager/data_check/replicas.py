@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from covey.derived.replica_copies import common_mounts, replica_copies, written_copies
 from covey.derived.slot_key import SlotKey
-from covey.model.objects import Node, Service, VolumeLocation
+from covey.model.objects import Node, VolumeLocation
 from covey.model.risks import Risk, RiskKind
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.volume_sharing import SEPARATE, most_replicas, spreading_rule
@@ -16,13 +16,12 @@ from . import texts
 from .forecast import Forecast
 
 
-def replica_risks(before: View, after: View, service: Service) -> Iterator[Risk]:
+def replica_risks(before: View, without: Forecast | None, forecast: Forecast) -> Iterator[Risk]:
     """Yield what more or fewer replicas do to the volumes that a service has written."""
-    forecast, earlier = Forecast(after, service), before.get(Service, service.id)
+    service = forecast.service
     if forecast.spec.mode.kind.job or forecast.sharing.mode == SEPARATE or not common_mounts(forecast.spec):
         return
-    history = SlotHistory(before, service.name, earlier)
-    without = None if earlier is None else Forecast(before, earlier)
+    history = SlotHistory(before, service.name, without and without.service)
     had = None if without is None else history.spec_before_zero or without.spec
     for mount in common_mounts(forecast.spec):
         if mount.read_only or not _splits(forecast, mount, history):
@@ -40,7 +39,7 @@ def replica_risks(before: View, after: View, service: Service) -> Iterator[Risk]
         known = {each.id for _, left in _left_copies(without, had, history) for each in left}
         for mount, left in _left_copies(forecast, forecast.spec, history):
             if new := [each for each in left if each.id not in known]:
-                text = texts.copies_left(after, service.name, new)
+                text = texts.copies_left(forecast.view, service.name, new)
                 yield Risk(RiskKind.LEFT_COPY, service.name, (), mount.target, text)
 
 

@@ -40,11 +40,10 @@ class _Danger(NamedTuple):
     running: int
 
 
-def server_risks(before: View, after: View, service: Service, reported: set[str]) -> Iterator[Risk]:
+def server_risks(without: Forecast | None, forecast: Forecast, reported: set[str]) -> Iterator[Risk]:
     """Yield what a change adds to the copies and servers of a service's database. Its `reported` paths are skipped."""
-    earlier = before.get(Service, service.id)
-    known = {} if earlier is None else dict(_dangers(Forecast(before, earlier)))
-    for key, (risk, count, running) in _dangers(Forecast(after, service)):
+    known = {} if without is None else dict(_dangers(without))
+    for key, (risk, count, running) in _dangers(forecast):
         # The earlier spec does not say what runs: its update may not have replaced the servers.
         is_new = count > running and (key not in known or count > known[key].number)
         if is_new and not (count == 1 and risk.path in reported):
@@ -61,7 +60,7 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
     def danger(kind: RiskKind, files: _DatabaseFiles, text: str, count: int, running: int) -> _Danger:
         return _Danger(Risk(kind, name, (), files.mount.target, text), count, running)
 
-    for files in _files_of(view, forecast.service) if servers else ():
+    for files in _files_by_spec(view, spec, forecast.sharing.tasks) if servers else ():
         storage = files.storage
         running = _nodes_of_servers(forecast, storage)
         if files.is_remote:

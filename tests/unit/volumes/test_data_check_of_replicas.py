@@ -7,8 +7,9 @@ from covey.model.risks import RiskKind
 from covey.model.specs import Autoscale, ServiceMode
 from covey.model.states import Availability, ServiceModeKind
 from manager.control.services.volume_notes import volume_warnings
+from manager.orchestrator import revisions, trials
 from tests.support.planners.data_changes import folder, kinds, nfs, service, started, updated, volume
-from tests.support.planners.data_cluster import DataCluster
+from tests.support.planners.data_cluster import DataCluster, with_mounts
 from tests.support.planners.problems import problems_of
 from tests.support.planners.scenario import spec_with
 
@@ -136,3 +137,23 @@ def test_the_removal_of_the_service_that_kept_autoscaled_replicas_together_is_re
     assert kinds(cluster, lambda: cluster.remove("svc-cron")) == SPLIT
     more = replace(AUTOSCALE, min_replicas=3)
     assert updated(cluster, lambda spec: replace(spec_with(spec, ["replicas=3"]), autoscale=more)) == SPLIT
+
+
+@pytest.mark.parametrize("candidate_has_mount", [False, True])
+@pytest.mark.parametrize(("image", "expected"), [("postgres", [RiskKind.SECOND_COPY]), ("web", SPLIT)])
+def test_scaling_during_a_trial_adds_stable_tasks(image, expected, candidate_has_mount) -> None:
+    cluster = started(service(f"image={image}"))
+
+    def adopt(change, **options) -> None:
+        current, before = cluster.revision("svc-db"), cluster.service("svc-db")
+        after = revisions.next_revision(before, current, change(current.spec), cluster.rng)
+        cluster.write(lambda draft: draft.put(trials.adopt_update(draft, before, current, after, **options)))
+
+    def candidate(spec):
+        spec = spec_with(spec, ["canary=1", f"image={image}:2"])
+        return spec if candidate_has_mount else with_mounts(spec)
+
+    adopt(candidate)
+    cluster.wait(20)
+    assert cluster.service("svc-db").trial is not None
+    assert kinds(cluster, lambda: adopt(lambda spec: spec_with(spec, ["replicas=2"]), scale=True)) == expected
