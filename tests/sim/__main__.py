@@ -112,12 +112,13 @@ def main() -> int:
         return min(1, run_parallel(int(sys.argv[2]), first, rest[0] if rest else ""))
     seed = int(sys.argv[1])
     rest = sys.argv[2:]
-    world = world_of(seed, rest.pop(0) if rest and rest[0] != "--trace" else "")
+    profile = rest.pop(0) if rest and rest[0] != "--trace" else ""
+    world = world_of(seed, profile)
     began = time.monotonic()
     with transcript(world, rest[1] if len(rest) > 1 else "") if "--trace" in rest else nullcontext():
         world.run()
     print(
-        f"seed {seed} ({world.profile}) passed: {world.writes} writes, {world.reads} reads, "
+        f"seed {seed} ({profile or world.profile}) passed: {world.writes} writes, {world.reads} reads, "
         f"{len(world.safety.applied)} entries, {len(world.safety.leaders)} terms with a leader, "
         f"{world.clock.now_ms / 1000:.0f} s in {time.monotonic() - began:.1f} s"
     )

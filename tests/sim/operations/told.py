@@ -6,6 +6,7 @@ from dataclasses import replace as replace_told
 
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import stable_revision
 from covey.model.objects import Revision, Service, StoredFile, Task
 from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState, TaskState
@@ -112,11 +113,11 @@ def after(before: Told | None, typed: Typed, view: View, service: Service) -> To
         now = replace_told(now, stable=None, accepted=now.accepted | {image_of(asked)})
     if typed.verb in ("stop", "start") and typed.name == now.name:
         now = replace_told(now, stopped=typed.verb == "stop")
-    return _with_replicas(before, now, typed)
+    return _with_replicas(before, now, typed, stable_revision(view, service).spec)
 
 
-def _with_replicas(before: Told, now: Told, typed: Typed) -> Told:
-    """Apply the rules for the number of replicas."""
+def _with_replicas(before: Told, now: Told, typed: Typed, listed: ServiceSpec) -> Told:
+    """Apply the rules for the number of replicas. `listed` is what `service ls` shows, if `stable` is unknown."""
     sent, number, later = typed.specs.get(now.name), now.replicas, now.at_promotion
     scales_itself = any(spec.autoscale for spec in (now.asked, now.stable) if spec is not None)
     if typed.verb == "scale" and typed.name == now.name:
@@ -131,7 +132,7 @@ def _with_replicas(before: Told, now: Told, typed: Typed) -> Told:
             number = later
     elif before.is_on_trial and not now.is_on_trial and now.revision == before.revision:
         number = None if before.replicas is None else later  # the autoscaler's number outlasts the promotion
-    is_unknown = now.is_on_trial and now.stable is None and before.replicas is None
+    is_unknown = now.is_on_trial and now.stable is None and (before.replicas is None or listed.autoscale)
     if (scales_itself or is_unknown) and number != 0:
         number = None
     elif number is None and not now.is_on_trial:
