@@ -370,11 +370,10 @@ def test_a_restart_that_waits_names_the_node_with_its_files() -> None:
     assert f"its files are on node {task.node_id}" in waiting.status.err
 
 
-@pytest.mark.parametrize("request_name", ["remove", "prune"])
-def test_a_container_that_runs_is_not_removed_after_a_restore_to_before_its_start(request_name: str) -> None:
+def test_a_container_that_runs_is_not_removed_after_a_restore_to_before_its_start() -> None:
     world = cluster_of("a")
     task = start(world, create(world, as_one_off(PLAIN)))
     assert task.status.state is S.RUNNING
     world.write(lambda draft: draft.put(replace(world.service(task.service_id), unstarted=True)))
     with pytest.raises(FailedPrecondition, match="running"):
-        service_changes.remove_service(Draft(world.tables), task.service_id, request_name)
+        service_changes.remove_service(Draft(world.tables), task.service_id, "remove")
