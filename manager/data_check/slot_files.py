@@ -69,15 +69,16 @@ class _SlotCheck:
                 outcome = self._after.outcome(slot, held, history)
                 if outcome == NextFiles(held.storage):
                     continue
-                if without and slot in present and without.outcome(slot, held, history)[:2] == outcome[:2]:
-                    continue
-                kind = (
-                    self._on_other_node(held, outcome)
-                    if outcome.leaves
-                    else self._in_other_mount(slot, held, outcome)
-                )
-                if kind is not None:
+                anyway = without.outcome(slot, held, history) if without and slot in present else None
+                kind = self._kind(slot, held, outcome)
+                is_known = anyway and anyway[:2] == outcome[:2] and self._kind(slot, held, anyway) is kind
+                if kind is not None and not is_known:
                     yield kind, slot, held, outcome
+
+    def _kind(self, slot: SlotKey, held: HeldFiles, outcome: NextFiles) -> RiskKind | None:
+        if outcome.leaves:
+            return self._on_other_node(held, outcome)
+        return self._in_other_mount(slot, held, outcome)
 
     def _held(self, slot: SlotKey) -> Iterator[HeldFiles]:
         """Yield the data of a slot, and the parts of it that a new mount will hide."""

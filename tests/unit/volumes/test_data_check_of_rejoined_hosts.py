@@ -1,6 +1,7 @@
 """The data check, and its remedies, for a host that has joined again as another node."""
 
 import pytest
+from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Node
@@ -116,3 +117,17 @@ def test_only_replicas_that_stay_together_all_get_the_copy_on_such_a_host(is_gat
     cluster.wait(20)
     assert [(each.kind, each.slots) for each in risks] == lacking
     assert [each == "a2" for each in cluster.where("svc-db")] == [True, is_gathered]
+
+
+def test_a_reader_that_is_sent_from_such_a_host_to_an_empty_volume_is_reported() -> None:
+    """Its next task would have left that host in any case, but for the writer's copy."""
+    cluster = started(service("", volume(read_only=True), name="web", wait_ns=10**10), started(service()))
+    rejoined(cluster)
+    cluster.wait(20)
+    assert cluster.where("svc-web") == ["a2"]
+
+    def to_b(spec):
+        return on("b")(replace(spec, task=service("", volume(read_only=True)).task))
+
+    assert updated(cluster, to_b, "svc-web") == [NO_FILES]
+    assert cluster.where("svc-web") == ["b"]
