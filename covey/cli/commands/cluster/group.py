@@ -110,7 +110,8 @@ def status(host: Host, form: str | ListTemplate) -> int:
     "--data-wait",
     type=ParsedType("duration", cluster_wait),
     help="How long tasks wait for the nodes that have their volumes, unless their service overrides it: a duration, "
-    f"forever, or auto (forever with one replica or a volume per slot, else {duration_text(limits.data_wait_ns)}).",
+    "forever, or auto (forever with one replica, a shared volume or a volume per slot, "
+    f"else {duration_text(limits.data_wait_ns)}).",
 )
 @click.option(
     "--rebalance-after",
@@ -296,9 +297,8 @@ def _data_wait_text(wait: DataWait | None) -> str:
         return "not set (tasks fail over to empty volumes; see `covey cluster status`)"
     if wait.single_ns == wait.others_ns:
         return wait_text(wait.single_ns)
-    both = (
-        f"{wait_text(wait.single_ns)} with one replica or a volume per slot, else {wait_text(wait.others_ns)}"
-    )
+    single, others = wait_text(wait.single_ns), wait_text(wait.others_ns)
+    both = f"{single} with one replica, a shared volume or a volume per slot, else {others}"
     return f"auto ({both})" if wait == DataWait() else both
 
 
