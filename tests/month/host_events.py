@@ -106,30 +106,40 @@ def _rename_in_blog(team: Team, old: str, new: str) -> None:
 
 
 def cut_off_host(team: Team) -> None:
-    """The host of the shop's database runs on without a network, and returns after the switch with unsent writes."""
+    """The host of the shop's database runs on without a network, and returns after the switch with unsent writes.
+
+    Clients may still have its address then. Until it hears of the switch, it takes their orders into the old database.
+    """
     cluster, mark = team.cluster, secrets.token_hex(4)
     host = cluster.named(*cluster.nodes_of("shop_db"))
+    services = team.saved_on(host)
     with team.visitors(team.shop, team.blog, team.etcd):
         said = _recover(team, host, lambda: cluster.hosts.cable(host.number, "out"))
         assert "Switched volume shop_db" in said
         host.run(f"pgrep -x postgres && touch {_VOLUMES}/shop_db/data/{mark}")
+        returned_s = time.time()
         cluster.hosts.cable(host.number, "in")
         cluster.nodes = [*cluster.nodes, host]
         host.until("! pgrep -x postgres")
         team.until_every_host_serves()
         cluster.entries = cluster.nodes
+        doubtful = {each: team.give_up_since(each, returned_s) for each in services}
     assert host.name not in cluster.nodes_of("shop_db")
     rows = (line.split() for line in team.follow(said, "trash ls").splitlines())
     (id,) = (row[0] for row in rows if {"shop_db", host.name, "unsent-writes"} <= set(row))
     team.covey("trash", "restore", id, "--into", "rescued")
     host.run(f"test -e {_VOLUMES}/rescued/data/{mark}")
+    strays = set(doubtful["shop_db"]) - set(team.shop.sql("SELECT item FROM shop_order"))
+    print(f"the old database has taken {len(strays)} orders after its return", flush=True)
+    for each in strays:
+        host.run(f"grep -rq {each} {_VOLUMES}/rescued/data")
     team.covey("volume", "rm", "--force", "rescued")
 
 
 def _recover(team: Team, host: Host, take_away: Callable[[], None], saved: Collection[str] = ()) -> str:
     """Lose a host soon after the backups, and bring the applications back as Covey advises. Returns what it says."""
     cluster = team.cluster
-    services = [each for each in team.saved if host.name in cluster.nodes_of(each)]
+    services = team.saved_on(host)
     for each in services:
         if each not in saved:
             team.covey("backup", "run", each)

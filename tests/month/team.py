@@ -16,6 +16,7 @@ from tests.apps.shop import Shop
 from tests.apps.stores import Etcd
 from tests.month.host_cluster import HostCluster
 from tests.support.hosts.served_tasks import https, until_serves
+from tests.support.hosts.systemd_hosts import Host
 
 
 class Team:
@@ -70,13 +71,25 @@ class Team:
 
     def give_up(self, service: str, moment: str) -> None:
         """Stop expecting what a service has acknowledged after a moment that Covey has named."""
+        self.give_up_since(service, datetime.fromisoformat(moment.replace(" UTC", "Z")).timestamp())
+
+    def give_up_since(self, service: str, after_s: float) -> list[str]:
+        """Stop expecting what a service has acknowledged from a time until now, and return that."""
         app, name = self.saved[service]
-        record, after_s = getattr(app, name), datetime.fromisoformat(moment.replace(" UTC", "Z")).timestamp()
+        record = getattr(app, name)
         later = [key for key in list(record) if app.acknowledged_s[key] > after_s]
-        print(f"{service} may lose {len(later)} of {len(record)} {name}, those after {moment}", flush=True)
+        print(
+            f"{service} may lose {len(later)} of {len(record)} {name}, since {time.ctime(after_s)}",
+            flush=True,
+        )
         for key in later:
             record.pop(record.index(key) if isinstance(record, list) else key)
         assert record
+        return later
+
+    def saved_on(self, host: Host) -> list[str]:
+        """List the services with backups that run on a host."""
+        return [each for each in self.saved if host.name in self.cluster.nodes_of(each)]
 
     @contextmanager
     def _outages(self) -> Iterator[None]:
