@@ -59,7 +59,7 @@ class Etcd(Store):
         with traffic({self.write: 0.3}, may_lose=True) as writes:
             yield writes
         if not may_lose:
-            assert all("due to previous leader failure" in each for each in writes.lost), writes.lost
+            assert all("etcdserver: request timed out" in each for each in writes.lost), writes.lost
             assert len(writes.lost) <= _HANDOVERS_MAX, writes.lost
 
     def put(self, key: str) -> None:
