@@ -46,17 +46,19 @@ def test_no_acknowledged_row_is_lost(dev: DevAppCluster, server: str) -> None:
     def acknowledged() -> set[str]:
         return set(re.findall(r"acknowledged (\d+)", dev.covey("service", "logs", "client")))
 
+    def warnings_of(*change: str) -> str:
+        done = warm_covey.run(("service", *change, "db"), os.environ | cluster.exports(dev.paths, "m1"), 600)
+        print(done.stdout, done.stderr)
+        assert done.returncode == 0
+        return done.stderr
+
     for order in ("start-first", "stop-first"):
         update = ("update", f"--env-add=ORDER={order}")
-        dev.covey("service", "update", "-d", f"--update-order={order}", f"--rollback-order={order}", "db")
+        said = warnings_of("update", "-d", f"--update-order={order}", f"--rollback-order={order}")
+        assert (f"holds the files of {server}" in said) is (order == "start-first")
         for change in (update, ("rollback",)):
             (old,) = dev.running("db")
-            done = warm_covey.run(
-                ("service", *change, "db"), os.environ | cluster.exports(dev.paths, "m1"), 600
-            )
-            print(done.stdout, done.stderr)
-            assert done.returncode == 0
-            assert (f"holds the files of {server}" in done.stderr) is (order == "start-first")
+            assert "start-first" not in warnings_of(*change)  # it is said once
             assert old.id not in [each.id for each in dev.running("db")]
             enough = len(acknowledged()) + 5
             dev.until("further rows", lambda enough=enough: len(acknowledged()) >= enough)
