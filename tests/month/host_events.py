@@ -108,12 +108,13 @@ def _rename_in_blog(team: Team, old: str, new: str) -> None:
 def cut_off_host(team: Team) -> None:
     """The host of the shop's database runs on without a network, and returns after the switch with unsent writes.
 
-    Clients may still have its address then. Until it hears of the switch, it takes their orders into the old database.
+    It then confirms orders that only its old database has: those whose answers were under way at the cut, and those of
+    clients that still have its address, until it hears of the switch.
     """
     cluster, mark = team.cluster, secrets.token_hex(4)
     host = cluster.named(*cluster.nodes_of("shop_db"))
-    services = team.saved_on(host)
-    with team.visitors(team.shop, team.blog, team.etcd):
+    services, doubtful = team.saved_on(host), dict[str, list[str]]()
+    with team.visitors(team.shop, team.blog, team.etcd) as afterwards:
         said = _recover(team, host, lambda: cluster.hosts.cable(host.number, "out"))
         assert "Switched volume shop_db" in said
         host.run(f"pgrep -x postgres && touch {_VOLUMES}/shop_db/data/{mark}")
@@ -123,14 +124,14 @@ def cut_off_host(team: Team) -> None:
         host.until("! pgrep -x postgres")
         team.until_every_host_serves()
         cluster.entries = cluster.nodes
-        doubtful = {each: team.give_up_since(each, returned_s) for each in services}
+        afterwards.callback(doubtful.update, ((e, team.give_up_since(e, returned_s)) for e in services))
     assert host.name not in cluster.nodes_of("shop_db")
     rows = (line.split() for line in team.follow(said, "trash ls").splitlines())
     (id,) = (row[0] for row in rows if {"shop_db", host.name, "unsent-writes"} <= set(row))
     team.covey("trash", "restore", id, "--into", "rescued")
     host.run(f"test -e {_VOLUMES}/rescued/data/{mark}")
     strays = set(doubtful["shop_db"]) - set(team.shop.sql("SELECT item FROM shop_order"))
-    print(f"the old database has taken {len(strays)} orders after its return", flush=True)
+    print(f"the host has confirmed {len(strays)} orders from its old database", flush=True)
     for each in strays:
         host.run(f"grep -rq {each} {_VOLUMES}/rescued/data")
     team.covey("volume", "rm", "--force", "rescued")

@@ -115,10 +115,10 @@ class Team:
                 print(f"{name}: the longest times without a write were {gaps[:4]} s", flush=True)
 
     @contextmanager
-    def visitors(self, *interrupted: Sample) -> Iterator[None]:
+    def visitors(self, *interrupted: Sample) -> Iterator[ExitStack]:
         """Write to all applications until they have recovered from a block, and then check all data.
 
-        Only those that are `interrupted` may fail requests.
+        Only those that are `interrupted` may fail requests. The yielded stack is closed after the last answer.
         """
         shop, blog, etcd = self.shop, self.blog, self.etcd
         clients = {
@@ -127,10 +127,10 @@ class Team:
             etcd: etcd.writers(may_lose=etcd in interrupted),
         }
         earlier = len(shop.orders)
-        with ExitStack() as stack:
+        with ExitStack() as afterwards, ExitStack() as stack:
             visits = {app: stack.enter_context(each) for app, each in clients.items()}
             stack.enter_context(self._outages())
-            yield
+            yield afterwards
             self.until_every_host_serves()
         for app, each in visits.items():
             when = "during outages" if app in interrupted else "otherwise"
