@@ -41,12 +41,15 @@ class _Danger(NamedTuple):
 
 
 def server_risks(without: Forecast | None, forecast: Forecast, reported: set[str]) -> Iterator[Risk]:
-    """Yield what a change adds to the copies and servers of a service's database. Its `reported` paths are skipped."""
+    """Yield what a change adds to the copies and servers of a service's database.
+
+    The report that a single server leaves its files at a path (`reported`) stands for the copy that it begins.
+    """
     known = {} if without is None else dict(_dangers(without))
     for key, (risk, count, running) in _dangers(forecast):
         # The earlier spec does not say what runs: its update may not have replaced the servers.
         is_new = count > running and (key not in known or count > known[key].number)
-        if is_new and not (count == 1 and risk.path in reported):
+        if is_new and not (risk.kind is RiskKind.SECOND_COPY and count == 1 and risk.path in reported):
             yield risk
 
 

@@ -247,3 +247,13 @@ def test_the_copy_that_scaling_down_has_left_is_a_second_one_for_another_service
     kinds(cluster, lambda: cluster.scale("svc-db", 1))
     (risk,) = cluster.risks_of(lambda: cluster.create(on(left)(service("image=postgres", name="other"))))
     assert f"its constraints exclude node {kept}, which has the database" in risk.text
+
+
+def test_a_server_that_changes_to_the_files_of_another_is_told_of_both_risks() -> None:
+    cluster = started(
+        service("image=postgres", nfs("theirs"), name="other"), started(service("image=postgres"))
+    )
+    assert updated(cluster, lambda _: service("image=postgres", nfs("theirs"))) == [
+        OTHER,
+        RiskKind.SHARED_FILES,
+    ]
