@@ -36,8 +36,12 @@ def replica_risks(before: View, without: Forecast | None, forecast: Forecast) ->
             text = texts.files_split(forecast, mount.target, copies)
             yield Risk(RiskKind.SPLIT_VOLUME, service.name, (), mount.target, text)
     if without is not None and had is not None and forecast.spec.mode.replicas:
-        known = {each.id for _, left in _left_copies(without, had, history) for each in left}
-        for mount, left in _left_copies(forecast, forecast.spec, history):
+        known = {
+            each.id
+            for _, left in _left_copies(without, forecast.spec, had.mode.replicas, history)
+            for each in left
+        }
+        for mount, left in _left_copies(forecast, forecast.spec, forecast.spec.mode.replicas, history):
             if new := [each for each in left if each.id not in known]:
                 text = texts.copies_left(forecast.view, service.name, new)
                 yield Risk(RiskKind.LEFT_COPY, service.name, (), mount.target, text)
@@ -69,11 +73,11 @@ def _splits(forecast: Forecast, mount: Mount, history: SlotHistory) -> bool:
 
 
 def _left_copies(
-    forecast: Forecast, spec: ServiceSpec, history: SlotHistory
+    forecast: Forecast, spec: ServiceSpec, replicas: int, history: SlotHistory
 ) -> Iterator[tuple[Mount, list[VolumeLocation]]]:
-    """Yield the copies that no slot has, if the service runs as many replicas as `spec` has now."""
-    volumes = {each.source: _copies(forecast, each) for each in common_mounts(forecast.spec)}
-    numbers = [each.number for each in forecast.slots(history)][: spec.mode.replicas]
-    slots = {*numbers, *range(1, spec.mode.replicas + 1)}
-    found = replica_copies(forecast.view, forecast.spec, volumes, slots)
+    """Yield the copies of the volumes of `spec` that no slot has, if the service runs so many `replicas`."""
+    volumes = {each.source: _copies(forecast, each) for each in common_mounts(spec)}
+    numbers = [each.number for each in forecast.slots(history)][:replicas]
+    slots = {*numbers, *range(1, replicas + 1)}
+    found = replica_copies(forecast.view, spec, volumes, slots)
     return ((each.mount, list(each.left)) for each in found)

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from covey.model.risks import RiskKind
 from covey.model.specs import Autoscale, ServiceMode
-from covey.model.states import Availability, ServiceModeKind
+from covey.model.states import Availability, NodeState, ServiceModeKind
 from manager.control.services.volume_notes import volume_warnings
 from manager.orchestrator import revisions, trials
 from tests.support.planners.data_changes import folder, kinds, nfs, service, started, updated, volume
@@ -157,3 +157,17 @@ def test_scaling_during_a_trial_adds_stable_tasks(image, expected, candidate_has
     cluster.wait(20)
     assert cluster.service("svc-db").trial is not None
     assert kinds(cluster, lambda: adopt(lambda spec: spec_with(spec, ["replicas=2"]), scale=True)) == expected
+
+
+@pytest.mark.parametrize("between", [service(sharing="separate"), service("", volume("other"))])
+def test_a_change_that_removes_no_slot_leaves_no_copy(between) -> None:
+    cluster = started(service("replicas=2", sharing="separate"))
+    assert updated(cluster, lambda _: service(sharing="separate")) == []
+    updated(cluster, lambda _: between)
+    assert RiskKind.LEFT_COPY not in updated(cluster, lambda _: service())
+    assert "split:volume data data-left" in listed(cluster)
+
+
+def test_scaling_down_leaves_a_copy_if_the_declaration_goes_with_it() -> None:
+    cluster = started(service("replicas=2", sharing="separate"))
+    assert updated(cluster, lambda _: service()) == LEFT
