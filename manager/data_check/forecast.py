@@ -14,13 +14,13 @@ from covey.model.states import Availability, NodeState, TaskState
 from covey.model.storage import storage_at
 from covey.model.task_changes import needs_new_tasks
 from covey.model.volume_sharing import most_replicas
-from covey.model.volumes import volume_name
+from covey.model.volumes import is_folder, volume_name
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_SERVICE, View
 from manager.volumes.held_files import HeldFiles, SlotHistory
 from manager.volumes.rejoined_hosts import rejoined_as
 from manager.volumes.service_volumes import SlotData, volumes_of
-from manager.volumes.sharing import VolumeSharing
+from manager.volumes.sharing import VolumeSharing, placed
 
 
 class NextFiles(NamedTuple):
@@ -167,7 +167,7 @@ class Forecast:
         """Find the nodes for a slot that no claim binds to the node with its files."""
         if (moving := data.moving) is not None and moving.move is not None:
             return frozenset((moving.move.to_node_id,))
-        if data.copies:
+        if data.copies and not _claims_its_folder_anew(data, held, history.last_tasks.get(slot)):
             return data.nodes or frozenset((held.node_id,))  # with volumes on several nodes, it only waits
         if not held.storage.volume and self._keeps_folder(slot, held.node_id, history):
             return frozenset((held.node_id,))
@@ -197,6 +197,12 @@ class Forecast:
         )
         waits = data_wait_ns(get_cluster(self.view).spec, self.spec, node) == FOREVER_NS
         return node_id in self.open_nodes or not (self.open_nodes and is_replaced and waits)
+
+
+def _claims_its_folder_anew(data: SlotData, held: HeldFiles, last: Task | None) -> bool:
+    """Tell whether only an earlier claim to a folder binds a slot. That goes to the node on which its task runs."""
+    names = {copy.name for each in data.copies for copy in each}
+    return last is not None and bool(placed([last])) and held.copy is None and all(map(is_folder, names))
 
 
 def sides(before: View, after: View, service: Service) -> Iterator[tuple[Forecast | None, Forecast]]:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from covey.derived.database_servers import database_server
 from covey.derived.slot_key import SlotKey, slot_key
-from covey.derived.stable_revision import stable_revision
+from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.objects import (
     MountedStorage,
     Node,
@@ -25,7 +25,7 @@ from covey.model.stacks import stack_of
 from covey.model.states import MountKind, ServiceModeKind, TaskState
 from covey.model.storage import is_on_file_server, may_hold_data, mounted_storage, storage_of
 from covey.model.volume_doubts import copies_to_follow
-from covey.model.volumes import is_folder, volume_name
+from covey.model.volumes import claimed_folders, is_folder, volume_name
 from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
 from .claims import claimed_slots
@@ -123,6 +123,11 @@ class SlotHistory:
             return list(self._view.find(VolumeLocation, BY_SERVICE, self._name))
         return list(self._view.find(VolumeLocation, BY_SLOT, (self._name, slot.number)))
 
+    def _is_untied_folder(self, mount: Mount, spec: ServiceSpec) -> bool:
+        if mount.kind is not MountKind.BIND or self._service is None:
+            return False
+        return mount not in claimed_folders(spec, current_revision(self._view, self._service).spec)
+
     def _held(
         self, mount: Mount, spec: ServiceSpec, slot: SlotKey, claimed: list[VolumeLocation]
     ) -> HeldFiles | None:
@@ -133,6 +138,8 @@ class SlotHistory:
             node = self._view.get(Node, node_id) or Node(id=node_id)
             return volume_name(mount, spec, task or Task(slot=slot.number), node)
 
+        if task is not None and self._is_untied_folder(mount, spec):  # a claim stays when the slot leaves
+            claimed = [each for each in claimed if each.node_id == task.node_id]
         # A claim follows moves and restores, which the last task does not know of.
         if copy := next((each for each in claimed if each.name == source_on(each.node_id)), None):
             return _of_copy(mounted, copy)

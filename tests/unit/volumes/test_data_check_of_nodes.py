@@ -265,3 +265,24 @@ def test_a_former_writer_that_leaves_a_copy_takes_no_other_service_off_it() -> N
     cluster.crash("svc-web")
     cluster.wait(20)
     assert cluster.where("svc-web") == ["a"]
+
+
+def untied_and_sent_to_b() -> DataCluster:
+    """The slot still claims the folder on node a."""
+    cluster = started(service("", folder(), labels={FOLDERS_LABEL: "/data"}))
+    assert updated(cluster, lambda _: on("b")(service("", folder()))) == [OTHER]
+    return cluster
+
+
+@pytest.mark.parametrize("node", ["a", "c"])
+def test_a_claim_that_is_left_over_does_not_hide_the_folder_in_use(node: str) -> None:
+    cluster = untied_and_sent_to_b()
+    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", on(node)))
+    assert "leave its data in folder /srv/data on node b" in risk.text
+
+
+@pytest.mark.parametrize("labels", [{}, {FOLDERS_LABEL: "/data"}])
+def test_nor_does_it_draw_the_slot_back(labels) -> None:
+    cluster = untied_and_sent_to_b()
+    assert updated(cluster, lambda _: service("image=next", folder(), labels=labels)) == []
+    assert cluster.where("svc-db") == ["b"]
