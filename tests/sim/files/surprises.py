@@ -206,6 +206,14 @@ class Surprises:
                 self._happened.add(
                     (FILES, container.revision.spec.name, path)
                 )  # even if it has all of its rows
+            elif (
+                had
+                and not before[path].writes
+                and self._was_scaled_away(had)
+                and self._is_old(container, now.place)
+            ):
+                # Such a reader comes back like a new slot, so the old copy that it last had is news.
+                self._happened.add((FILES, container.revision.spec.name, path))
         if (place := self.world.served(container)) and place.host != FILE_SERVER:
             self._check_copies(container, place, had)
         for host, source in (each.place for each in mounts.values()):
@@ -216,6 +224,11 @@ class Surprises:
         """Whether a move has left a copy, or another one has been chosen."""
         chosen = self._chosen.get((place.source, container.revision.spec.name), place.host)
         return place in self.world.disks.moved_away or chosen != place.host
+
+    def _is_old(self, container: RunningContainer, place: Place) -> bool:
+        """Whether a copy is superseded, or its writers have gone on without it and none has returned."""
+        is_left = place in self._left and place not in self._own_copies.values()
+        return is_left or self._is_superseded(container, place)
 
     def on_late_start(self, container: RunningContainer) -> None:
         self._started_late.add(container.revision.spec.name)
