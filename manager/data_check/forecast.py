@@ -5,18 +5,21 @@ from functools import cached_property
 from itertools import chain
 from typing import NamedTuple
 
-from covey.derived.slot_key import SlotKey, slot_key
+from covey.derived.removal_order import removal_order
+from covey.derived.serving import serves
+from covey.derived.slot_key import SlotKey
 from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.missing_data import data_wait_ns
 from covey.model.objects import Node, Revision, Service, Storage, Task
 from covey.model.specs import FOREVER_NS, Mount
-from covey.model.states import Availability, NodeState, TaskState
+from covey.model.states import Availability, NodeState, SilenceState, TaskState
 from covey.model.storage import storage_at
 from covey.model.task_changes import needs_new_tasks
 from covey.model.volume_sharing import most_replicas
 from covey.model.volumes import is_folder, volume_name
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_SERVICE, View
+from manager.volumes.claims import claimed_slots
 from manager.volumes.held_files import HeldFiles, SlotHistory
 from manager.volumes.rejoined_hosts import rejoined_as
 from manager.volumes.service_volumes import SlotData, volumes_of
@@ -47,9 +50,25 @@ class Forecast:
             return [each for each in history.last_tasks if each.node_id in self.sharing.allowed_nodes]
         if kind.job:
             return list(history.last_tasks) or claimed[:1]
-        tasks = self.view.find(Task, BY_SERVICE, self.service.id)
-        present = {slot_key(kind, t) for t in tasks if t.desired_state < TaskState.REMOVE and not t.canary}
-        return list(dict.fromkeys(chain(sorted(present), claimed)))[: most_replicas(self.spec) or None]
+        return list(dict.fromkeys(chain(self._kept_slots, claimed)))[: most_replicas(self.spec) or None]
+
+    @cached_property
+    def _kept_slots(self) -> list[SlotKey]:
+        """The present replicas that scaling down spares (`manager.orchestrator.wanted_slots`), the lowest first."""
+        view, count, live = self.view, most_replicas(self.spec), dict[SlotKey, list[Task]]()
+        for task in self.sharing.tasks:
+            if task.desired_state < TaskState.REMOVE and not task.canary:
+                is_replaced = task.silence is SilenceState.REPLACEABLE
+                live.setdefault(SlotKey(task.slot), []).extend(() if is_replaced else placed([task]))
+        if not 0 < count < len(live):
+            return sorted(live)
+        revisions = view.find(Revision, BY_SERVICE, self.service.id)
+        if claimed_slots(view, self.service) and any(volumes_of(view, self.service, e) for e in revisions):
+            are_alike = self.sharing.is_dispensable
+            idle = {slot for slot in live if are_alike and not any(serves(view, each) for each in live[slot])}
+            return sorted(sorted(live, key=lambda slot: (slot in idle, slot))[:count])
+        drained = {each.id for each in view.all(Node) if each.spec.availability is Availability.DRAIN}
+        return sorted(removal_order(live, drained)[-count:])
 
     def all_slots(self, history: SlotHistory) -> Sequence[SlotKey]:
         """List the slots that will run, also those that are new."""

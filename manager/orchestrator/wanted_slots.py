@@ -1,14 +1,13 @@
 """Which slots a service should have: as many as there are replicas, or one on every node that can have one."""
 
-from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import chain, count, islice
 
+from covey.derived.removal_order import removal_order
 from covey.derived.slot_key import SlotKey
 from covey.model.conditions import excluding
 from covey.model.objects import Node, Revision, Service, Task
-from covey.model.reasons import TaskReason
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState
 from covey.model.volumes import writes_files
 from manager.volumes.claims import claimed_slots
@@ -81,9 +80,7 @@ def _adjust_replicated(ctx: ServiceContext) -> list[Slot]:
 def _removal_order(ctx: ServiceContext) -> list[Slot]:
     """Sort slots in the order in which they are removed.
 
-    First those that are on no node or on a drained one, or wait for a disk. Then those on nodes with the most tasks of
-    the service, so that the rest is spread evenly; among equals those that do not run, then the highest numbers. Promoted
-    canaries stay longer than old tasks.
+    See `removal_order`. Promoted canaries stay longer than old tasks.
 
     Slots with volumes go by their numbers alone. So fewer replicas always mean the same slots, with the same data. Only
     if the copies are declared as separate, and are not those of databases or members, slots that do not serve go first.
@@ -94,32 +91,15 @@ def _removal_order(ctx: ServiceContext) -> list[Slot]:
         return sorted(
             slots, key=lambda s: (are_alike and not any(map(ctx.serves, s.live)), s.key), reverse=True
         )
-    tasks_on: Counter[str] = Counter()
-    ranked: list[tuple[int, bool, int, Slot]] = []
-    running_on = {slot.key: _running_on(slot) for slot in slots}
-    for slot in sorted(slots, key=lambda slot: (not running_on[slot.key], slot.key.number)):
-        starting = (task.node_id for task in slot.live if task.status.reason != TaskReason.AWAITS_MOUNT)
-        node_id = running_on[slot.key] or next(filter(None, starting), "")
-        rank = len(slots)
-        is_unhealthy = all(task.status.kept_unhealthy for task in slot.live)
-        if node_id and not is_unhealthy and node_id not in ctx.plan.drain_until_ms:
-            tasks_on[node_id] += 1
-            rank = tasks_on[node_id]
-        ranked.append((rank, not running_on[slot.key], slot.key.number, slot))
-    ranked.sort(key=lambda entry: entry[:3], reverse=True)
+    live = {slot.key: slot.live for slot in slots}
+    ranked = [ctx.slots[key] for key in removal_order(live, ctx.plan.drain_until_ms)]
     if ctx.revision.spec.canary is not None:
-        ranked.sort(key=lambda entry: any(_runs_wanted(ctx, task) for task in entry[3].live))
-    return [entry[3] for entry in ranked]
+        ranked.sort(key=lambda slot: any(_runs_wanted(ctx, task) for task in slot.live))
+    return ranked
 
 
 def _runs_wanted(ctx: ServiceContext, task: Task) -> bool:
     return task.status.state is TaskState.RUNNING and not ctx.is_stale(task)
-
-
-def _running_on(slot: Slot) -> str:
-    """Find the node on which a task of this slot runs; empty if none does."""
-    running = (task for task in slot.live if task.status.state is TaskState.RUNNING)
-    return next((task.node_id for task in running if not task.status.kept_unhealthy), "")
 
 
 def _free_numbers(ctx: ServiceContext) -> Iterator[int]:

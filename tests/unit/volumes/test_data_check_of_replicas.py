@@ -171,3 +171,17 @@ def test_a_change_that_removes_no_slot_leaves_no_copy(between) -> None:
 def test_scaling_down_leaves_a_copy_if_the_declaration_goes_with_it() -> None:
     cluster = started(service("replicas=2", sharing="separate"))
     assert updated(cluster, lambda _: service()) == LEFT
+
+
+@pytest.mark.parametrize("spec", [service("replicas=2", folder()), service("replicas=2", sharing="separate")])
+def test_the_slot_that_scaling_down_keeps_is_checked(spec) -> None:
+    cluster = started(spec)
+    cluster.set_node("a", NodeState.DOWN)
+    for node in "bc":
+        cluster.set_node(node, availability=Availability.PAUSE)
+    cluster.wait(20)
+    single = with_mounts(spec_with(spec, ["replicas=1"]), volume("new"))
+    risks = cluster.risks_of(lambda: cluster.update("svc-db", lambda _: single))
+    cluster.run(1)
+    assert {each.slot for each in cluster.live("svc-db")} == {2}
+    assert [(each.kind, each.slots) for each in risks] == [(RiskKind.NO_FILES, (2,))]
