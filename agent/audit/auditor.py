@@ -91,12 +91,15 @@ class Auditor:
     async def run_periodically(self, rng: Random, publish: Callable[[AuditReport], None]) -> None:
         """Audit the node periodically, until cancelled.
 
-        The pauses are random, so that nodes do it at different times.
+        The pauses are random, so that nodes do it at different times. Problems are reported only by a second audit:
+        a closed connection to a lost host keeps the links of a removed task until its next retransmission.
         """
         while True:
             await asyncio.sleep(limits.audit_period_s * rng.uniform(0.5, 1.5))
             try:
-                report = await self.audit()
+                if (report := await self.audit()).findings:
+                    await asyncio.sleep(limits.audit_repeat_s)
+                    report = await self.audit()
             except (CoveyError, OSError) as error:
                 log.warning("the periodic audit of this node failed: %s", error)
                 continue

@@ -251,11 +251,20 @@ def test_a_fault_of_our_own_in_an_audit_ends_no_agent() -> None:
     assert asyncio.run(work()) == "internal error: AssertionError('this cannot be')"
 
 
-def test_audits_that_nobody_asks_for_are_told_with_their_counts() -> None:
+@pytest.mark.parametrize(("lasts", "counts"), [(True, (AuditCount("FDB", 1),)), (False, ())])
+def test_a_periodic_audit_reports_the_problems_that_last(lasts: bool, counts: tuple) -> None:
     async def work() -> AuditReport:
         node = Node()
         node.networks.planted_findings = [WRONG]
         await node.run("t1", "t2")
+        audit = node.auditor.audit
+
+        async def audit_and_change() -> AuditReport:
+            report = await audit()
+            node.networks.planted_findings = [WRONG] if lasts else []
+            return report
+
+        node.auditor.audit = audit_and_change
         told: asyncio.Queue[AuditReport] = asyncio.Queue()
         running = asyncio.create_task(node.auditor.run_periodically(Random(1), told.put_nowait))
         report = await told.get()
@@ -264,8 +273,9 @@ def test_audits_that_nobody_asks_for_are_told_with_their_counts() -> None:
 
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(limits, "audit_period_s", 0.001)
+        patched.setattr(limits, "audit_repeat_s", 0.001)
         report = asyncio.run(work())
-    assert report.counts == (AuditCount("FDB", 1),)
+    assert report.counts == counts
 
 
 def test_the_summary_has_the_counts() -> None:
