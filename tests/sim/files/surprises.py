@@ -302,6 +302,8 @@ class Surprises:
             theirs = self.world.served(other.container)
             is_other_copy = theirs in self.world.disks.elsewhere(place) and slot != self._slot(container)
             if is_other_copy and self._is_wanted(slot) and not self._is_leaving(other.container, theirs):
+                if self._fails_over_to(other, container.node):
+                    continue  # both get the same files, and which one starts first is chance
                 text = f"starts a second copy of its database: {place}, beside {theirs}"
                 excuse = self._server_excuse(container, (SECOND_COPY, place.source))
                 if "separate" in (self._sharing(container), self._sharing(other.container)):
@@ -313,6 +315,14 @@ class Surprises:
     def _is_leaving(self, last: RunningContainer, place: Place) -> bool:
         """Whether a slot has been told to leave the files that it last had."""
         return self._is_superseded(last, place) or not stack.allows(self._asked(last), place.host)
+
+    def _fails_over_to(self, had: _Had, node: str) -> bool:
+        """Whether a slot that only has plain bind mounts was sent to a node, as its own could take no task."""
+        last = had.container.task
+        tasks = self.world.tables.find(Task, BY_SERVICE, last.service_id)
+        is_sent = any(t.slot == last.slot and t.node_id == node and t.desired_state.wants_up for t in tasks)
+        is_tied = any(each.is_tied for each in had.mounts.values())
+        return bool(last.slot) and is_sent and not is_tied and self._may_leave_folder(had.container, had)
 
     def _server_excuse(self, container: RunningContainer, state: tuple[str, str]) -> str:
         if state in self._split:
