@@ -85,6 +85,7 @@ class Surprises:
             set()
         )  # the services with a task that started after it was told to stop
         self._on_file_server: set[str] = set()  # the servers that ran there before the last command
+        self._declared_at_removal: set[tuple[str, Slot]] = set()  # by the node that was removed
         self._heard: dict[str, float] = {}  # by task: when the managers learned of its start
         self._recognized: set[str] = set()  # the tasks whose nodes have found their database
         self._unrecognizable: set[str] = set()  # the revisions of services that had no such task
@@ -168,6 +169,9 @@ class Surprises:
                     if task.id not in self._heard:
                         container = self.world.container_of(task)
                         self._given[self._slot(container)] = container
+                case None if isinstance(node := change.before, Node):
+                    declared = (slot for slot, had in self._had.items() if self._declared(had.container))
+                    self._declared_at_removal |= {(node.id, slot) for slot in declared}
                 case Revision() as revision if change.before is None:
                     tasks = (
                         each.id for each in self.world.tables.find(Task, BY_SERVICE, revision.service_id)
@@ -363,7 +367,8 @@ class Surprises:
         if was_removed and any(self._wrote_ms.get((each, old.place), -1) >= had.at_ms for each in others):
             return "created again"  # and meanwhile another service has taken its copy over
         is_destroyed = not self.world.has_host(old.place.host) and old.place.host != FILE_SERVER
-        if is_destroyed and self._was_unknown(had):
+        was_declared = (had.container.node, self._slot(container)) in self._declared_at_removal
+        if is_destroyed and (was_declared or self._was_unknown(had)):
             return "removed node"
         if self._came_before_report(container, had, is_same_source=is_same_source):
             return "start not yet reported"
