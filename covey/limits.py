@@ -370,9 +370,7 @@ report_bytes_max = 32 * 1024 * 1024  # of the logs and settings of all nodes in 
 report_text_chars_max = 4 * 1024 * 1024  # of one file in a report
 report_node_bytes_max = 1024 * 1024  # of those of one node; it must fit into the answer to an audit
 audit_period_s = 600.0  # roughly how often a node audits itself, which takes a fraction of a second
-audit_repeat_s = (
-    130.0  # a node repeats a periodic audit with problems after this time, and reports the second
-)
+audit_repeat_s = 130.0  # a periodic audit that finds problems on a node is repeated after this time
 audits_at_once = 4  # requested audits on a leader or a node, including waiting ones
 audit_settle_ms = 1_500  # a problem counts only if it still exists after this time
 audit_table_wait_s = 10.0  # a node that has not applied a table after this time is reported

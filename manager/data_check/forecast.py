@@ -230,7 +230,7 @@ def sides(before: View, after: View, service: Service) -> Iterator[tuple[Forecas
     Scaling then adds or removes tasks of the stable revision, which may have other mounts than the candidate.
     """
     earlier = before.get(Service, service.id)
-    yield earlier and Forecast(before, earlier), Forecast(after, service)
+    yield None if earlier is None else Forecast(before, earlier), Forecast(after, service)
     if earlier is not None and earlier.trial and service.trial:
         without = Forecast(before, earlier, stable_revision(before, earlier))
         yield without, Forecast(after, service, stable_revision(after, service))

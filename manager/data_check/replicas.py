@@ -21,7 +21,7 @@ def replica_risks(before: View, without: Forecast | None, forecast: Forecast) ->
     service = forecast.service
     if forecast.spec.mode.kind.job or forecast.sharing.mode == SEPARATE or not common_mounts(forecast.spec):
         return
-    history = SlotHistory(before, service.name, without and without.service)
+    history = SlotHistory(before, service.name, None if without is None else without.service)
     had = None if without is None else history.spec_before_zero or without.spec
     for mount in common_mounts(forecast.spec):
         if mount.read_only or not _splits(forecast, mount, history):
