@@ -13,6 +13,7 @@ from itertools import chain
 
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import current_revision
 from covey.feature_level import (
     EMPTIED_VOLUMES,
     FOLDER_COPIES,
@@ -22,11 +23,11 @@ from covey.feature_level import (
     cluster_level,
 )
 from covey.model.assignments import ReportedVolume, TrashReport
-from covey.model.objects import Cluster, Node, Revision, Task, VolumeLocation, location_id
+from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
 from covey.model.timeline import Stage
 from covey.model.volume_doubts import is_gone
-from covey.model.volumes import is_folder, local_mounts, volume_name
+from covey.model.volumes import claimed_folders, is_folder, local_mounts, volume_name
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_NODE, BY_VOLUME, View
@@ -220,12 +221,13 @@ def may_have_run(task: Task) -> bool:
 
 
 def note_start(draft: Draft, task: Task) -> None:
-    """Mark the volumes to which a task writes as used, now that it has started."""
+    """Mark the volumes and claimed folders to which a task writes as used, now that it has started."""
     revision = draft.get(Revision, task.revision_id)
     if revision is None or not revision.spec.task.container.mounts:
         return
-    node = draft.get(Node, task.node_id)
-    for mount in local_mounts(revision.spec):
+    node, service = draft.get(Node, task.node_id), draft.get(Service, task.service_id)
+    current = revision if service is None else current_revision(draft, service)
+    for mount in (*local_mounts(revision.spec), *claimed_folders(revision.spec, current.spec)):
         if node is not None and not mount.read_only:
             id = location_id(node.id, volume_name(mount, revision.spec, task, node))
             if (location := draft.get(VolumeLocation, id)) is not None:

@@ -9,7 +9,7 @@ from covey.errors import FailedPrecondition
 from covey.model.project_data import with_label
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import NAMESPACE_LABEL
-from covey.model.states import MountKind, NodeState
+from covey.model.states import Availability, MountKind, NodeState, TaskState
 from covey.model.volumes import FOLDERS_LABEL
 from manager.control.volumes.move_plan import plan_drain, plan_moves
 from manager.volumes.data_notes import left_notes
@@ -59,6 +59,22 @@ def test_a_stopped_service_is_tied_to_where_it_last_ran() -> None:
     cluster.stop(id, stopped=False)
     cluster.run(2)
     assert cluster.where(id) == ["c"]
+
+
+def test_a_folder_of_a_removed_service_is_not_given_up_with_a_task_that_never_starts() -> None:
+    cluster, spec = DataCluster(), with_label(member("db", "", FOLDER), FOLDERS_LABEL, "/data")
+    id = cluster.create(spec)
+    cluster.run(3)
+    assert cluster.where(id) == ["a"]
+    cluster.remove(id)
+    cluster.wait(20)
+    cluster.holds = lambda task, state: state is TaskState.PREPARING
+    id = cluster.create(spec)
+    cluster.run(1)
+    cluster.set_node("a", availability=Availability.DRAIN, deadline_s=0.2)
+    cluster.wait(20)
+    (task,) = cluster.waiting(id)
+    assert "folder /srv/shop/pgdata is on node a" in task.status.err
 
 
 def test_a_task_waits_for_its_folder_until_its_data_wait_is_over() -> None:
