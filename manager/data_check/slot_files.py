@@ -69,15 +69,19 @@ class _SlotCheck:
                 outcome = self._after.outcome(slot, held, history)
                 if outcome == NextFiles(held.storage):
                     continue
-                anyway = without.outcome(slot, held, history) if without and slot in present else None
-                kind = self._kind(slot, held, outcome)
-                is_known = anyway and anyway[:2] == outcome[:2] and self._kind(slot, held, anyway) is kind
-                if kind is not None and not is_known:
+                kind = self._kind(self._after, slot, held, outcome)
+                if without and slot in present:
+                    anyway = without.outcome(slot, held, history)
+                    if anyway[:2] == outcome[:2] and self._kind(without, slot, held, anyway) is kind:
+                        continue
+                if kind is not None:
                     yield kind, slot, held, outcome
 
-    def _kind(self, slot: SlotKey, held: HeldFiles, outcome: NextFiles) -> RiskKind | None:
+    def _kind(
+        self, forecast: Forecast, slot: SlotKey, held: HeldFiles, outcome: NextFiles
+    ) -> RiskKind | None:
         if outcome.leaves:
-            return self._on_other_node(held, outcome)
+            return self._on_other_node(forecast, held, outcome)
         return self._in_other_mount(slot, held, outcome)
 
     def _held(self, slot: SlotKey) -> Iterator[HeldFiles]:
@@ -110,7 +114,7 @@ class _SlotCheck:
         is_own = any(claim.service == self._after.service.name for each in current for claim in each.claims)
         return RiskKind.OLDER_FILES if is_own else RiskKind.OTHER_FILES
 
-    def _on_other_node(self, held: HeldFiles, outcome: NextFiles) -> RiskKind | None:
+    def _on_other_node(self, forecast: Forecast, held: HeldFiles, outcome: NextFiles) -> RiskKind | None:
         view, copy = self._after.view, held.copy
         node = self._before.get(Node, held.node_id)
         with_files = {copy.restored_on if copy else "", node and rejoined_as(view, node, held.storage)}
@@ -128,9 +132,15 @@ class _SlotCheck:
             return RiskKind.NO_FILES
         if any(each.superseded for each in filled):
             return RiskKind.OLDER_FILES
-        return (
-            None if copy and copy.superseded else RiskKind.OTHER_FILES
-        )  # a reader returns to the current copy
+        if copy and copy.superseded:
+            return None  # a reader returns to the current copy
+        return None if _follows_writer(forecast, held, filled) else RiskKind.OTHER_FILES
+
+
+def _follows_writer(forecast: Forecast, held: HeldFiles, copies: Sequence[VolumeLocation]) -> bool:
+    """Tell whether a slot only reads, may stay on its node, and merely prefers the copies that writers claim."""
+    mount, may_stay = mount_at(forecast.spec, held.path), held.node_id in forecast.sharing.allowed_nodes
+    return mount is not None and mount.read_only and may_stay and all(each.claims for each in copies)
 
 
 def _is_restored(copies: Sequence[VolumeLocation]) -> bool:

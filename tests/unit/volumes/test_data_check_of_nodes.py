@@ -286,3 +286,12 @@ def test_nor_does_it_draw_the_slot_back(labels) -> None:
     cluster = untied_and_sent_to_b()
     assert updated(cluster, lambda _: service("image=next", folder(), labels=labels)) == []
     assert cluster.where("svc-db") == ["b"]
+
+
+def test_a_reader_that_is_free_to_follow_the_writer_to_its_copy_is_no_risk() -> None:
+    cluster = started(service("", volume(read_only=True), name="web"), started(service()))
+    assert updated(cluster, on("b"), "svc-web") == [NO_FILES]
+    started(replace(service(name="all"), mode=ServiceMode(ServiceModeKind.GLOBAL)), cluster)
+    assert updated(cluster, with_constraints, "svc-web") == []
+    assert cluster.where("svc-web") == ["b"]
+    assert updated(cluster, on("a"), "svc-web") == [OTHER]
