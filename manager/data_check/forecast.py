@@ -9,7 +9,7 @@ from covey.derived.removal_order import removal_order
 from covey.derived.serving import serves
 from covey.derived.slot_key import SlotKey
 from covey.derived.stable_revision import current_revision, stable_revision
-from covey.model.missing_data import data_wait_ns
+from covey.model.missing_data import awaited_data, data_wait_ns
 from covey.model.objects import Node, Revision, Service, Storage, Task
 from covey.model.specs import FOREVER_NS, Mount
 from covey.model.states import Availability, NodeState, SilenceState, TaskState
@@ -19,6 +19,7 @@ from covey.model.volume_sharing import most_replicas
 from covey.model.volumes import is_folder, volume_name
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_SERVICE, View
+from manager.volumes.awaited_backups import awaited_by
 from manager.volumes.claims import claimed_slots
 from manager.volumes.held_files import HeldFiles, SlotHistory
 from manager.volumes.rejoined_hosts import rejoined_as
@@ -42,6 +43,21 @@ class Forecast:
         self.view, self.service, self.spec = view, service, revision.spec
         self.sharing = VolumeSharing(view, service, revision.spec)
         self._volumes = volumes_of(view, service, revision)
+        self.released = frozenset[SlotKey]()
+        """The slots whose endless wait for their data gets a limit. Only `compared` knows them."""
+
+    def waiting_slots(self, *, for_ever: bool) -> frozenset[SlotKey]:
+        """Find the slots that wait for the node with their data now, either without a limit or with one."""
+        found = set[SlotKey]()
+        for task in self.sharing.tasks:
+            missing, slot = awaited_data(task), SlotKey(task.slot)
+            if self._volumes is None or missing is None or missing.is_lost:
+                continue
+            wait_ns = self._volumes.wait_ns(missing.node_id, self.data(slot))
+            is_endless = wait_ns == FOREVER_NS or bool(awaited_by(self.view, self.service, self.spec, task))
+            if is_endless == for_ever:
+                found.add(slot)
+        return frozenset(found)
 
     def slots(self, history: SlotHistory) -> Sequence[SlotKey]:
         """List the slots that will run and may have data. A service without replicas keeps the data of all of them."""
@@ -109,7 +125,9 @@ class Forecast:
         if storage != held.storage or not held.node_id or self.spec.mode.kind.everywhere:
             return NextFiles(storage)
         data = self.data(slot)
-        if self._gives_up_a_volume(data, held.node_id):
+        if slot in self.released and held.node_id in data.nodes:
+            nodes = self.fallback_nodes(slot, data, self.ready_nodes - data.nodes)
+        elif self._gives_up_a_volume(data, held.node_id):
             nodes = self.fallback_nodes(slot, data)
         elif held.copy is not None and any(held.copy.id == copy.id for each in data.copies for copy in each):
             return NextFiles(storage)  # it waits for them, if need be
@@ -192,9 +210,11 @@ class Forecast:
             return frozenset((held.node_id,))
         return self.fallback_nodes(slot, data)
 
-    def fallback_nodes(self, slot: SlotKey, data: SlotData) -> frozenset[str]:
+    def fallback_nodes(
+        self, slot: SlotKey, data: SlotData, among: frozenset[str] | None = None
+    ) -> frozenset[str]:
         """Find the nodes among which the scheduler chooses for a slot that cannot go to its data."""
-        nodes = self.open_nodes or self.sharing.allowed_nodes
+        nodes = (self.open_nodes or self.sharing.allowed_nodes) if among is None else among
         if self._volumes is None:
             return nodes
         task = self.task(slot)
@@ -222,6 +242,17 @@ def _claims_its_folder_anew(data: SlotData, held: HeldFiles, last: Task | None) 
     """Tell whether only an earlier claim to a folder binds a slot. That goes to the node on which its task runs."""
     names = {copy.name for each in data.copies for copy in each}
     return last is not None and bool(placed([last])) and held.copy is None and all(map(is_folder, names))
+
+
+def compared(before: View, after: View, service: Service) -> tuple[Forecast | None, Forecast]:
+    """Return the forecasts without and with a change, which may end a slot's wait: more replicas have a limit."""
+    earlier, forecast = before.get(Service, service.id), Forecast(after, service)
+    if earlier is None:
+        return None, forecast
+    without = Forecast(before, earlier)
+    if earlier.revision_id != service.revision_id:
+        forecast.released = without.waiting_slots(for_ever=True) & forecast.waiting_slots(for_ever=False)
+    return without, forecast
 
 
 def sides(before: View, after: View, service: Service) -> Iterator[tuple[Forecast | None, Forecast]]:

@@ -12,7 +12,7 @@ from manager.store.view import BY_VOLUME, View
 from manager.volumes.held_files import SlotHistory
 
 from . import texts
-from .forecast import Forecast
+from .forecast import Forecast, compared
 
 
 class _OldCopy(NamedTuple):
@@ -23,14 +23,15 @@ class _OldCopy(NamedTuple):
 
 def old_copy_risks(before: View, after: View, service: Service, reported: Sequence[Risk]) -> Iterator[Risk]:
     """Yield the old copies that a change brings into use, except where the slot's own loss is `reported`."""
-    earlier, forecast = before.get(Service, service.id), Forecast(after, service)
+    without, forecast = compared(before, after, service)
     if not _has_old_copies(forecast) or forecast.may_lose_node:
         return
-    history = SlotHistory(before, service.name, earlier)
-    known = {} if earlier is None else _arrivals(Forecast(before, earlier), history)
+    history = SlotHistory(before, service.name, None if without is None else without.service)
+    known = {} if without is None else _arrivals(without, history)
     for copy, slots in _arrivals(forecast, history).items():
         told = {number for risk in reported if risk.path == copy.path for number in risk.slots}
-        untold = (each for each in slots if each.number not in told)
+        # A new slot may get that copy in place of one that stops waiting.
+        untold = (each for each in slots if each.number not in told or each in forecast.released)
         if copy not in known and not all(_has_already(history, each, copy) for each in untold):
             text = texts.old_copy(after, service.name, *copy)
             yield Risk(RiskKind.OLDER_FILES, service.name, (), copy.path, text)
@@ -64,7 +65,8 @@ def _arrivals(forecast: Forecast, history: SlotHistory) -> dict[_OldCopy, list[S
         for slot, possible in nodes.items():
             volume = volume_name(mount, spec, forecast.task(slot), Node())
             old = _old_nodes(forecast.view, volume)
-            if possible is None:  # replicas are spread, first to the nodes without an old copy
+            if possible is None or slot in forecast.released:
+                # Replicas are spread, first to the nodes without an old copy.
                 possible = frozenset(sorted(free - old or free)[:1])
                 free -= possible
             if possible and possible <= old:

@@ -19,23 +19,22 @@ from manager.volumes.rejoined_hosts import rejoined_as
 
 from . import texts
 from .copied_folders import gets_copied_folder
-from .forecast import Forecast, NextFiles
+from .forecast import Forecast, NextFiles, compared
 
 
 def slot_risks(before: View, after: View, service: Service) -> Iterator[Risk]:
     """Yield the risks of a service's slots. Those with the same kind at one path share a risk."""
-    earlier = before.get(Service, service.id)
-    check = _SlotCheck(
-        before, None if earlier is None else Forecast(before, earlier), Forecast(after, service)
-    )
+    without, forecast = compared(before, after, service)
+    check = _SlotCheck(before, without, forecast)
     found = defaultdict[tuple[RiskKind, str, bool], list[tuple[SlotKey, HeldFiles, NextFiles]]](list)
     for kind, slot, held, outcome in check.changes():
         found[kind, held.path, outcome.leaves].append((slot, held, outcome))
     for (kind, path, leaves), alike in found.items():
-        _, held, outcome = alike[0]
+        first, held, outcome = alike[0]
         slots = tuple(each.number for each, _, _ in alike)
         if leaves:
             text = texts.other_node(before, after, service.name, slots, held, outcome, kind)
+            text += texts.WAIT_ENDS if first in forecast.released else ""
             text += texts.following(_readers(after, service, held))
         else:
             text = texts.other_mount(before, service.name, slots, held, outcome, kind)

@@ -31,6 +31,8 @@ from .forecast import Forecast, NextFiles
 
 _SLOTS_NAMED_MAX = 3
 
+WAIT_ENDS = ". This change limits its wait for that node, unless you also set --data-wait forever"
+
 
 def other_mount(
     before: View, service: str, slots: Sequence[int], held: HeldFiles, outcome: NextFiles, kind: RiskKind
