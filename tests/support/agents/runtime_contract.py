@@ -364,7 +364,8 @@ async def cancelling_kills_a_command_and_its_children(bed: Bed) -> None:
     running_in.cancel()
     with pytest.raises(asyncio.CancelledError):
         await running_in
-    assert bed.processes("a") == 1
+    # A runtime that was still starting the command has been killed, but may not have exited yet.
+    await wait_until_async("its processes to end", lambda: bed.processes("a") == 1)
 
 
 @case
