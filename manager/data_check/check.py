@@ -1,6 +1,6 @@
 """Checks a draft, and records which files its services leave."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -17,7 +17,7 @@ from manager.volumes.lost_data import accept_loss
 
 from .better_copies import empty_start_risks, gone_back_risks, removed_node_risks
 from .data_directories import directory_risks
-from .forecast import sides
+from .forecast import Forecast, compared, sides
 from .old_copies import old_copy_risks
 from .replicas import replica_risks
 from .risks import warn_or_refuse
@@ -59,21 +59,24 @@ def find_risks(draft: Draft) -> list[Risk]:
     """List what a draft does to data, compared with its base."""
     risks = list[Risk]()
     for service in _concerned(draft):
-        of_slots = list(slot_risks(draft.base, draft, service))
-        of_slots += list(old_copy_risks(draft.base, draft, service, of_slots))
+        without, forecast = compared(draft.base, draft, service)
+        of_slots = list(slot_risks(draft.base, without, forecast))
+        of_slots += list(old_copy_risks(draft.base, without, forecast, of_slots))
         of_slots += list(empty_start_risks(draft.base, draft, service, of_slots))
         risks += [*of_slots, *gone_back_risks(draft.base, draft, service)]
         risks += directory_risks(draft.base, draft, service, {each.path for each in of_slots})
-        risks += _risks_of_replicas(draft, service, {each.path for each in of_slots})
+        risks += _risks_of_replicas(draft.base, sides(without, forecast), {each.path for each in of_slots})
     return [*risks, *removed_node_risks(draft)]
 
 
-def _risks_of_replicas(draft: Draft, service: Service, reported: set[str]) -> list[Risk]:
+def _risks_of_replicas(
+    before: View, pairs: Iterable[tuple[Forecast | None, Forecast]], reported: set[str]
+) -> list[Risk]:
     """List the risks of a service's number of replicas. One that both sides of a trial have is listed once."""
     risks = list[Risk]()
-    for without, forecast in sides(draft.base, draft, service):
+    for without, forecast in pairs:
         known = {(each.kind, each.path) for each in risks}
-        found = (*server_risks(without, forecast, reported), *replica_risks(draft.base, without, forecast))
+        found = (*server_risks(without, forecast, reported), *replica_risks(before, without, forecast))
         risks += (each for each in found if (each.kind, each.path) not in known)
     return risks
 

@@ -255,13 +255,15 @@ def compared(before: View, after: View, service: Service) -> tuple[Forecast | No
     return without, forecast
 
 
-def sides(before: View, after: View, service: Service) -> Iterator[tuple[Forecast | None, Forecast]]:
-    """Yield the forecasts without and with a change: of the current revision, and during a trial of the stable one.
+def sides(without: Forecast | None, forecast: Forecast) -> Iterator[tuple[Forecast | None, Forecast]]:
+    """Yield these forecasts without and with a change, and during a trial also those of the stable revision.
 
     Scaling then adds or removes tasks of the stable revision, which may have other mounts than the candidate.
     """
-    earlier = before.get(Service, service.id)
-    yield None if earlier is None else Forecast(before, earlier), Forecast(after, service)
-    if earlier is not None and earlier.trial and service.trial:
-        without = Forecast(before, earlier, stable_revision(before, earlier))
-        yield without, Forecast(after, service, stable_revision(after, service))
+    yield without, forecast
+    if without is not None and without.service.trial and forecast.service.trial:
+        yield _of_stable(without), _of_stable(forecast)
+
+
+def _of_stable(forecast: Forecast) -> Forecast:
+    return Forecast(forecast.view, forecast.service, stable_revision(forecast.view, forecast.service))

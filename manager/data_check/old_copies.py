@@ -5,14 +5,14 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from covey.derived.slot_key import SlotKey
-from covey.model.objects import Node, Service, VolumeLocation
+from covey.model.objects import Node, VolumeLocation
 from covey.model.risks import Risk, RiskKind
 from covey.model.volumes import depends_on_node, local_mounts, volume_name
 from manager.store.view import BY_VOLUME, View
 from manager.volumes.held_files import SlotHistory
 
 from . import texts
-from .forecast import Forecast, compared
+from .forecast import Forecast
 
 
 class _OldCopy(NamedTuple):
@@ -21,9 +21,11 @@ class _OldCopy(NamedTuple):
     node_id: str
 
 
-def old_copy_risks(before: View, after: View, service: Service, reported: Sequence[Risk]) -> Iterator[Risk]:
+def old_copy_risks(
+    before: View, without: Forecast | None, forecast: Forecast, reported: Sequence[Risk]
+) -> Iterator[Risk]:
     """Yield the old copies that a change brings into use, except where the slot's own loss is `reported`."""
-    without, forecast = compared(before, after, service)
+    after, service = forecast.view, forecast.service
     if not _has_old_copies(forecast) or forecast.may_lose_node:
         return
     history = SlotHistory(before, service.name, None if without is None else without.service)

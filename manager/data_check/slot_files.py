@@ -19,12 +19,12 @@ from manager.volumes.rejoined_hosts import rejoined_as
 
 from . import texts
 from .copied_folders import gets_copied_folder
-from .forecast import Forecast, NextFiles, compared
+from .forecast import Forecast, NextFiles
 
 
-def slot_risks(before: View, after: View, service: Service) -> Iterator[Risk]:
+def slot_risks(before: View, without: Forecast | None, forecast: Forecast) -> Iterator[Risk]:
     """Yield the risks of a service's slots. Those with the same kind at one path share a risk."""
-    without, forecast = compared(before, after, service)
+    after, service = forecast.view, forecast.service
     check = _SlotCheck(before, without, forecast)
     found = defaultdict[tuple[RiskKind, str, bool], list[tuple[SlotKey, HeldFiles, NextFiles]]](list)
     for kind, slot, held, outcome in check.changes():

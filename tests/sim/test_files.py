@@ -79,9 +79,9 @@ def report_every_change(patch: pytest.MonkeyPatch) -> None:
     """Each change of a service with mounts is said to cost it its files."""
     slot_risks = check.slot_risks
 
-    def always(before, after, service) -> list[Risk]:
-        guess = Risk(RiskKind.NO_FILES, service.name, (1,), "/data", "it may lose its files")
-        return [*slot_risks(before, after, service), guess]
+    def always(before, without, forecast) -> list[Risk]:
+        guess = Risk(RiskKind.NO_FILES, forecast.service.name, (1,), "/data", "it may lose its files")
+        return [*slot_risks(before, without, forecast), guess]
 
     patch.setattr(check, "slot_risks", always)
 
