@@ -316,7 +316,7 @@ def power_on(world: "FilesWorld") -> bool:
     return agent is not None
 
 
-def _set_availability(world: "FilesWorld", node: Node | None, availability: Availability) -> bool:
+def set_availability(world: "FilesWorld", node: Node | None, availability: Availability) -> bool:
     if node is not None:
         spec = to_message(replace(node.spec, availability=availability), specs_pb2.NodeSpec)
         request = pb.UpdateNodeRequest(node_id=node.id, version=node.meta.version, spec=spec)
@@ -326,12 +326,12 @@ def _set_availability(world: "FilesWorld", node: Node | None, availability: Avai
 
 def drain(world: "FilesWorld") -> bool:
     agent = _busy_agent(world)
-    return _set_availability(world, agent and world.tables.get(Node, agent.name), Availability.DRAIN)
+    return set_availability(world, agent and world.tables.get(Node, agent.name), Availability.DRAIN)
 
 
 def activate(world: "FilesWorld") -> bool:
     drained = (each.name for each in world.agents if world.availability(each.name) is Availability.DRAIN)
-    return _set_availability(world, world.tables.get(Node, next(drained, "")), Availability.ACTIVE)
+    return set_availability(world, world.tables.get(Node, next(drained, "")), Availability.ACTIVE)
 
 
 def remove_node(world: "FilesWorld") -> bool:

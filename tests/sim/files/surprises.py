@@ -7,7 +7,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from covey.model.objects import Node, Revision, Task
@@ -41,11 +41,12 @@ class Slot(NamedTuple):
 
 @dataclass
 class _Had:
-    """What a slot had when it last ran."""
+    """What a slot had when it last ran, and which of those copies it has `lost` since, as was declared."""
 
     container: RunningContainer
     mounts: dict[str, Mounted]
     at_ms: float
+    lost: set[Place] = field(default_factory=set[Place])
 
 
 @dataclass
@@ -85,7 +86,6 @@ class Surprises:
             set()
         )  # the services with a task that started after it was told to stop
         self._on_file_server: set[str] = set()  # the servers that ran there before the last command
-        self._declared_at_removal: set[tuple[str, Slot]] = set()  # by the node that was removed
         self._heard: dict[str, float] = {}  # by task: when the managers learned of its start
         self._recognized: set[str] = set()  # the tasks whose nodes have found their database
         self._unrecognizable: set[str] = set()  # the revisions of services that had no such task
@@ -165,13 +165,14 @@ class Surprises:
                         each.place for each in self.world.mounted(container).values() if each.writes
                     ):
                         self._wrote_ms[container.revision.spec.name, place] = now_ms
+                    if not (isinstance(change.before, Task) and change.before.node_id):
+                        self._on_assignment(container)
                 case None if isinstance(task := change.before, Task) and task.node_id:
                     if task.id not in self._heard:
                         container = self.world.container_of(task)
                         self._given[self._slot(container)] = container
                 case None if isinstance(node := change.before, Node):
-                    declared = (slot for slot, had in self._had.items() if self._declared(had.container))
-                    self._declared_at_removal |= {(node.id, slot) for slot in declared}
+                    self._on_removal(node)
                 case Revision() as revision if change.before is None:
                     tasks = (
                         each.id for each in self.world.tables.find(Task, BY_SERVICE, revision.service_id)
@@ -180,6 +181,23 @@ class Surprises:
                         self._unrecognizable.add(revision.id)
                 case _:
                     pass
+
+    def _on_removal(self, node: Node) -> None:
+        host = self.world.host_of(node.id)
+        for had in self._had.values():
+            if had.container.node == node.id and self._declared(had.container):
+                had.lost |= {each.place for each in had.mounts.values() if each.place.host == host}
+
+    def _on_assignment(self, container: RunningContainer) -> None:
+        """A slot that runs no more loses a copy when it is sent to another one, even if it never starts there."""
+        had = self._had.get(self._slot(container))
+        if had is None or container.task.canary or self.world.is_wanted(had.container):
+            return
+        places = {each.place for each in self.world.mounted(container).values()}
+        if self._declared(container) or self._has_waited(container, had):
+            sources = {each.source for each in places}
+            had.lost |= {each.place for each in had.mounts.values() if each.place.source in sources}
+        had.lost -= places
 
     # --- what slots get ---
 
@@ -367,11 +385,12 @@ class Surprises:
         if was_removed and any(self._wrote_ms.get((each, old.place), -1) >= had.at_ms for each in others):
             return "created again"  # and meanwhile another service has taken its copy over
         is_destroyed = not self.world.has_host(old.place.host) and old.place.host != FILE_SERVER
-        was_declared = (had.container.node, self._slot(container)) in self._declared_at_removal
-        if is_destroyed and (was_declared or self._was_unknown(had)):
+        if is_destroyed and self._was_unknown(had):
             return "removed node"
         if self._came_before_report(container, had, is_same_source=is_same_source):
             return "start not yet reported"
+        if old.place in had.lost and (is_destroyed or not is_same_source):
+            return "lost before"  # what was declared then counts, and later changes take nothing away
         if now is None or not is_same_source:
             if is_destroyed and not old.writes and old.place in self._left:
                 return (
