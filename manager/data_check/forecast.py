@@ -12,7 +12,7 @@ from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.missing_data import awaited_data, data_wait_ns
 from covey.model.objects import Node, Revision, Service, Storage, Task
 from covey.model.specs import FOREVER_NS, Mount
-from covey.model.states import Availability, NodeState, SilenceState, TaskState
+from covey.model.states import Availability, DataState, NodeState, SilenceState, TaskState
 from covey.model.storage import storage_at
 from covey.model.task_changes import needs_new_tasks
 from covey.model.volume_sharing import most_replicas
@@ -205,16 +205,31 @@ class Forecast:
         if (moving := data.moving) is not None and moving.move is not None:
             return frozenset((moving.move.to_node_id,))
         if data.copies and not _claims_its_folder_anew(data, held, history.last_tasks.get(slot)):
+            if slot in self._told_not_to_wait and (ready := self.ready_nodes):
+                with_data = ready & data.nodes or ready & data.restored_nodes
+                return with_data or self.fallback_nodes(slot, data)
             return data.nodes or frozenset((held.node_id,))  # with volumes on several nodes, it only waits
         if not held.storage.volume and self._keeps_folder(slot, held.node_id, history):
             return frozenset((held.node_id,))
         return self.fallback_nodes(slot, data)
 
+    @cached_property
+    def _told_not_to_wait(self) -> frozenset[SlotKey]:
+        """The slots whose newest task waits for no copy at all, as after the removal of the node with its data."""
+        in_order = sorted(self.sharing.tasks, key=lambda each: each.meta.created_at_ns)
+        last = {SlotKey(each.slot): each.missing_data for each in in_order}
+        return frozenset(slot for slot, each in last.items() if each and each.state is DataState.RELEASED)
+
     def fallback_nodes(
         self, slot: SlotKey, data: SlotData, among: frozenset[str] | None = None
     ) -> frozenset[str]:
-        """Find the nodes among which the scheduler chooses for a slot that cannot go to its data."""
-        nodes = (self.open_nodes or self.sharing.allowed_nodes) if among is None else among
+        """Find the nodes among which the scheduler chooses for a slot that cannot go to its data.
+
+        It waits for none of them, so a copy on a node that is down does not count while another node is up.
+        """
+        nodes = (
+            (self.ready_nodes or self.open_nodes or self.sharing.allowed_nodes) if among is None else among
+        )
         if self._volumes is None:
             return nodes
         task = self.task(slot)

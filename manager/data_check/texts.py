@@ -17,7 +17,7 @@ from covey.model.names import listed
 from covey.model.objects import Node, Service, Storage, VolumeLocation, location_id
 from covey.model.risks import RiskKind
 from covey.model.specs import ServiceSpec
-from covey.model.states import NodeState
+from covey.model.states import Availability, NodeState
 from covey.model.storage import storage_text
 from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SHARED, USE_SEPARATE, spreading_rule
@@ -99,7 +99,10 @@ def other_node(
     if old is not None and (new := rejoined_as(before, old, held.storage)):
         command = f"covey service update --constraint-add node.id=={new} {service}"
         command = f"covey volume use {volume} --node {new}" if volume else command
-        remedy = f"first run it on node {new}, as which that host has joined again ({command})"
+        run = f"run it on node {new}"
+        if not _takes_tasks(before.get(Node, new)):
+            run = f"make node {new} available and run it on that node"
+        remedy = f"first {run}, as which that host has joined again ({command})"
     elif old is not None and old.status.state is not NodeState.READY:
         instead = " instead of removing it" if after.get(Node, old.id) is None else ""
         remedy = f"start {node} again{instead}, which loses nothing"
@@ -115,6 +118,12 @@ def other_node(
         f"{_who(service, slots)} will start on {to} with {gets} at {held.path}, and leave its data in "
         f"{storage_text(held.storage)} on node {node}; {remedy}"
     )
+
+
+def _takes_tasks(node: Node | None) -> bool:
+    if node is None or node.status.state is not NodeState.READY:
+        return False
+    return node.spec.availability is Availability.ACTIVE
 
 
 def _is_kept_from(view: View, name: str, node_ids: Collection[str]) -> bool:

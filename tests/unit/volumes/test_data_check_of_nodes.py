@@ -295,3 +295,16 @@ def test_a_reader_that_is_free_to_follow_the_writer_to_its_copy_is_no_risk() -> 
     assert updated(cluster, with_constraints, "svc-web") == []
     assert cluster.where("svc-web") == ["b"]
     assert updated(cluster, on("a"), "svc-web") == [OTHER]
+
+
+def test_a_restored_backup_on_a_node_that_is_down_does_not_make_a_removal_safe() -> None:
+    cluster = started(service())
+    cluster.only("a", "c")
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.wait(20)
+    cluster.volume("b", "data", used=True, restored_ns=cluster.now_ns())
+    cluster.set_node("b", NodeState.DOWN, availability=Availability.ACTIVE)
+    cluster.wait(20)
+    assert cluster.location("a").restored_on == "b"
+    assert removed(cluster, "a") == [NO_FILES]
+    assert cluster.where("svc-db") == ["c"]

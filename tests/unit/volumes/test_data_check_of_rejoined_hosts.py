@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Node
 from covey.model.risks import RiskKind
-from covey.model.states import NodeState
+from covey.model.states import Availability, NodeState
 from covey.model.volumes import FOLDERS_LABEL
 from manager.control.nodes import remove_node
 from manager.control.volumes.other_copy import use_volume
@@ -131,3 +131,25 @@ def test_a_reader_that_is_sent_from_such_a_host_to_an_empty_volume_is_reported()
 
     assert updated(cluster, to_b, "svc-web") == [NO_FILES]
     assert cluster.where("svc-web") == ["b"]
+
+
+@pytest.mark.parametrize(
+    ("state", "availability"),
+    [
+        (NodeState.DOWN, Availability.ACTIVE),
+        (NodeState.READY, Availability.DRAIN),
+        (NodeState.READY, Availability.PAUSE),
+    ],
+)
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_removing_the_old_node_is_a_risk_while_the_new_one_takes_no_task(
+    state, availability, replicas
+) -> None:
+    cluster = started(service(f"replicas={replicas}"))
+    rejoined(cluster)
+    cluster.set_node("a2", state, availability=availability)
+    (risk,) = cluster.risks_of(lambda: cluster.write(lambda draft: remove_node(draft, "a", force=False)))
+    cluster.wait(20)
+    assert (risk.kind, risk.slots) == (NO_FILES, (1,))
+    assert "first make node a2 available" in risk.text
+    assert cluster.where("svc-db")[0] in "bc"
