@@ -17,7 +17,7 @@ from covey.model.volume_sharing import SEPARATE, most_replicas
 from covey.model.volumes import is_common
 from manager.store.view import BY_SERVICE, BY_VOLUME, View
 from manager.volumes.claims import idle_claims
-from manager.volumes.held_files import SlotHistory, nodes_of_database
+from manager.volumes.held_files import SlotHistory, nodes_of_database, specs_of
 from manager.volumes.rejoined_hosts import rejoined_as
 
 from . import texts
@@ -89,14 +89,8 @@ def _nodes_of_servers(forecast: Forecast, storage: Storage) -> list[str]:
     for task in view.find(Task, BY_SERVICE, forecast.service.id):
         runs = task.status.state is TaskState.RUNNING and task.desired_state.wants_up
         if runs and task.node_id in forecast.nodes and (revision := view.get(Revision, task.revision_id)):
-            has_files = any(each.storage == storage for each in _files_by_spec(view, revision.spec, [task]))
-            if has_files and not _is_tool_by_spec(revision.spec, [task]):
-                nodes.append(task.node_id)
+            nodes += [task.node_id] if _serves(view, revision.spec, [task], storage) else []
     return nodes
-
-
-def _files_of(view: View, service: Service) -> Iterator[_DatabaseFiles]:
-    return _files_by_spec(view, current_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id))
 
 
 def _files_by_spec(view: View, spec: ServiceSpec, tasks: Sequence[Task]) -> Iterator[_DatabaseFiles]:
@@ -132,17 +126,25 @@ def _is_tool_by_spec(spec: ServiceSpec, tasks: Sequence[Task]) -> bool:
 
 
 def _other_servers(view: View, service: Service, storage: Storage) -> Iterator[Service]:
-    """Yield the other services that run a server on these files, or will. One that is being removed may still run."""
+    """Yield the other services that run a server on these files, or will.
+
+    The tasks of one that is being removed, or updated to other mounts, may still run.
+    """
     for other in view.all(Service):
-        spec = current_revision(view, other).spec
-        is_other = other.name != service.name and spec.task.container.mounts and not spec.mode.kind.job
-        is_other = is_other and any(each.storage == storage for each in _files_of(view, other))
-        if is_other and not is_tool(view, other):
-            tasks = view.find(Task, BY_SERVICE, other.id)
-            is_wanted = not (other.pending_delete or other.stopped or other.ended)
-            is_wanted = is_wanted and (spec.mode.kind.everywhere or most_replicas(spec) > 0)
-            if is_wanted or any(each.node_id and not each.status.state.terminal for each in tasks):
-                yield other
+        spec, tasks = current_revision(view, other).spec, view.find(Task, BY_SERVICE, other.id)
+        if other.name == service.name or spec.mode.kind.job:
+            continue
+        is_wanted = not (other.pending_delete or other.stopped or other.ended)
+        is_wanted = is_wanted and (spec.mode.kind.everywhere or most_replicas(spec) > 0)
+        specs = specs_of(view, (each for each in tasks if each.node_id and not each.status.state.terminal))
+        if any(_serves(view, each, tasks, storage) for each in ([spec, *specs] if is_wanted else specs)):
+            yield other
+
+
+def _serves(view: View, spec: ServiceSpec, tasks: Sequence[Task], storage: Storage) -> bool:
+    """Tell whether a spec is that of a server on these files."""
+    files = _files_by_spec(view, spec, tasks) if spec.task.container.mounts else ()
+    return any(each.storage == storage for each in files) and not _is_tool_by_spec(spec, tasks)
 
 
 def _out_of_reach(forecast: Forecast, storage: Storage) -> set[str]:

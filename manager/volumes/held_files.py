@@ -1,7 +1,7 @@
 """Finds the files that the slots of a service have now."""
 
 import posixpath
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import NamedTuple
 
@@ -167,18 +167,28 @@ class SlotHistory:
 
 
 def nodes_of_database(view: View, spec: ServiceSpec, folder: Storage) -> frozenset[str]:
-    """Find the nodes on which other services of a stack have a database in a folder. One may have been renamed."""
+    """Find the nodes on which other services of a stack have a database in a folder. One may have been renamed.
+
+    What its slots have last run with counts too, because an update to other mounts may not have replaced them.
+    """
     found = set[str]()
     for other in view.all(Service):
         theirs = stable_revision(view, other).spec
         if other.name == spec.name or stack_of(theirs.labels) != stack_of(spec.labels) or theirs.one_off:
             continue
-        server = database_server(theirs, view.find(Task, BY_SERVICE, other.id))
-        if server is not None and any(storage_of(each, each.source) == folder for each in server.mounts):
-            history = SlotHistory(view, other.name, other)
+        history, tasks = SlotHistory(view, other.name, other), view.find(Task, BY_SERVICE, other.id)
+        specs = (theirs, *specs_of(view, history.last_tasks.values()))
+        servers = filter(None, (database_server(each, tasks) for each in specs))
+        if any(storage_of(each, each.source) == folder for server in servers for each in server.mounts):
             held = (each for slot in history.last_tasks for each in history.files(slot))
             found.update(each.node_id for each in held if each.storage == folder and each.node_id)
     return frozenset(found)
+
+
+def specs_of(view: View, tasks: Iterable[Task]) -> list[ServiceSpec]:
+    """List the specs that these tasks have, one for each revision."""
+    revisions = (view.get(Revision, id) for id in dict.fromkeys(each.revision_id for each in tasks))
+    return [each.spec for each in revisions if each is not None]
 
 
 def _of_copy(mounted: MountedStorage, copy: VolumeLocation) -> HeldFiles | None:

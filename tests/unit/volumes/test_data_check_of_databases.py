@@ -257,3 +257,36 @@ def test_a_server_that_changes_to_the_files_of_another_is_told_of_both_risks() -
         OTHER,
         RiskKind.SHARED_FILES,
     ]
+
+
+def with_stuck_update(mount):
+    """Return a cluster whose database still runs on c with this mount, although its spec has another one by now."""
+    cluster = DataCluster()
+    cluster.deploy_on_c("db", "image=postgres", mount)
+    updated(cluster, lambda _: service("image=postgres constraint=node.id==none", volume("next")))
+    assert cluster.where("svc-db") == ["c"]
+    return cluster
+
+
+def test_a_database_goes_to_the_folder_that_another_has_yet_to_leave() -> None:
+    cluster = with_stuck_update(folder())
+    assert kinds(cluster, lambda: cluster.create(service("image=postgres", folder(), name="new"))) == []
+    assert cluster.where("svc-new") == ["c"]
+
+
+@pytest.mark.parametrize(
+    ("mount", "risk"),
+    [(volume(), RiskKind.SECOND_COPY), (folder(), RiskKind.SECOND_COPY), (nfs(), RiskKind.SHARED_FILES)],
+)
+def test_a_server_counts_with_the_files_that_it_has_yet_to_leave(mount, risk) -> None:
+    cluster, new = (
+        with_stuck_update(mount),
+        service("image=postgres constraint=node.id==b", mount, name="new"),
+    )
+    assert kinds(cluster, lambda: cluster.create(new)) == [risk]
+
+
+def test_a_server_that_has_left_a_file_server_does_not_count_there() -> None:
+    cluster = started(service("image=postgres", nfs()))
+    updated(cluster, lambda _: service("image=postgres", volume("next")))
+    assert kinds(cluster, lambda: cluster.create(service("image=postgres", nfs(), name="new"))) == []
