@@ -36,15 +36,25 @@ class NextFiles(NamedTuple):
 
 
 class Forecast:
-    """What the planners will make of a revision of a service, by default its current one."""
+    """What the planners will make of a revision of a service, by default its current one.
 
-    def __init__(self, view: View, service: Service, revision: Revision | None = None) -> None:
+    `endless` are the slots that waited for their data without a limit before a change.
+    """
+
+    def __init__(
+        self,
+        view: View,
+        service: Service,
+        revision: Revision | None = None,
+        *,
+        endless: frozenset[SlotKey] = frozenset(),
+    ) -> None:
         revision = revision or current_revision(view, service)
         self.view, self.service, self.spec = view, service, revision.spec
         self.sharing = VolumeSharing(view, service, revision.spec)
         self._volumes = volumes_of(view, service, revision)
-        self.released = frozenset[SlotKey]()
-        """The slots whose endless wait for their data gets a limit. Only `compared` knows them."""
+        self.released = endless and endless & self.waiting_slots(for_ever=False)
+        """The slots whose endless wait for their data gets a limit."""
 
     def waiting_slots(self, *, for_ever: bool) -> frozenset[SlotKey]:
         """Find the slots that wait for the node with their data now, either without a limit or with one."""
@@ -261,13 +271,12 @@ def _claims_its_folder_anew(data: SlotData, held: HeldFiles, last: Task | None) 
 
 def compared(before: View, after: View, service: Service) -> tuple[Forecast | None, Forecast]:
     """Return the forecasts without and with a change, which may end a slot's wait: more replicas have a limit."""
-    earlier, forecast = before.get(Service, service.id), Forecast(after, service)
-    if earlier is None:
-        return None, forecast
+    if (earlier := before.get(Service, service.id)) is None:
+        return None, Forecast(after, service)
     without = Forecast(before, earlier)
-    if earlier.revision_id != service.revision_id:
-        forecast.released = without.waiting_slots(for_ever=True) & forecast.waiting_slots(for_ever=False)
-    return without, forecast
+    if earlier.revision_id == service.revision_id:
+        return without, Forecast(after, service)
+    return without, Forecast(after, service, endless=without.waiting_slots(for_ever=True))
 
 
 def sides(without: Forecast | None, forecast: Forecast) -> Iterator[tuple[Forecast | None, Forecast]]:
