@@ -8,7 +8,6 @@ The functions are pure, and are not part of the public API.
 * `limits_hit`: OOM kills, CPU throttling and forced stops of a task, in words.
 * `container_limits`: CPU shares, CPU sets and swap of single containers.
 * `slot_key`: which slot a task is in.
-* `removal_order`: which slots scaling down removes.
 * `stable_revision`: the revision by which a service works during a trial of canaries.
 * `copy_state`: the state of a copy of a volume, which decides whether tasks use it, and the table of transitions.
 * `known_copies`: all copies of a volume's data, on nodes and in backups, the best first.

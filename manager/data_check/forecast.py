@@ -5,8 +5,6 @@ from functools import cached_property
 from itertools import chain
 from typing import NamedTuple
 
-from covey.derived.removal_order import removal_order
-from covey.derived.serving import serves
 from covey.derived.slot_key import SlotKey
 from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.missing_data import awaited_data, data_wait_ns
@@ -18,11 +16,11 @@ from covey.model.task_changes import needs_new_tasks
 from covey.model.volume_sharing import most_replicas
 from covey.model.volumes import is_folder, volume_name
 from manager.store.lookup import get_cluster
-from manager.store.view import BY_SERVICE, View
+from manager.store.view import View
 from manager.volumes.awaited_backups import awaited_by
-from manager.volumes.claims import claimed_slots
 from manager.volumes.held_files import HeldFiles, SlotHistory
 from manager.volumes.rejoined_hosts import rejoined_as
+from manager.volumes.removal_order import removal_order
 from manager.volumes.service_volumes import SlotData, volumes_of
 from manager.volumes.sharing import VolumeSharing, placed
 
@@ -80,21 +78,30 @@ class Forecast:
 
     @cached_property
     def _kept_slots(self) -> list[SlotKey]:
-        """The present replicas that scaling down spares (`manager.orchestrator.wanted_slots`), the lowest first."""
+        """The present replicas that scaling down spares, the lowest first. A promoted canary is one of them."""
         view, count, live = self.view, most_replicas(self.spec), dict[SlotKey, list[Task]]()
         for task in self.sharing.tasks:
-            if task.desired_state < TaskState.REMOVE and not task.canary:
+            is_replica = not task.canary or (self.service.trial is None and not self._is_stale(task))
+            if task.desired_state < TaskState.REMOVE and is_replica:
                 is_replaced = task.silence is SilenceState.REPLACEABLE
                 live.setdefault(SlotKey(task.slot), []).extend(() if is_replaced else placed([task]))
         if not 0 < count < len(live):
             return sorted(live)
-        revisions = view.find(Revision, BY_SERVICE, self.service.id)
-        if claimed_slots(view, self.service) and any(volumes_of(view, self.service, e) for e in revisions):
-            are_alike = self.sharing.is_dispensable
-            idle = {slot for slot in live if are_alike and not any(serves(view, each) for each in live[slot])}
-            return sorted(sorted(live, key=lambda slot: (slot in idle, slot))[:count])
         drained = {each.id for each in view.all(Node) if each.spec.availability is Availability.DRAIN}
-        return sorted(removal_order(live, drained)[-count:])
+        return sorted(removal_order(view, self.service, live, drained, self._is_stale)[-count:])
+
+    def _is_stale(self, task: Task) -> bool:
+        """Tell whether an update replaces a task. Unlike the orchestrator, this ignores a lowered maximum per node."""
+        own, stable = self.view.get(Revision, task.revision_id), self._stable
+        if own is None or own.restart_generation != stable.restart_generation:
+            return True
+        has_new_constraints = own.spec.task.placement.constraints != stable.spec.task.placement.constraints
+        is_excluded = has_new_constraints and task.node_id not in self.sharing.allowed_nodes
+        return is_excluded or task.restart_round != self.service.restart_round
+
+    @cached_property
+    def _stable(self) -> Revision:
+        return stable_revision(self.view, self.service)
 
     def all_slots(self, history: SlotHistory) -> Sequence[SlotKey]:
         """List the slots that will run, also those that are new."""

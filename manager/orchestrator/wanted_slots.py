@@ -4,14 +4,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import chain, count, islice
 
-from covey.derived.removal_order import removal_order
 from covey.derived.slot_key import SlotKey
 from covey.model.conditions import excluding
-from covey.model.objects import Node, Revision, Service, Task
+from covey.model.objects import Node, Revision, Service
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState
 from covey.model.volumes import writes_files
 from manager.volumes.claims import claimed_slots
-from manager.volumes.sharing import VolumeSharing
+from manager.volumes.removal_order import removal_order
 
 from .plan_context import PlanContext
 from .service_context import ServiceContext, fits
@@ -62,10 +61,12 @@ def _adjust_replicated(ctx: ServiceContext) -> list[Slot]:
     """Remove surplus slots, or open missing ones."""
     surplus = len(ctx.slots) - ctx.revision.spec.mode.replicas
     if surplus > 0:
-        for slot in _removal_order(ctx)[:surplus]:
+        live = {key: slot.live for key, slot in ctx.slots.items()}
+        order = removal_order(ctx.plan.draft, ctx.service, live, ctx.plan.drain_until_ms, ctx.is_stale)
+        for key in order[:surplus]:
             if ctx.plan.exhausted:
                 break
-            ctx.remove_slot(slot)
+            ctx.remove_slot(ctx.slots[key])
     elif surplus < 0 and _fills_more_than_a_pass(ctx, -surplus):
         ctx.missing_slots = -surplus
     elif surplus < 0:
@@ -75,31 +76,6 @@ def _adjust_replicated(ctx: ServiceContext) -> list[Slot]:
             slot = ctx.slots[SlotKey(number)] = Slot(SlotKey(number))
             ctx.create(slot, ctx.revision, TaskState.RUNNING)
     return list(ctx.slots.values())
-
-
-def _removal_order(ctx: ServiceContext) -> list[Slot]:
-    """Sort slots in the order in which they are removed.
-
-    See `removal_order`. Promoted canaries stay longer than old tasks.
-
-    Slots with volumes go by their numbers alone. So fewer replicas always mean the same slots, with the same data. Only
-    if the copies are declared as separate, and are not those of databases or members, slots that do not serve go first.
-    """
-    slots = list(ctx.slots.values())
-    if ctx.volumes and claimed_slots(ctx.plan.draft, ctx.service):
-        are_alike = VolumeSharing(ctx.plan.draft, ctx.service).is_dispensable
-        return sorted(
-            slots, key=lambda s: (are_alike and not any(map(ctx.serves, s.live)), s.key), reverse=True
-        )
-    live = {slot.key: slot.live for slot in slots}
-    ranked = [ctx.slots[key] for key in removal_order(live, ctx.plan.drain_until_ms)]
-    if ctx.revision.spec.canary is not None:
-        ranked.sort(key=lambda slot: any(_runs_wanted(ctx, task) for task in slot.live))
-    return ranked
-
-
-def _runs_wanted(ctx: ServiceContext, task: Task) -> bool:
-    return task.status.state is TaskState.RUNNING and not ctx.is_stale(task)
 
 
 def _free_numbers(ctx: ServiceContext) -> Iterator[int]:

@@ -10,6 +10,7 @@ A task *follows* a copy, and the copy *binds* the task, if the task has to run o
 * `sharing`: which volumes all replicas of a service use on one node.
 * `copies`: every change of a stored copy, checked against the table of states in `covey.derived.copy_state`.
 * `claims`: how claims are made, moved and dropped.
+* `removal_order`: which slots scaling down removes, for the orchestrator and the data check.
 * `cluster_restore`: finds the data on nodes that a restored backup of the cluster does not know of.
 * `awaited_backups`: the data that the services with backups wait for in a restored cluster.
 * `unfinished_restores`: keeps tasks off the volumes of a restore that has replaced only some of them.

@@ -3,11 +3,14 @@
 import pytest
 from msgspec.structs import replace
 
+from covey.model.objects import Meta
 from covey.model.risks import RiskKind
 from covey.model.specs import Autoscale, ServiceMode
 from covey.model.states import Availability, NodeState, ServiceModeKind
 from manager.control.services.volume_notes import volume_warnings
+from manager.data_check.forecast import Forecast
 from manager.orchestrator import revisions, trials
+from manager.volumes.held_files import SlotHistory
 from tests.support.planners.data_changes import folder, kinds, nfs, service, started, updated, volume
 from tests.support.planners.data_cluster import DataCluster, with_mounts
 from tests.support.planners.problems import problems_of
@@ -185,3 +188,17 @@ def test_the_slot_that_scaling_down_keeps_is_checked(spec) -> None:
     cluster.run(1)
     assert {each.slot for each in cluster.live("svc-db")} == {2}
     assert [(each.kind, each.slots) for each in risks] == [(RiskKind.NO_FILES, (2,))]
+
+
+@pytest.mark.parametrize("is_canary", [False, True])
+def test_the_forecast_keeps_the_slot_of_a_promoted_canary_as_the_orchestrator_does(is_canary: bool) -> None:
+    """Just after the promotion, its task is still marked as a canary."""
+    cluster = started(service("replicas=2 canary=1", folder()))
+    cluster.update("svc-db", lambda spec: spec_with(spec, ["image=next", "replicas=1"]))
+    second = next(each for each in cluster.running("svc-db") if each.slot == 2)
+    promoted = replace(second, id="promoted", revision_id=cluster.revision("svc-db").id, canary=is_canary)
+    cluster.write(lambda draft: draft.put(replace(promoted, meta=Meta())))
+    db = cluster.service("svc-db")
+    expected = Forecast(cluster.tables, db).slots(SlotHistory(cluster.tables, "db", db))
+    cluster.run(1)
+    assert {each.number for each in expected} == {each.slot for each in cluster.live("svc-db")} == {2}
