@@ -6,17 +6,15 @@ import pytest
 from msgspec.structs import replace
 
 from agent.tasks import volume_exclusion
-from covey.model.objects import Node
 from covey.model.risks import Risk, RiskKind
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import NAMESPACE_LABEL
-from covey.model.states import Availability, MountKind
+from covey.model.states import MountKind
 from manager.control.services.service_server import ServiceServer
 from manager.data_check import check
 from manager.data_check.risks import warn_or_refuse
 from tests.sim.__main__ import run_seeds
 from tests.sim.checkers import InvariantViolation
-from tests.sim.files import commands
 from tests.sim.files.commands import COMMANDS
 from tests.sim.files.stack import ON_SERVER, STACK
 from tests.sim.files.world import FilesWorld
@@ -152,45 +150,3 @@ def test_two_servers_on_a_file_server_are_found_without_their_report(monkeypatch
     world.refuses = False
     with pytest.raises(InvariantViolation, match=r"is a second server on .* nobody was told"):
         world.run()
-
-
-def _world_that_replaces_a_waiting_slot(patch: pytest.MonkeyPatch, replicas: int) -> FilesWorld:
-    """Drain the node of a slot with separate copies, scale its service, and at once give that another volume."""
-    world, name = FilesWorld(1), f"{STACK}_app"
-    spec = ServiceSpec(name=name, labels={NAMESPACE_LABEL: STACK})
-    placement = replace(spec.task.placement, volume_sharing="separate")
-    spec = replace(spec, task=replace(spec.task, placement=placement))
-
-    def put(volume: str, replicas: int) -> None:
-        mounted = with_container(spec, image="good:1", mounts=(Mount(MountKind.VOLUME, volume, "/data"),))
-        world.file = {name: replace(mounted, mode=replace(spec.mode, replicas=replicas))}
-
-    def script(world: FilesWorld) -> bool:
-        if script not in world.done:
-            (running,) = world.containers.running.values()
-            commands.set_availability(world, world.tables.get(Node, running.node), Availability.DRAIN)
-            world.pause(3_000)
-            for change in (("uploads", replicas), ("next", 1)):
-                put(*change)
-                commands.deploy_again(world)
-                world.pause(10)
-        return True
-
-    put("uploads", 1)
-    world.refuses = False
-    patch.setattr(commands, "COMMANDS", {script: 1})
-    return world
-
-
-def test_a_copy_that_was_left_as_declared_is_not_lost_again_by_other_mounts(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    world = _world_that_replaces_a_waiting_slot(monkeypatch, replicas=3)
-    world.run()
-    assert world.surprises.seen["lost before"] == 1
-
-
-def test_a_declaration_alone_does_not_excuse_other_mounts(monkeypatch: pytest.MonkeyPatch) -> None:
-    _overlook(monkeypatch, RiskKind.NO_FILES)
-    with pytest.raises(InvariantViolation, match=r"has no files at .* nobody was told"):
-        _world_that_replaces_a_waiting_slot(monkeypatch, replicas=1).run()

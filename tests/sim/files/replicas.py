@@ -4,10 +4,12 @@ Only a change that was made at rest, and has had its whole effect, is judged.
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
+from covey.model.objects import Node
 from covey.model.risks import Risk, RiskKind
+from covey.model.specs import ServiceSpec
 from tests.sim.checkers import InvariantViolation
 from tests.sim.files import stack
 from tests.sim.files.disks import FILE_SERVER, Place
@@ -51,6 +53,14 @@ class ReplicaFiles:
             self._judge(*key, self._before[key], now[key])
         self.on_change({}, ())
 
+    def _has_given_up_waiting(self, spec: ServiceSpec, slots: Collection[int | str]) -> bool:
+        """Whether one of these slots would have its own copy, had that node come back within its data wait."""
+        world = self.world
+        own = (e.task for e in world.containers.running.values() if e.revision.spec.name == spec.name)
+        missing = (each.missing_data for each in own if each.slot in slots)
+        nodes = (world.tables.get(Node, each.node_id) for each in missing if each)
+        return any(each and stack.allows(spec, world.host_of(each.id)) for each in nodes)
+
     def _judge(
         self, name: str, path: str, before: dict[int | str, Place], now: dict[int | str, Place]
     ) -> None:
@@ -65,6 +75,7 @@ class ReplicaFiles:
         sharing = spec.task.placement.volume_sharing
         # As with a drained worker, it may still happen: nothing warns when a drained manager becomes active.
         may_spread = spec.mode.kind.everywhere and any(stack.allows(spec, e) for e in self.world.managers)
+        may_spread = may_spread or self._has_given_up_waiting(spec, now.keys() - before.keys())
         if RiskKind.SPLIT_VOLUME in told and ((len(has) < 2 and not may_spread) or sharing == "separate"):
             raise InvariantViolation(f"a false alarm: {told[RiskKind.SPLIT_VOLUME]}")
         if RiskKind.LEFT_COPY in told and (had <= has or sharing == "separate"):

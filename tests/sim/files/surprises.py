@@ -20,6 +20,7 @@ from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
 from tests.sim.files import stack
 from tests.sim.files.disks import FILE_SERVER, Mounted, Place, Rows, difference
+from tests.sim.files.failovers import Failovers
 from tests.sim.operations.told import find_service
 
 if TYPE_CHECKING:
@@ -70,8 +71,10 @@ class Surprises:
         self._left: set[Place] = (
             set()
         )  # the copies whose writers have gone on without them, and were allowed to
+        self._still_old: set[Place] = set()  # the old copies to which only global services have written since
         self._given_up: set[Place] = set()  # the copies whose writers were reported to leave them
         self._had: dict[Slot, _Had] = {}
+        self._failovers = Failovers(world)
         self._wrote_ms: dict[
             tuple[str, Place], float
         ] = {}  # by service: when it last had or got files writable
@@ -134,6 +137,7 @@ class Surprises:
 
     def on_choice(self, place: Place) -> None:
         """`volume use` or a restore has named a copy. That counts for a service until a slot goes to another one."""
+        self._still_old.discard(place)
         self._chosen |= {(place.source, name): place.host for name in stack.NAMES}
 
     def on_restore(self, place: Place) -> None:
@@ -167,6 +171,7 @@ class Surprises:
                         self._wrote_ms[container.revision.spec.name, place] = now_ms
                     if not (isinstance(change.before, Task) and change.before.node_id):
                         self._on_assignment(container)
+                        self._failovers.on_assignment(container)
                 case None if isinstance(task := change.before, Task) and task.node_id:
                     if task.id not in self._heard:
                         container = self.world.container_of(task)
@@ -215,6 +220,8 @@ class Surprises:
                 self._judge(container, FILES, path, text, self._excuse(container, had, old, now))
                 if old.writes and now and now.place.source == old.place.source:
                     self._left.add(old.place)
+                    if not container.task.canary:
+                        self._own_copies.pop((self._slot(container), old.place.source), None)
             elif (
                 had
                 and _is_unseen(old.place)
@@ -228,19 +235,26 @@ class Surprises:
                 self._happened.add(
                     (FILES, container.revision.spec.name, path)
                 )  # even if it has all of its rows
-            elif (
-                had
-                and not before[path].writes
-                and self._was_scaled_away(had)
-                and self._is_old(container, now.place)
-            ):
-                # Such a reader comes back like a new slot, so the old copy that it last had is news.
+            elif had and self._returns_as_new(had, before[path]) and self._is_old(container, now.place):
                 self._happened.add((FILES, container.revision.spec.name, path))
         if (place := self.world.served(container)) and place.host != FILE_SERVER:
             self._check_copies(container, place, had)
+        self._note_writes(container, mounts)
         for host, source in (each.place for each in mounts.values()):
             if had and self._chosen.get((source, container.revision.spec.name), host) != host:
                 del self._chosen[source, container.revision.spec.name]
+
+    def _note_writes(self, container: RunningContainer, mounts: dict[str, Mounted]) -> None:
+        """Only a slot that claims an old copy makes it current again."""
+        written = {each.place for each in mounts.values() if each.writes}
+        if container.revision.spec.mode.kind.everywhere:
+            self._still_old |= written & self.world.disks.moved_away
+        else:
+            self._still_old -= written
+
+    def _returns_as_new(self, had: _Had, old: Mounted) -> bool:
+        """Whether nothing says that a slot had a copy: its tasks are gone, and readers and global slots claim none."""
+        return not (old.writes and had.container.task.slot) and self._was_scaled_away(had)
 
     def _is_superseded(self, container: RunningContainer, place: Place) -> bool:
         """Whether a move has left a copy, or another one has been chosen."""
@@ -250,7 +264,7 @@ class Surprises:
     def _is_old(self, container: RunningContainer, place: Place) -> bool:
         """Whether a copy is superseded, or its writers have gone on without it and none has returned."""
         is_left = place in self._left and place not in self._own_copies.values()
-        return is_left or self._is_superseded(container, place)
+        return is_left or place in self._still_old or self._is_superseded(container, place)
 
     def on_late_start(self, container: RunningContainer) -> None:
         self._started_late.add(container.revision.spec.name)
@@ -286,7 +300,7 @@ class Surprises:
             if not excuse and self._joins_a_replica(container, path, now.place):
                 excuse = "known before"
             self._judge(container, FILES, path, text, excuse)
-        elif self.world.disks.elsewhere(now.place):
+        elif self.world.disks.elsewhere(now.place) or self._is_old(container, now.place):
             self._happened.add((FILES, container.revision.spec.name, path))
 
     def _joins_a_replica(self, container: RunningContainer, path: str, place: Place) -> bool:
@@ -330,6 +344,8 @@ class Surprises:
                 excuse = self._server_excuse(container, (SECOND_COPY, place.source))
                 if "separate" in (self._sharing(container), self._sharing(other.container)):
                     excuse = "separate"
+                if self._failovers.have_parted(container, other.container, place.source):
+                    excuse = "parted by a failover"
                 excuse = "known before" if is_own else excuse
                 self._judge(container, SECOND_COPY, "", text, excuse, slot.service)
                 self._split.add((SECOND_COPY, place.source))

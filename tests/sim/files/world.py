@@ -85,26 +85,26 @@ class FilesWorld(OperatorWorld):
         self._bootstrap()
         self.clock.run(2_500)
         self.leader().update(self._prepare, lambda _: None)
-        self._come_to_rest()
+        self.come_to_rest()
         commands.deploy_again(self)
         if rng.random() < 0.2:
             self.clock.after(rng.uniform(3_000, 15_000), self.faults.inject)
         offered = {each: weight for each, weight in commands.COMMANDS.items() if rng.random() < 0.75}
         for _ in range(_COMMANDS):
             if rng.random() < 0.85:
-                self._come_to_rest()
+                self.come_to_rest()
             else:
                 self.pause(rng.choice((20, 200, 1_000)))
             self.await_leader()
             drawn = rng.choices(list(offered), list(offered.values()), k=8)
             self.done.add(next((each for each in drawn if self._do(each)), commands.deploy_again))
-        self._come_to_rest()
+        self.come_to_rest()
         self.faults_stopped = True
         self.faults.heal_all()
         self.pause(100)
         while any(map(self._do, commands.MENDS)):
             self.pause(100)
-        self._come_to_rest()
+        self.come_to_rest()
         check_valid(self.tables, at_rest=False)
 
     def _prepare(self, draft: Draft) -> None:
@@ -132,7 +132,7 @@ class FilesWorld(OperatorWorld):
             self.pause(100)
         return leader
 
-    def _come_to_rest(self) -> None:
+    def come_to_rest(self) -> None:
         """Wait until nothing happens any more, and then check what must hold at rest. Faults may prevent that."""
         until_ms = self.clock.now_ms + _REST_WITHIN_MS
         while self.clock.now_ms < until_ms:
