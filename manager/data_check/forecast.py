@@ -13,6 +13,7 @@ from covey.model.specs import FOREVER_NS, Mount
 from covey.model.states import Availability, DataState, NodeState, SilenceState, TaskState
 from covey.model.storage import storage_at
 from covey.model.task_changes import needs_new_tasks
+from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import most_replicas
 from covey.model.volumes import is_folder, volume_name
 from manager.store.lookup import get_cluster
@@ -227,8 +228,34 @@ class Forecast:
                 return with_data or self.fallback_nodes(slot, data)
             return data.nodes or frozenset((held.node_id,))  # with volumes on several nodes, it only waits
         if not held.storage.volume and self._keeps_folder(slot, held.node_id, history):
-            return frozenset((held.node_id,))
+            return self._gathering_nodes(history) - {held.node_id} or frozenset((held.node_id,))
         return self.fallback_nodes(slot, data)
+
+    def _gathering_nodes(self, history: SlotHistory) -> frozenset[str]:
+        """Find the nodes on which a new gathered volume may begin. The first writer decides, and all others follow.
+
+        Of this service, that is the first replica, beside its folder. Which service is first is not known.
+        """
+        first = self._kept_slots[:1] if any(self.sharing.common[name] for name in self._new_volumes) else ()
+        folders = ((slot, each) for slot in first for each in history.files(slot) if not each.storage.volume)
+        own = {each.node_id for slot, each in folders if self._keeps_folder(slot, each.node_id, history)}
+        theirs = {task.node_id for each in self.other_first_writers for task in placed(each.tasks)}
+        return frozenset(own | theirs) & self.open_nodes
+
+    @cached_property
+    def _new_volumes(self) -> list[str]:
+        """The gathered volumes of which there is no copy to follow yet."""
+        return [name for name in self.sharing.gathered if not copies_to_follow(self.sharing.copies(name))]
+
+    @cached_property
+    def other_first_writers(self) -> list[VolumeSharing]:
+        """The other running services that may begin one of the `_new_volumes`."""
+        found = (
+            (name, VolumeSharing(self.view, e))
+            for name in self._new_volumes
+            for e in self.sharing.partners(name)
+        )
+        return list({e.service.id: e for name, e in found if e.common.get(name) and placed(e.tasks)}.values())
 
     @cached_property
     def _told_not_to_wait(self) -> frozenset[SlotKey]:

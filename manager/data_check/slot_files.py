@@ -35,6 +35,11 @@ def slot_risks(before: View, without: Forecast | None, forecast: Forecast) -> It
         if leaves:
             text = texts.other_node(before, after, service.name, slots, held, outcome, kind)
             text += texts.WAIT_ENDS if first in forecast.released else ""
+            text += (
+                ""
+                if held.storage.volume
+                else texts.if_first([e.service.name for e in forecast.other_first_writers])
+            )
             text += texts.following(_readers(after, service, held))
         else:
             text = texts.other_mount(before, service.name, slots, held, outcome, kind)

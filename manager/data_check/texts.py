@@ -22,7 +22,7 @@ from covey.model.storage import storage_text
 from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SHARED, USE_SEPARATE, spreading_rule
 from covey.model.volumes import has_members
-from manager.store.view import BY_NAME, View
+from manager.store.view import BY_NAME, BY_VOLUME, View
 from manager.volumes.claims import satisfied
 from manager.volumes.held_files import HeldFiles
 from manager.volumes.rejoined_hosts import rejoined_as
@@ -144,18 +144,32 @@ def _if_lost(view: View, name: str, node: Node, copy: VolumeLocation) -> str:
     return f"; if it is lost for good, {advice}" if advice else "; there is no scheduled backup"
 
 
+def if_first(writers: Sequence[str]) -> str:
+    """Add to `other_node` which other services may begin a new shared volume, and so decide the node."""
+    return (
+        f". It follows a new volume that it shares with {listed(writers)}, unless it starts first"
+        if writers
+        else ""
+    )
+
+
 def following(readers: Sequence[str]) -> str:
     """Add to `other_node` which services get the new copy, too."""
     return f". This also concerns {listed(readers)}, whose next tasks read the new copy" if readers else ""
 
 
 def old_copy(view: View, service: str, path: str, volume: str, node_id: str) -> str:
-    """Say that a slot comes to a node that has an old copy of its volume."""
+    """Say that a slot comes to a node that has an old copy of its volume. The last data is never to be removed."""
     names = NodeNames(view.all(Node))
+    node = names.typed(node_id)
+    remedy = f"keep the service off that node, or first remove the old copy (covey volume rm --node {node} {volume})"
+    if not any(each.used and not each.superseded for each in view.find(VolumeLocation, BY_VOLUME, volume)):
+        remedy = (
+            f"no current copy has data, so do not remove this one; `covey volume inspect {volume}` lists all"
+        )
     return (
         f"a task of {service} will have older files at {path}, because node {names.shown(node_id)} has an old "
-        f"copy of volume {volume}; keep the service off that node, or first remove the old copy (covey volume rm "
-        f"--node {names.typed(node_id)} {volume})"
+        f"copy of volume {volume}; {remedy}"
     )
 
 

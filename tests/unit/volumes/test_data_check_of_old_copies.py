@@ -64,3 +64,12 @@ def test_a_reader_that_has_an_old_copy_already_is_not_told_again() -> None:
     assert updated(cluster, with_constraints, "svc-web") == []
     assert cluster.where("svc-web") == ["a"]
     assert updated(cluster, on("a"), "svc-web") == []
+
+
+def test_the_remedy_never_removes_the_last_copy_with_data() -> None:
+    cluster = started(service())
+    updated(cluster, lambda _: on("b")(service("", volume(read_only=True))))
+    reader = on("a")(service("", volume(read_only=True), name="web"))
+    (risk,) = cluster.risks_of(lambda: cluster.create(reader))
+    assert "volume rm" not in risk.text
+    assert "no current copy has data" in risk.text

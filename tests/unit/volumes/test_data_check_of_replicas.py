@@ -202,3 +202,36 @@ def test_the_forecast_keeps_the_slot_of_a_promoted_canary_as_the_orchestrator_do
     expected = Forecast(cluster.tables, db).slots(SlotHistory(cluster.tables, "db", db))
     cluster.run(1)
     assert {each.number for each in expected} == {each.slot for each in cluster.live("svc-db")} == {2}
+
+
+@pytest.mark.parametrize(
+    ("sharing", "read_only", "leaving"), [("shared", False, [(2, 3)]), ("shared", True, []), ("", False, [])]
+)
+def test_a_new_shared_volume_takes_the_other_replicas_from_their_folders(sharing, read_only, leaving) -> None:
+    cluster = started(service("replicas=3", folder(), sharing=sharing))
+    logs = volume("logs", "/logs", read_only=read_only)
+    risks = cluster.risks_of(lambda: cluster.update("svc-db", lambda spec: with_mounts(spec, folder(), logs)))
+    cluster.wait(60)
+    assert [each.slots for each in risks] == leaving
+    assert cluster.where("svc-db") == (["a", "a", "a"] if leaving else ["a", "b", "c"])
+
+
+@pytest.mark.parametrize(("web_only_reads", "told"), [(False, ["db", "web"]), (True, ["web"])])
+def test_a_new_volume_of_two_services_takes_one_from_its_folder(web_only_reads, told) -> None:
+    """Of two writers, either may be first."""
+    cluster = started(service("", folder("/srv/web"), name="web"), started(service("", folder())))
+
+    def add_volume(draft) -> None:
+        for id, read_only in (("svc-db", False), ("svc-web", web_only_reads)):
+            before, current = cluster.service(id), cluster.revision(id)
+            mounts = (*current.spec.task.container.mounts, volume("new", "/new", read_only=read_only))
+            after = revisions.next_revision(before, current, with_mounts(current.spec, *mounts), cluster.rng)
+            draft.put(after)
+            draft.put(revisions.adopt(before, current, after))
+
+    assert cluster.where("svc-web") == ["b"]
+    risks = cluster.risks_of(lambda: cluster.write(add_volume))
+    cluster.wait(20)
+    assert [each.service for each in risks] == told
+    assert "a new volume that it shares with db, unless it starts first" in risks[-1].text
+    assert cluster.where("svc-web") == cluster.where("svc-db") == ["a"]
