@@ -1,5 +1,6 @@
 """Writes the options of `RUN --mount` as buildah takes them. Pure."""
 
+import hashlib
 import posixpath
 from collections.abc import Mapping, Sequence
 
@@ -39,7 +40,14 @@ def translated(given: Mapping[str, str], directory: str) -> dict[str, str]:
         options["id"] = posixpath.basename(name) if name == options.get("target") else name
     if kind in ("bind", "tmpfs"):
         options.pop("id", None)
+    if kind == "cache":
+        options["id"] = cache_id(options.get("id") or options.get("target", ""))
     return options
+
+
+def cache_id(name: str) -> str:
+    """Return an id without slashes. buildah 1.28 takes an id as a path, so the cache `/a` would contain `/a/b`."""
+    return hashlib.sha256(name.encode(errors="surrogateescape")).hexdigest()[:16]
 
 
 def through_links(
@@ -63,8 +71,6 @@ def through_links(
             links[name := f"{LINK_PREFIX}{len(links)}"] = target
         if name:
             options["target"] = f"/{name}{target.removeprefix(links[name])}"
-            if options["type"] == "cache":
-                options.setdefault("id", target)
     return changed, links
 
 

@@ -217,6 +217,10 @@ CASES = {
         "--mount=type=secret,target=/run/t,required cat a /run/t >/a && stat -fc %b /t >/size",
         flags={"secret": ("id=t,src=../token",)},
     ),
+    "a cache below another": Case(
+        "FROM base\nRUN --mount=type=cache,target=/outer/inner touch /outer/inner/f\nCOPY a /\n"
+        "RUN --mount=type=cache,target=/outer find /outer -mindepth 1 ! -name buildah-cache-lockfile >/seen"
+    ),
     "files under mounts": Case(
         "FROM base\nCOPY . /app\nRUN --mount=type=cache,target=/app/d/new --mount=type=tmpfs,target=/app/d "
         "--mount=source=d/b,target=/app/a --mount=source=a,target=/app/new ls /app/d >/seen; cat /app/a >>/seen"

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from covey.builds.buildah_mounts import cache_id
 from covey.builds.buildah_steps import BuildahSteps
 from covey.builds.dockerfile import expand, parse
 from covey.builds.patterns import IgnoreRules
@@ -247,7 +248,11 @@ def test_a_step_that_cannot_be_rewritten_gets_a_warning(machine: Machine, step: 
     ("written", "given"),
     [
         ("source=.,readonly", "type=bind,source=.,target=/app"),
-        ("type=cache,id=$NONE,dst=c,sharing=private,Z", "type=cache,target=/app/c,Z"),
+        (
+            "type=cache,id=$NONE,dst=c,sharing=private,Z",
+            f"type=cache,target=/app/c,Z,id={cache_id('/app/c')}",
+        ),
+        ("type=cache,id=a/b,dst=/c", f"type=cache,id={cache_id('a/b')},target=/c"),
         ("type=tmpfs,target=/t,size=1.5k,rw", "type=tmpfs,target=/t,tmpfs-size=1536"),
         ("type=secret,target=/run/t,required", "type=secret,target=/run/t,required=true,id=t"),
     ],
@@ -262,8 +267,14 @@ def test_an_old_buildah_reaches_an_existing_target_through_a_link(machine: Machi
     machine.write("d/a")
     text = f"FROM a\nCOPY {flag} . /app\nRUN --mount=type=cache,dst=/app/d --mount=type=tmpfs,dst=/app/e true"
     assert machine.plain(text)[-1] == (
-        "RUN --mount=type=cache,target=/.covey-mount-0,id=/app/d --mount=type=tmpfs,target=/app/e true"
+        f"RUN --mount=type=cache,target=/.covey-mount-0,id={cache_id('/app/d')} --mount=type=tmpfs,target=/app/e true"
     )
+
+
+def test_each_cache_has_a_folder_of_its_own(machine: Machine) -> None:
+    names = ("dst=/a", "dst=/a/b", "dst=/c,id=.", "dst=/d,id=..", "dst=/e,id=../f")
+    step = machine.plain(f"FROM a\nRUN {' '.join(f'--mount=type=cache,{each}' for each in names)} true")[-1]
+    assert len(set(re.findall(r",id=(\w+)[, ]", step))) == len(names)
 
 
 def test_a_workdir_is_created_for_its_user_and_ports_are_single(machine: Machine) -> None:
