@@ -218,8 +218,8 @@ CASES = {
         flags={"secret": ("id=t,src=../token",)},
     ),
     "a cache below another": Case(
-        "FROM base\nRUN --mount=type=cache,target=/outer/inner touch /outer/inner/f\nCOPY a /\n"
-        "RUN --mount=type=cache,target=/outer find /outer -mindepth 1 ! -name buildah-cache-lockfile >/seen"
+        "FROM base\nWORKDIR /app\nRUN --mount=type=cache,target=/app/inner touch inner/f\nCOPY a /\n"
+        "RUN --mount=type=cache,target=/app find /app -mindepth 1 ! -name buildah-cache-lockfile >/seen"
     ),
     "files under mounts": Case(
         "FROM base\nCOPY . /app\nRUN --mount=type=cache,target=/app/d/new --mount=type=tmpfs,target=/app/d "
