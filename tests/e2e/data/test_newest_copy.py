@@ -68,7 +68,7 @@ def until_on(dev: DevCluster, node: str, service: str = "db") -> None:
 
 def copy_disk(dev: DevCluster, source: Path, target: Path) -> None:
     """Cut the power of w1, copy a disk image from or to it, and boot it."""
-    nodes.power_loss(dev.paths, "w1")
+    dev.power_off_with_disk("w1")
     subprocess.run(["cp", "--sparse=always", source, target], check=True)
     dev.until("the loss", lambda: problems(dev, "node-down"))
     dev.power_on()

@@ -7,7 +7,6 @@ the time that the command has named.
 import errno
 import os
 import re
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -186,17 +185,13 @@ def test_both_hosts_lose_their_power_in_mid_stream(two_hosts: Pair, tmp_path: Pa
     pair, dev, node = two_hosts, two_hosts.dev, two_hosts.standby
     link = dev.paths.volume_disk(node)
 
-    def power_off() -> None:
-        nodes.power_loss(dev.paths, node)
-        dev.until_none("loop device", lambda: subprocess.check_output(["losetup", "-j", link], timeout=60))
-
     def boot_from(disk: Path) -> None:
         link.unlink()
         link.symlink_to(disk)
         nodes.boot(dev.paths, node)
 
     with place_for_disks(tmp_path / "disks", "6G") as place:
-        power_off()
+        dev.power_off_with_disk(node)
         run("cp", "--sparse=always", link, place / "disk")
         boot_from(place / "disk")
         dev.power_on()
@@ -204,7 +199,7 @@ def test_both_hosts_lose_their_power_in_mid_stream(two_hosts: Pair, tmp_path: Pa
             reported = {e.volume: e.equal_at_ns // 10**9 for e in dev.call(lambda c: c.list_standbys())}
             image = take_image(place / "disk", "image")
             nodes.power_loss(dev.paths, pair.source)
-            power_off()
+            dev.power_off_with_disk(node)
         boot_from(image)
         assert all(named_s >= reported[name] > 0 for name, named_s in pair.recover().items())
         pair.move()

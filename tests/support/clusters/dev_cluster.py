@@ -219,6 +219,12 @@ class DevCluster:
             f"--- {node}\n{members.log_tail(self.paths, node, 30)}" for node in self.config.nodes
         )
 
+    def power_off_with_disk(self, node: str) -> None:
+        """Cut a node's power, and wait until its Btrfs image is closed: that may happen long after the unmount."""
+        nodes.power_loss(self.paths, node)
+        argv = ["losetup", "--associated", self.paths.volume_disk(node)]
+        self.until_none("loop device", lambda: subprocess.check_output(argv, timeout=60))
+
     def power_on(self) -> None:
         """Boot, resume and reconnect all nodes, and wait until their agents answer."""
         for node in self.config.nodes:
