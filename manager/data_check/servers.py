@@ -14,7 +14,7 @@ from covey.model.states import TaskState
 from covey.model.storage import is_on_file_server, may_hold_data, storage_of
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import SEPARATE, most_replicas
-from covey.model.volumes import is_common
+from covey.model.volumes import has_members, is_common, member_mounts
 from manager.store.view import BY_SERVICE, BY_VOLUME, View
 from manager.volumes.claims import idle_claims
 from manager.volumes.held_files import SlotHistory, nodes_of_database, specs_of
@@ -78,9 +78,26 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
             if (copies := min(servers, len(nodes))) > 1:
                 text = texts.replicas_split(name, storage)
                 yield (storage, name), danger(RiskKind.SECOND_COPY, files, text, copies, len(set(running)))
-            elif not is_tool(view, forecast.service) and (holders := _out_of_reach(forecast, storage)):
+            elif not is_tool(view, forecast.service) and (
+                holders := _out_of_reach(forecast, storage, SlotKey(1))
+            ):
                 text = texts.starts_elsewhere(view, name, storage, holders, forecast.sharing.allowed_nodes)
                 yield (storage, ""), danger(RiskKind.SECOND_COPY, files, text, 1, len(running))
+    if has_members(spec) and forecast.sharing.mode != SEPARATE and not is_tool(view, forecast.service):
+        yield from _dangers_of_members(forecast, forecast.sharing.server.mounts)
+
+
+def _dangers_of_members(
+    forecast: Forecast, mounts: Sequence[Mount]
+) -> Iterator[tuple[tuple[Storage, str], _Danger]]:
+    """Yield the volumes of single slots, such as `db-{{.Task.Slot}}`, whose files are where the slot cannot start."""
+    view, spec, name = forecast.view, forecast.spec, forecast.service.name
+    for mount in (each for each in member_mounts(spec) if each in mounts):
+        for slot in map(SlotKey, range(1, most_replicas(spec) + 1)):
+            storage = forecast.storage(slot, mount.target, "")
+            if storage and storage.volume and (holders := _out_of_reach(forecast, storage, slot)):
+                text = texts.starts_elsewhere(view, name, storage, holders, forecast.sharing.allowed_nodes)
+                yield (storage, ""), _Danger(Risk(RiskKind.SECOND_COPY, name, (), mount.target, text), 1, 0)
 
 
 def _nodes_of_servers(forecast: Forecast, storage: Storage) -> list[str]:
@@ -147,7 +164,7 @@ def _serves(view: View, spec: ServiceSpec, tasks: Sequence[Task], storage: Stora
     return any(each.storage == storage for each in files) and not _is_tool_by_spec(spec, tasks)
 
 
-def _out_of_reach(forecast: Forecast, storage: Storage) -> set[str]:
+def _out_of_reach(forecast: Forecast, storage: Storage, slot: SlotKey) -> set[str]:
     """Return the nodes that have a database's files, if the service has no copy and cannot run on any of them."""
     if not storage.volume:
         nodes = nodes_of_database(forecast.view, forecast.spec, storage)
@@ -157,7 +174,7 @@ def _out_of_reach(forecast: Forecast, storage: Storage) -> set[str]:
         # What scaling down has left of another service is not that one's database.
         copies = [each for each in copies if not idle_claims(forecast.view, each, ())] or copies
     holders = {each.node_id for each in copies if each.used}
-    is_followed = any(copy in copies for each in forecast.data(SlotKey(1)).copies for copy in each)
+    is_followed = any(copy in copies for each in forecast.data(slot).copies for copy in each)
     is_restored = any(each.restored_on in forecast.sharing.allowed_nodes for each in copies)
     is_reached = is_followed or holders & forecast.sharing.allowed_nodes or is_restored
     return set() if is_reached else holders

@@ -290,3 +290,18 @@ def test_a_server_that_has_left_a_file_server_does_not_count_there() -> None:
     cluster = started(service("image=postgres", nfs()))
     updated(cluster, lambda _: service("image=postgres", volume("next")))
     assert kinds(cluster, lambda: cluster.create(service("image=postgres", nfs(), name="new"))) == []
+
+
+@pytest.mark.parametrize(
+    ("node", "source", "expected"),
+    [
+        ("b", "d-{{.Task.Slot}}", [RiskKind.SECOND_COPY]),
+        ("c", "d-{{.Task.Slot}}", []),
+        ("b", "{{.Service.Name}}-{{.Task.Slot}}", []),
+    ],
+)
+def test_a_new_server_that_cannot_reach_the_volume_of_its_slot(node, source, expected) -> None:
+    cluster = DataCluster()
+    cluster.deploy_on_c("db", "image=postgres", volume(source))
+    new = service(f"image=postgres constraint=node.id=={node}", volume(source), name="new")
+    assert kinds(cluster, lambda: cluster.create(new)) == expected
