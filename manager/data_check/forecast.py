@@ -10,7 +10,7 @@ from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.missing_data import awaited_data, data_wait_ns
 from covey.model.objects import Node, Revision, Service, Storage, Task
 from covey.model.specs import FOREVER_NS, Mount
-from covey.model.states import Availability, DataState, NodeState, SilenceState, TaskState
+from covey.model.states import Availability, NodeState, SilenceState, TaskState
 from covey.model.storage import storage_at
 from covey.model.task_changes import needs_new_tasks
 from covey.model.volume_doubts import copies_to_follow
@@ -19,6 +19,7 @@ from covey.model.volumes import is_folder, volume_name
 from manager.store.lookup import get_cluster
 from manager.store.view import View
 from manager.volumes.awaited_backups import awaited_by
+from manager.volumes.claims import passed_on_release
 from manager.volumes.held_files import HeldFiles, SlotHistory
 from manager.volumes.rejoined_hosts import rejoined_as
 from manager.volumes.removal_order import removal_order
@@ -261,8 +262,8 @@ class Forecast:
     def _told_not_to_wait(self) -> frozenset[SlotKey]:
         """The slots whose newest task waits for no copy at all, as after the removal of the node with its data."""
         in_order = sorted(self.sharing.tasks, key=lambda each: each.meta.created_at_ns)
-        last = {SlotKey(each.slot): each.missing_data for each in in_order}
-        return frozenset(slot for slot, each in last.items() if each and each.state is DataState.RELEASED)
+        last = {SlotKey(each.slot): each for each in in_order}
+        return frozenset(slot for slot, each in last.items() if passed_on_release(self.view, each, self.spec))
 
     def fallback_nodes(
         self, slot: SlotKey, data: SlotData, among: frozenset[str] | None = None

@@ -13,10 +13,11 @@ from covey.model.lingering import linger_of
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.platforms import made_for
 from covey.model.schedules import last_run, running_run
-from covey.model.states import DataState, TaskState
+from covey.model.states import TaskState
 from covey.model.volumes import writes_files
 from manager.scheduler.sidecars import sidecars_of
 from manager.store.view import BY_SERVICE
+from manager.volumes.claims import passed_on_release
 from manager.volumes.service_volumes import ServiceVolumes, volumes_of
 
 from .plan_context import PlanContext
@@ -235,10 +236,9 @@ class ServiceContext:
         If the slot's last task was released from waiting for its data, the new one does not wait either.
         """
         last = slot.newest if self.volumes else None
-        missing = None if last is None else last.missing_data
-        released = missing if missing is not None and missing.state is DataState.RELEASED else None
         if self.is_held(revision):
             revision = self._revision_before_hold() or revision
+        released = None if last is None else passed_on_release(self.plan.draft, last, revision.spec)
         if self.must_wait(revision) or slot.key in self.predecessors or self.has_silent_writer(slot):
             desired = min(desired, TaskState.READY)
         after_ns = max((each.meta.created_at_ns for each in slot.tasks), default=0)

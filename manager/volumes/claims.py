@@ -21,6 +21,7 @@ from covey.model.objects import (
     location_id,
 )
 from covey.model.reasons import with_error
+from covey.model.specs import ServiceSpec
 from covey.model.states import DataState, NodeState, SilenceState, TaskState
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import is_folder, volume_name
@@ -415,6 +416,18 @@ def _last_tasks(view: View, location: VolumeLocation) -> list[Task]:
                 if (name, task.slot) in claimed:
                     last[name, task.slot] = task
     return list(last.values())
+
+
+def passed_on_release(view: View, last: Task, spec: ServiceSpec) -> MissingData | None:
+    """Return the release of a slot's last task from its wait, if a successor with this spec gets it too.
+
+    It ends with a change to other volumes: nobody has given those up.
+    """
+    if last.missing_data is None or last.missing_data.state is not DataState.RELEASED:
+        return None
+    own = view.get(Revision, last.revision_id)
+    had = {each.source for each in (spec if own is None else own.spec).task.container.mounts}
+    return last.missing_data if had <= {each.source for each in spec.task.container.mounts} else None
 
 
 def of_present_services(view: View, claims: Iterable[VolumeClaim]) -> list[VolumeClaim]:

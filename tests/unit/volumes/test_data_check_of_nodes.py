@@ -308,3 +308,20 @@ def test_a_restored_backup_on_a_node_that_is_down_does_not_make_a_removal_safe()
     assert cluster.location("a").restored_on == "b"
     assert removed(cluster, "a") == [NO_FILES]
     assert cluster.where("svc-db") == ["c"]
+
+
+def test_a_slot_that_has_given_up_one_volume_still_waits_for_another() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "", volume("first"))
+    cluster.only("a")
+    updated(cluster, mounting(volume()))
+    assert cluster.where(id) == ["a"]
+    cluster.only()
+    removed(cluster, "a")
+    updated(cluster, mounting(volume("first")))
+    cluster.only("b")
+    cluster.run(3)
+    assert cluster.where(id) == []
+    cluster.only("b", "c")
+    cluster.run(3)
+    assert cluster.where(id) == ["c"]
