@@ -95,7 +95,7 @@ def test_a_removal_says_if_its_node_has_too_many_volumes_to_report_it(
 
 
 def test_a_copy_that_differs_does_not_count_and_the_next_move_replaces_it(dev: DevCluster) -> None:
-    (files(dev, "w1") / "rows").write_text("1")
+    (rows := files(dev, "w1") / "rows").write_text("1")
     dev.covey("volume", "create", "--node", "w2", "moving")
     (files(dev, "w2") / "by hand").touch()
     assert "node w2 has a volume moving already" in dev.refused(*MOVE, "--from", "w1")
@@ -103,8 +103,9 @@ def test_a_copy_that_differs_does_not_count_and_the_next_move_replaces_it(dev: D
     assert counting(dev) == ["w1"]
 
     def write_meanwhile(step: MoveStep) -> None:
-        if step.text == "verifying moving" and not step.done_bytes:
-            (files(dev, "w1") / "rows").write_text("2")
+        # Write only once, before the nodes read. The step repeats with their progress, also at 0 bytes.
+        if step.text == "verifying moving" and rows.read_text() == "1":
+            rows.write_text("2")
 
     with pytest.raises(FailedPrecondition, match="the copy of volume moving on node w2 differs"):
         asyncio.run(move_to_w2(dev, write_meanwhile))
