@@ -137,3 +137,15 @@ def test_nobody_can_be_told_that_a_failover_parts_two_servers(monkeypatch) -> No
     first, second = (service("/opt/pg", name=each, sharing="exclusive") for each in ("db", "db2"))
     world = run(monkeypatch, first, deploy(second), power_off("w0"))
     assert world.surprises.seen["parted by a failover"] == 1
+
+
+def test_a_report_of_a_drain_is_no_false_alarm_while_the_task_has_nowhere_to_go(monkeypatch) -> None:
+    def drain(world: FilesWorld) -> None:
+        commands.set_availability(world, world.tables.get(Node, "w0"), Availability.DRAIN)
+
+    def power_on(world: FilesWorld) -> None:
+        assert [each.node for each in world.containers.running.values()] == ["w0"]
+        assert commands.power_on(world)
+
+    world = run(monkeypatch, service("/srv/files", on="!=w2"), power_off("w1"), drain, power_on)
+    assert [each.node for each in world.containers.running.values()] == ["w1"]

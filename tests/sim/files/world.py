@@ -7,6 +7,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from covey import errors
+from covey.model.missing_data import awaited_data
 from covey.model.objects import Cluster, Node, Revision, Task
 from covey.model.risks import Risk
 from covey.model.specs import DataWait
@@ -15,6 +16,7 @@ from covey.wire.method import Method
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
+from manager.store.view import BY_SERVICE
 from tests.sim.agent import Agent
 from tests.sim.checkers import InvariantViolation, check_valid
 from tests.sim.clock import EPOCH_MS
@@ -309,6 +311,9 @@ class FilesWorld(OperatorWorld):
         service = find_service(self.tables, name)
         if service is None or service.trial or service.update_status.state.unfinished:
             return set()
+        tasks = self.tables.find(Task, BY_SERVICE, service.id)
+        if any(each.desired_state.wants_up and not (each.node_id or awaited_data(each)) for each in tasks):
+            return set()  # a successor has no node yet, as in a drain with nowhere to go
         asked = inspect(self.tables, service)
         running = [
             each
