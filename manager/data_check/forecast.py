@@ -263,7 +263,7 @@ class Forecast:
         """The slots whose newest task waits for no copy at all, as after the removal of the node with its data."""
         in_order = sorted(self.sharing.tasks, key=lambda each: each.meta.created_at_ns)
         last = {SlotKey(each.slot): each for each in in_order}
-        return frozenset(slot for slot, each in last.items() if passed_on_release(self.view, each, self.spec))
+        return frozenset(slot for slot, e in last.items() if passed_on_release(self.view, e, self._volumes))
 
     def fallback_nodes(
         self, slot: SlotKey, data: SlotData, among: frozenset[str] | None = None

@@ -400,10 +400,11 @@ def claim_before_start(draft: Draft, own: VolumeClaim, node_id: str, name: str) 
 def _mounts(view: View, task: Task, location: VolumeLocation) -> bool:
     """Tell whether a task has a volume or folder. Its slot may still claim one that it has given up."""
     revision, node = view.get(Revision, task.revision_id), view.get(Node, location.node_id) or Node()
-    return revision is None or any(
-        volume_name(each, revision.spec, task, node) == location.name
-        for each in revision.spec.task.container.mounts
-    )
+    return revision is None or location.name in _volume_names(revision.spec, task, node)
+
+
+def _volume_names(spec: ServiceSpec, task: Task, node: Node) -> set[str]:
+    return {volume_name(each, spec, task, node) for each in spec.task.container.mounts}
 
 
 def _last_tasks(view: View, location: VolumeLocation) -> list[Task]:
@@ -418,16 +419,20 @@ def _last_tasks(view: View, location: VolumeLocation) -> list[Task]:
     return list(last.values())
 
 
-def passed_on_release(view: View, last: Task, spec: ServiceSpec) -> MissingData | None:
-    """Return the release of a slot's last task from its wait, if a successor with this spec gets it too.
+def passed_on_release(view: View, last: Task, volumes: ServiceVolumes | None) -> MissingData | None:
+    """Return the release of a slot's last task from its wait, if a successor with these `volumes` gets it too.
 
-    It ends with a change to other volumes: nobody has given those up.
+    It ends if the successor drops the volume that was awaited, or has further data to follow: nobody has given that up.
     """
-    if last.missing_data is None or last.missing_data.state is not DataState.RELEASED:
+    missing = last.missing_data
+    if volumes is None or missing is None or missing.state is not DataState.RELEASED:
         return None
     own = view.get(Revision, last.revision_id)
-    had = {each.source for each in (spec if own is None else own.spec).task.container.mounts}
-    return last.missing_data if had <= {each.source for each in spec.task.container.mounts} else None
+    had = () if own is None else _volume_names(own.spec, last, Node())
+    if missing.volume in had and missing.volume not in _volume_names(volumes.spec, last, Node()):
+        return None
+    followed = (copy for each in volumes.find(last).copies for copy in each)
+    return missing if all(_mounts(view, last, copy) for copy in followed) else None
 
 
 def of_present_services(view: View, claims: Iterable[VolumeClaim]) -> list[VolumeClaim]:

@@ -310,18 +310,45 @@ def test_a_restored_backup_on_a_node_that_is_down_does_not_make_a_removal_safe()
     assert cluster.where("svc-db") == ["c"]
 
 
-def test_a_slot_that_has_given_up_one_volume_still_waits_for_another() -> None:
+def released_from_data(*others) -> DataCluster:
+    """The slot has left the volume `first` on c. Its node a, with `data`, is removed, and the others are paused."""
     cluster = DataCluster()
     id = cluster.deploy_on_c("db", "", volume("first"))
     cluster.only("a")
-    updated(cluster, mounting(volume()))
+    updated(cluster, mounting(volume(), *others))
     assert cluster.where(id) == ["a"]
     cluster.only()
     removed(cluster, "a")
-    updated(cluster, mounting(volume("first")))
+    return cluster
+
+
+@pytest.mark.parametrize(
+    "mounts", [[volume("first")], [volume(), volume("first", "/first")]], ids=["instead", "too"]
+)
+def test_a_slot_that_has_given_up_one_volume_still_waits_for_another(mounts) -> None:
+    cluster = released_from_data()
+    updated(cluster, mounting(*mounts))
     cluster.only("b")
     cluster.run(3)
-    assert cluster.where(id) == []
+    assert cluster.where("svc-db") == []
     cluster.only("b", "c")
     cluster.run(3)
-    assert cluster.where(id) == ["c"]
+    assert cluster.where("svc-db") == ["c"]
+
+
+@pytest.mark.parametrize(
+    ("mounts", "expected"),
+    [
+        ([volume()], "data"),
+        ([volume(), folder("/etc/new", "/etc/app", read_only=True)], "data"),
+        ([volume(), volume("new", "/new")], "data"),
+        ([volume("new")], None),
+    ],
+)
+def test_a_task_says_that_it_starts_empty_as_long_as_it_mounts_the_lost_volume(mounts, expected) -> None:
+    cluster = released_from_data(folder("/etc/old", "/etc/app", read_only=True))
+    updated(cluster, mounting(*mounts))
+    cluster.only("b")
+    cluster.run(3)
+    (task,) = cluster.running("svc-db")
+    assert (task.missing_data and task.missing_data.volume) == expected
