@@ -22,7 +22,7 @@ from msgspec.structs import astuple, replace
 from covey import limits
 from covey.model.names import node_name
 from covey.model.objects import AuditSummary, Node, NodeCondition, NodeDescription, NodeTrust
-from covey.model.states import NodeState
+from covey.model.states import Availability, NodeState
 
 DISK_FULL = "disk-full"
 DISK_LOW = "disk-low"
@@ -139,6 +139,11 @@ def for_planners(description: NodeDescription) -> NodeDescription:
 def excluding(node: Node) -> NodeCondition | None:
     """Find a condition because of which a node gets no new tasks."""
     return next((each for each in _effective(node) if each.effect in _EXCLUDING), None)
+
+
+def is_schedulable(node: Node) -> bool:
+    """Tell whether new tasks may go to a node, conditions aside: it is ready, and neither paused nor drained."""
+    return node.status.state is NodeState.READY and node.spec.availability is Availability.ACTIVE
 
 
 def is_ranked_last(node: Node) -> bool:

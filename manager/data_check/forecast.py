@@ -53,7 +53,7 @@ class Forecast:
         self.view, self.service, self.spec = view, service, revision.spec
         self.sharing = VolumeSharing(view, service, revision.spec)
         self._volumes = volumes_of(view, service, revision)
-        self.released = endless and endless & self.waiting_slots(for_ever=False)
+        self.newly_limited = endless and endless & self.waiting_slots(for_ever=False)
         """The slots whose endless wait for their data gets a limit."""
 
     def waiting_slots(self, *, for_ever: bool) -> frozenset[SlotKey]:
@@ -144,7 +144,7 @@ class Forecast:
         if storage != held.storage or not held.node_id or self.spec.mode.kind.everywhere:
             return NextFiles(storage)
         data = self.data(slot)
-        if slot in self.released and held.node_id in data.nodes:
+        if slot in self.newly_limited and held.node_id in data.nodes:
             nodes = self.fallback_nodes(slot, data, self.ready_nodes - data.nodes)
         elif self._gives_up_a_volume(data, held.node_id):
             nodes = self.fallback_nodes(slot, data)

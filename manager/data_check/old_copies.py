@@ -33,7 +33,7 @@ def old_copy_risks(
     for copy, slots in _arrivals(forecast, history).items():
         told = {number for risk in reported if risk.path == copy.path for number in risk.slots}
         # A new slot may get that copy in place of one that stops waiting.
-        untold = (each for each in slots if each.number not in told or each in forecast.released)
+        untold = (each for each in slots if each.number not in told or each in forecast.newly_limited)
         if copy not in known and not all(_has_already(history, each, copy) for each in untold):
             text = texts.old_copy(after, service.name, *copy)
             yield Risk(RiskKind.OLDER_FILES, service.name, (), copy.path, text)
@@ -67,7 +67,7 @@ def _arrivals(forecast: Forecast, history: SlotHistory) -> dict[_OldCopy, list[S
         for slot, possible in nodes.items():
             volume = volume_name(mount, spec, forecast.task(slot), Node())
             old = _old_nodes(forecast.view, volume)
-            if possible is None or slot in forecast.released:
+            if possible is None or slot in forecast.newly_limited:
                 # Replicas are spread, first to the nodes without an old copy.
                 possible = frozenset(sorted(free - old or free)[:1])
                 free -= possible

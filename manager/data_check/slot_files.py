@@ -34,7 +34,7 @@ def slot_risks(before: View, without: Forecast | None, forecast: Forecast) -> It
         slots = tuple(each.number for each, _, _ in alike)
         if leaves:
             text = texts.other_node(before, after, service.name, slots, held, outcome, kind)
-            text += texts.WAIT_ENDS if first in forecast.released else ""
+            text += texts.WAIT_ENDS if first in forecast.newly_limited else ""
             text += (
                 ""
                 if held.storage.volume

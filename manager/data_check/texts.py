@@ -13,11 +13,12 @@ from covey.derived.lost_data import loss_of
 from covey.derived.replica_copies import left_words
 from covey.derived.stable_revision import stable_revision
 from covey.model.backups import moment_text
+from covey.model.conditions import is_schedulable
 from covey.model.names import listed
 from covey.model.objects import Node, Service, Storage, VolumeLocation, location_id
 from covey.model.risks import RiskKind
 from covey.model.specs import ServiceSpec
-from covey.model.states import Availability, NodeState
+from covey.model.states import NodeState
 from covey.model.storage import storage_text
 from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SHARED, USE_SEPARATE, spreading_rule
@@ -100,7 +101,7 @@ def other_node(
         command = f"covey service update --constraint-add node.id=={new} {service}"
         command = f"covey volume use {volume} --node {new}" if volume else command
         run = f"run it on node {new}"
-        if not _takes_tasks(before.get(Node, new)):
+        if not ((rejoined := before.get(Node, new)) and is_schedulable(rejoined)):
             run = f"make node {new} available and run it on that node"
         remedy = f"first {run}, as which that host has joined again ({command})"
     elif old is not None and old.status.state is not NodeState.READY:
@@ -118,12 +119,6 @@ def other_node(
         f"{_who(service, slots)} will start on {to} with {gets} at {held.path}, and leave its data in "
         f"{storage_text(held.storage)} on node {node}; {remedy}"
     )
-
-
-def _takes_tasks(node: Node | None) -> bool:
-    if node is None or node.status.state is not NodeState.READY:
-        return False
-    return node.spec.availability is Availability.ACTIVE
 
 
 def _is_kept_from(view: View, name: str, node_ids: Collection[str]) -> bool:

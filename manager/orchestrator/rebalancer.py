@@ -30,11 +30,11 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.serving import serves
 from covey.derived.slot_key import SlotKey
-from covey.model.conditions import is_ranked_last
+from covey.model.conditions import is_ranked_last, is_schedulable
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node, Revision, Service, Task, TaskMove
 from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved, why_task_stays
-from covey.model.states import Availability, NodeState, TaskState, UpdateOrder
+from covey.model.states import TaskState, UpdateOrder
 from manager.scheduler.scheduler import Scheduler
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
@@ -329,8 +329,7 @@ class Rebalancer:
 
 
 def _is_eligible(node: Node) -> bool:
-    ready = node.status.state is NodeState.READY and node.spec.availability is Availability.ACTIVE
-    return ready and not is_ranked_last(node)
+    return is_schedulable(node) and not is_ranked_last(node)
 
 
 def _stayed_eligible(before: Node, after: Node) -> bool:

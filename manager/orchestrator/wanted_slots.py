@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from itertools import chain, count, islice
 
 from covey.derived.slot_key import SlotKey
-from covey.model.conditions import excluding
+from covey.model.conditions import excluding, is_schedulable
 from covey.model.objects import Node, Revision, Service
-from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState
+from covey.model.states import ServiceModeKind, TaskState
 from covey.model.volumes import writes_files
 from manager.volumes.claims import claimed_slots
 from manager.volumes.removal_order import removal_order
@@ -50,8 +50,7 @@ def _adjust_global(ctx: ServiceContext) -> list[Slot]:
 
 def can_run(node: Node, revision: Revision) -> bool:
     """Tell whether a node can have a new task of a global service now."""
-    ready = node.status.state is NodeState.READY and node.spec.availability is Availability.ACTIVE
-    return ready and excluding(node) is None and fits(revision, node)
+    return is_schedulable(node) and excluding(node) is None and fits(revision, node)
 
 
 # --- replicated services ---

@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 import numpy as np
 
-from covey.model.conditions import for_planners, is_ranked_last
+from covey.model.conditions import for_planners, is_ranked_last, is_schedulable
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.specs import GenericResource
-from covey.model.states import Availability, NodeState, Protocol
+from covey.model.states import Protocol
 
 from .demand import HostPort, Reservation
 from .spread import IntArray
@@ -55,8 +55,7 @@ class NodeInfo:
     @property
     def is_schedulable(self) -> bool:
         """Tell whether new tasks may go to the node: it is ready, and neither paused nor drained."""
-        node = self.node
-        return node.status.state is NodeState.READY and node.spec.availability is Availability.ACTIVE
+        return is_schedulable(self.node)
 
     @property
     def free_nano_cpus(self) -> int:
