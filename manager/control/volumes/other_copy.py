@@ -10,7 +10,7 @@ The copy that the user names is the *target*. Unless `--from` chooses the slots,
 
 The choice also ends the doubts after a restore of the cluster (`manager.volumes.cluster_restore`).
 
-A slot needs all of its volumes on that node, so the rules are applied again for each of its other volumes.
+A slot that mounts the target needs all of its volumes on that node, so the rules are applied again for the others.
 """
 
 from collections.abc import Sequence
@@ -22,7 +22,7 @@ from covey.derived.known_copies import is_out_of_reach
 from covey.derived.slot_key import is_global_place, slot_number
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
-from covey.model.objects import AwaitedBackup, Node, Service, VolumeClaim, VolumeLocation, location_id
+from covey.model.objects import AwaitedBackup, Node, Service, Task, VolumeClaim, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
 from covey.model.volume_doubts import is_gone
 from manager.orchestrator.plan_context import PlanContext
@@ -71,8 +71,11 @@ def use_volume(
         switched, sources = _move_claims(draft, id, slots, node, now_ns)
         left |= {each.id: each for each in sources}
         targets.append(id)
-        for key in sorted(switched & before.keys()):
-            todo += [(other, {key}) for other in _other_volumes(draft, before[key], node)]
+        for slot in (before[key] for key in sorted(switched & before.keys())):
+            if _mounts(slot, draft.get(VolumeLocation, id) or target, node) or any(
+                map(slot.follows, sources)
+            ):
+                todo += [(other, {slot.key}) for other in _other_volumes(draft, slot, node)]
     if not left and not target.claims:
         left = {each.id: each for each in _supersede_unclaimed(draft, target)}
     lost = [id for id, each in left.items() if is_gone(each)]
@@ -221,6 +224,13 @@ def _move_claims(
     draft.put(chosen(target, [accepted_on(draft, claim, node) for claim in coming.values()]))
     note_rewound_claims(draft, target, coming.values())
     return set(coming), sources
+
+
+def _mounts(slot: BoundSlot, copy: VolumeLocation, node: Node) -> bool:
+    """Tell whether the next task of a slot has a volume. The slot keeps its claim to one that it has dropped."""
+    group = slot.group
+    task = Task(service_id=group.service.id, slot=slot.number)
+    return group.volumes is not None and copy.name in group.volumes.names(task, node)
 
 
 def _other_volumes(view: View, slot: BoundSlot, node: Node) -> list[str]:

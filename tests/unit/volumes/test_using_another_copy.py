@@ -159,3 +159,16 @@ def test_a_slot_is_not_sent_back_against_its_constraints() -> None:
     assert cluster.where(id) == ["a"]
     with pytest.raises(FailedPrecondition, match=r"node c cannot run db\.1 \(constraint.*--constraint-rm"):
         cluster.use("c")
+
+
+def test_a_slot_that_has_dropped_a_volume_does_not_follow_it_with_its_other_data() -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy_on_c("db", "", mount("data"), mount("old"))
+    cluster.move("a")
+    cluster.update(id, lambda spec: with_mounts(spec, mount("data")))
+    cluster.wait(20)
+    (task,) = cluster.running(id)
+    done = cluster.use("c", "old")
+    assert (done.service_ids, [each.name for each in done.left]) == ([], ["old"])
+    assert cluster.running(id) == [task]
+    assert not cluster.location("a").superseded
