@@ -359,7 +359,10 @@ def check_stoppable(view: View, location: VolumeLocation) -> None:
         )
     for user in users:
         kind, service = user.revision.spec.mode.kind, user.revision.spec.name
-        if (kind.everywhere or kind.job) and user.may_run and user.task.desired_state < TaskState.SHUTDOWN:
+        stays = (
+            user.may_run if kind.job else kind.everywhere
+        )  # a global task that has failed gets a successor
+        if stays and user.task.desired_state < TaskState.SHUTDOWN:
             what, remedy = ("job", "wait for it to end, or stop") if kind.job else ("global service", "stop")
             raise FailedPrecondition(
                 f"volume {location.name} is in use by a task of {what} {service} on node "

@@ -400,3 +400,19 @@ def test_a_task_returns_to_its_paused_node_also_if_it_had_to_wait_for_that(
     cluster.crash(id)
     cluster.wait(10)
     assert cluster.where(id) == [], "a paused node gets no task for any other cause"
+
+
+def test_a_global_service_between_two_attempts_prevents_a_move_too() -> None:
+    cluster = MovingCluster()
+    cluster.deploy_on_c()
+    id = cluster.deploy("agent", "mode=global constraint=node.hostname==c")
+    cluster.fails = lambda task: TaskState.REJECTED if task.service_id == id else None
+    for _ in range(30):
+        cluster.run(0.1)
+        cluster.agents()  # the planners have yet to see what this reports
+        with pytest.raises(FailedPrecondition, match="global service agent on node c; stop it first"):
+            plan_moves(cluster.tables, ["data"], "a")
+    cluster.stop(id)
+    cluster.run(1)
+    cluster.move("a")
+    assert cluster.where("svc-db") == ["a"]
