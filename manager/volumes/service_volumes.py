@@ -4,6 +4,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from covey.derived.copy_state import has_local_data
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.constraint import parse_all
@@ -106,9 +108,14 @@ class ServiceVolumes:
 
     @cached_property
     def sharing(self) -> VolumeSharing:
-        """How the service shares its volumes. Its current spec counts, also for old tasks."""
+        """How the service shares these volumes. Its current spec counts, also for old tasks, but with their mounts."""
         current = self._view.get(Revision, self.service.revision_id)
-        return VolumeSharing(self._view, self.service, self.spec if current is None else current.spec)
+        spec, mounts = self.spec if current is None else current.spec, self.spec.task.container.mounts
+        if spec.task.container.mounts != mounts:
+            spec = replace(
+                spec, task=replace(spec.task, container=replace(spec.task.container, mounts=mounts))
+            )
+        return VolumeSharing(self._view, self.service, spec)
 
     @property
     def borrows(self) -> bool:

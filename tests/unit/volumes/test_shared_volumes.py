@@ -358,3 +358,16 @@ def test_a_database_that_loses_its_node_does_not_start_on_the_files_of_another_r
     cluster.set_node("a", NodeState.READY, availability=Availability.ACTIVE)
     cluster.wait(60)
     assert cluster.where(id) == ["a", "b", "c"]
+
+
+def test_old_tasks_stay_gathered_while_an_update_takes_their_volume_away() -> None:
+    cluster = DataCluster()
+    proxy, app = site(cluster, spec("app"))
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.scale(app, 2)
+    cluster.run(3)
+    cluster.holds = lambda task, state: task.service_id == app and state is TaskState.RUNNING
+    cluster.update(app, lambda spec: with_mounts(spec, mount("other")))
+    cluster.wait(200)
+    assert [each for each in "abc" if cluster.location(each)] == ["a"]
+    assert cluster.where(proxy) == []
