@@ -149,3 +149,18 @@ def test_a_report_of_a_drain_is_no_false_alarm_while_the_task_has_nowhere_to_go(
 
     world = run(monkeypatch, service("/srv/files", on="!=w2"), power_off("w1"), drain, power_on)
     assert [each.node for each in world.containers.running.values()] == ["w1"]
+
+
+def test_a_global_database_stays_split_when_the_declaration_ends(monkeypatch) -> None:
+    declared, plain = (
+        with_container(replace(service("pg", name="db", sharing=each), mode=GLOBAL), image="postgres:1")
+        for each in ("separate", "")
+    )
+    world = run(monkeypatch, declared, deploy(plain))
+    assert len(world.containers.running) == len(world.agents)
+
+
+def test_a_declared_loss_counts_while_the_old_task_still_runs(monkeypatch) -> None:
+    away, other = (service(each, on="==w1", sharing="separate") for each in ("uploads", "next"))
+    world = run(monkeypatch, separate("uploads"), deploy(away, other))
+    assert world.surprises.seen["lost before"] == 1

@@ -194,9 +194,9 @@ class Surprises:
                 had.lost |= {each.place for each in had.mounts.values() if each.place.host == host}
 
     def _on_assignment(self, container: RunningContainer) -> None:
-        """A slot that runs no more loses a copy when it is sent to another one, even if it never starts there."""
+        """A slot loses a copy when it is sent to another one, even if it never starts there."""
         had = self._had.get(self._slot(container))
-        if had is None or container.task.canary or self.world.is_wanted(had.container):
+        if had is None or container.task.canary:
             return
         places = {each.place for each in self.world.mounted(container).values()}
         if self._declared(container) or self._has_waited(container, had):
@@ -211,8 +211,7 @@ class Surprises:
         had, mounts = self._had.get(self._slot(container)), self.world.mounted(container)
         before = had.mounts if had else {}
         self._check_file_server(container)
-        if not had:
-            self._note_given_files(container, mounts)
+        self._note_given_files(container, mounts)
         for path, old in before.items():
             now = mounts.get(path)
             if had and old.is_data and (how := difference(old.rows, now.rows if now else frozenset())):
@@ -281,7 +280,7 @@ class Surprises:
 
     def _note_given_files(self, container: RunningContainer, mounts: dict[str, Mounted]) -> None:
         """Once a task is deleted, nothing says whether it has run. So a report may take its files for the slot's."""
-        given = self._given.get(self._slot(container))
+        given = self._given.pop(self._slot(container), None)
         for path, old in self.world.mounted(given).items() if given else ():
             if (old.is_data or _is_unseen(old.place)) and (
                 path not in mounts or mounts[path].place != old.place
@@ -424,7 +423,8 @@ class Surprises:
             return "reader that was scaled away"  # it has written nothing, and comes back like a new slot
         if not now.writes and now.place.source.startswith("/"):
             return "read-only folder"  # the docs give `:ro` as the way to let it run on any node
-        if not (old.is_tied and now.is_tied) and self._may_leave_folder(container, had):
+        is_untied = now.place.source.startswith("/") and self._asked(container).canary is not None
+        if (is_untied or not (old.is_tied and now.is_tied)) and self._may_leave_folder(container, had):
             return "plain bind mount"
         if not (now.writes and old.writes) and self._has_writer(container, now.place):
             return "reader"  # it follows the service that writes, whose change was judged
@@ -530,6 +530,7 @@ class Surprises:
         ]
         self._split = {each for each in self._split if [place.source for place in places].count(each[1]) > 1}
         done = {name: self.world.running_as_asked(name) for name in {e.revision.spec.name for e in running}}
+        servers = Counter(each.revision.spec.name for each in running if self.world.served(each))
         has_one_stopped = not self._on_file_server <= self.world.containers.running.keys()
         for risk in reported:
             topic, slots = _TOPICS.get(risk.kind, FILES), done.get(risk.service)
@@ -537,6 +538,8 @@ class Surprises:
                 continue  # it may still happen
             if topic == SHARED_FILES and has_one_stopped:
                 continue  # had it been slower, it would have met its successor
+            if topic == SECOND_COPY and slots == {0} and servers[risk.service] > 1:
+                continue  # a global database is split, and a drained node may add a copy
             paths = (risk.path, _ANY) if topic == FILES else ("",)
             if self._happened.isdisjoint((topic, risk.service, path) for path in paths):
                 raise InvariantViolation(f"a false alarm: {risk.text}")
