@@ -436,8 +436,7 @@ class Orchestrator:
         id, plan, draining = ctx.service.id, ctx.plan, False
         start_order.update_awaited(ctx, holds.cannot_complete)
         holds.update_hold(ctx)
-        if ctx.volumes:
-            slot_claims.update_claims(ctx)
+        slot_claims.update_claims(ctx)
         data_wait.update_waits(ctx)
         silent = silent_nodes.mark_tasks(ctx)
         eviction.stop_lost_tasks(ctx)

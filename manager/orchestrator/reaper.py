@@ -6,7 +6,9 @@ from covey import limits
 from covey.model.objects import Revision, Task
 from covey.model.one_offs import may_have_files
 from covey.model.states import HealthState, TaskState
+from covey.model.volumes import writes_files
 from manager.store.view import BY_SERVICE
+from manager.volumes.inventory import may_have_run
 
 from . import jobs, restart, revisions
 from .service_context import ServiceContext
@@ -65,14 +67,21 @@ def _trim_history(ctx: ServiceContext, slot: Slot, kept: int) -> None:
     bounded = ctx.restarts_max > 0
     counted = {task.id for task in restart.attempts(ctx, slot, last)} if bounded else set[str]()
     needed = {last.id, *(_keeping_files(slot) if ctx.revision.spec.one_off is not None else ())}
-    excess = len(slot.tasks) - kept
+    excess, writer = len(slot.tasks) - kept, _last_writer(ctx, slot)
     for task in sorted(slot.tasks, key=lambda t: (t.id in counted, age_key(t))):
         if excess <= 0 or ctx.plan.exhausted:
             return
         if task.status.state.terminal and task.id not in needed and not jobs.proves_done(ctx, task):
-            ctx.plan.delete(task)
-            slot.drop(task)
+            if task is not writer:  # that one stays beyond the limit
+                ctx.plan.delete(task)
+                slot.drop(task)
             excess -= 1
+
+
+def _last_writer(ctx: ServiceContext, slot: Slot) -> Task | None:
+    """Return the last task of a slot that has run, if it could write files. No claim says where a plain folder is."""
+    last = max(filter(may_have_run, slot.tasks), key=age_key, default=None)
+    return last if last and writes_files(ctx.plan.revision(last.revision_id).spec) else None
 
 
 def _keeping_files(slot: Slot) -> list[str]:

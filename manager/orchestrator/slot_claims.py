@@ -13,9 +13,10 @@ runs on that node again.
 """
 
 from covey.feature_level import VOLUME_LOCATIONS
-from covey.model.objects import Node, Task
+from covey.model.objects import Node, Task, VolumeLocation
 from covey.model.states import NodeState
 from covey.model.volumes import is_folder
+from manager.store.view import BY_SERVICE
 from manager.volumes import claims, copies
 from manager.volumes.inventory import may_have_run
 from manager.volumes.service_volumes import ServiceVolumes
@@ -25,8 +26,10 @@ from .slots import Slot, age_key
 
 
 def update_claims(ctx: ServiceContext) -> None:
-    """Correct the claims of a service's slots."""
-    if all(volumes.borrows for volumes in ctx.volumes.values()):
+    """Correct the claims of a service's slots. One without volumes may have those of an earlier service of its name."""
+    if not ctx.volumes and not ctx.plan.draft.find(VolumeLocation, BY_SERVICE, ctx.service.name):
+        return
+    if ctx.volumes and all(volumes.borrows for volumes in ctx.volumes.values()):
         return
     claims.accept_constraints(ctx.plan.draft, ctx.service, ctx.revision.spec.task.placement.constraints)
     for slot in ctx.slots.values():

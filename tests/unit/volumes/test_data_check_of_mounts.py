@@ -259,3 +259,26 @@ def test_an_old_task_on_a_lost_node_does_not_stand_for_a_slot_that_was_scaled_aw
     kinds(cluster, lambda: cluster.scale("svc-db", 0))
     assert [each.node_id for each in cluster.tables.all(Task)] == ["a"]
     assert updated(cluster, mounting(volume())) == [OLDER]
+
+
+@pytest.mark.parametrize("mount", [nfs(), folder()], ids=["file server", "folder"])
+def test_a_slot_remembers_its_files_through_more_rejected_tasks_than_its_history_holds(mount) -> None:
+    cluster = started(service("", mount))
+    (ran,) = cluster.running("svc-db")
+    cluster.fails = lambda task: TaskState.FAILED if task.id == ran.id else TaskState.REJECTED
+    cluster.wait(600)
+    assert [each.status.state for each in cluster.tasks("svc-db")].count(TaskState.FAILED) == 1
+    assert len(cluster.tasks("svc-db")) == 6
+    cluster.fails = lambda task: None
+    assert updated(cluster, mounting(volume("new"))) == [NO_FILES]
+    assert len(cluster.tasks("svc-db")) == 5
+
+
+def test_a_slot_that_has_run_without_its_earlier_volume_is_not_reported_again() -> None:
+    cluster = started(service("replicas=2"))
+    cluster.remove("svc-db")
+    cluster.wait(20)
+    bare = mounting()(service("replicas=2"))
+    assert kinds(cluster, lambda: cluster.create(bare, "again")) == [NO_FILES]
+    assert kinds(cluster, lambda: cluster.scale("again", 1)) == []
+    assert kinds(cluster, lambda: cluster.scale("again", 2)) == []
