@@ -22,9 +22,8 @@ from .forecast import Forecast
 def empty_start_risks(
     before: View, after: View, service: Service, reported: Sequence[Risk]
 ) -> Iterator[Risk]:
-    """Yield the volumes that a change has a service begin, although a trash or a backup has their data."""
-    has_spares = any(not each.is_removed for each in after.all(SpareCopy))
-    if not has_spares and not any(each.has_ended and not each.is_removed for each in after.all(BackupSeries)):
+    """Yield the volumes that a change has a service begin, although an old copy, a trash or a backup has their data."""
+    if not _has_earlier_data(after):
         return
     forecast, earlier = Forecast(after, service), before.get(Service, service.id)
     if forecast.spec.mode.kind.everywhere or forecast.sharing.is_dispensable:
@@ -41,6 +40,15 @@ def empty_start_risks(
         if better := [each for each in known.of_volume(name) if not each.is_removed]:
             text = texts.empty_beside_copies(service.name, path, name, better)
             yield Risk(RiskKind.NO_FILES, service.name, (), path, text)
+
+
+def _has_earlier_data(view: View) -> bool:
+    """Spare the forecast in a cluster that has only current copies."""
+    return (
+        any(each.superseded and each.used for each in view.all(VolumeLocation))
+        or any(not each.is_removed for each in view.all(SpareCopy))
+        or any(each.has_ended and not each.is_removed for each in view.all(BackupSeries))
+    )
 
 
 def gone_back_risks(before: View, after: View, service: Service) -> Iterator[Risk]:

@@ -7,9 +7,11 @@ from covey.model.risks import RiskKind
 from covey.model.specs import ServiceMode
 from covey.model.states import ServiceModeKind
 from tests.support.planners.data_changes import (
+    NO_FILES,
     OLDER,
     kinds,
     on,
+    removed,
     service,
     started,
     updated,
@@ -73,3 +75,19 @@ def test_the_remedy_never_removes_the_last_copy_with_data() -> None:
     (risk,) = cluster.risks_of(lambda: cluster.create(reader))
     assert "volume rm" not in risk.text
     assert "no current copy has data" in risk.text
+
+
+@pytest.mark.parametrize("follows_advice", [False, True])
+def test_a_service_that_begins_its_volume_beside_the_only_surviving_copy_is_reported(follows_advice) -> None:
+    cluster = moved()
+    cluster.remove("svc-db")
+    cluster.wait(20)
+    removed(cluster, "b")
+    if follows_advice:
+        cluster.use("a")
+    risks = cluster.risks_of(lambda: cluster.create(service(), "again"))
+    assert [(each.kind, "(covey volume use data --node a)" in each.text) for each in risks] == (
+        [] if follows_advice else [(NO_FILES, True)]
+    )
+    cluster.wait(20)
+    assert cluster.where("again") == (["a"] if follows_advice else ["c"])
