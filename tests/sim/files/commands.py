@@ -262,10 +262,12 @@ def move_volume(world: "FilesWorld") -> bool:
     ended = world.ask(Control.end_volume_move, pb.EndVolumeMoveRequest(move=move, verified=verified))
     removes = world.choices.random() < 0.2
     for volume in move.volumes if ended and ended.complete else ():
+        old = Place(world.host_of(source.name), volume)
+        world.surprises.on_move(old, world.host_of(target.name))
         if removes:
             world.remove_files(source, volume)
         else:
-            world.disks.moved_away.add(Place(world.host_of(source.name), volume))
+            world.disks.moved_away.add(old)
     return True
 
 

@@ -71,7 +71,7 @@ class Surprises:
         self._left: set[Place] = (
             set()
         )  # the copies whose writers have gone on without them, and were allowed to
-        self._still_old: set[Place] = set()  # the old copies to which only global services have written since
+        self._still_old: set[Place] = set()  # the old or rejected copies that no replica has written to since
         self._given_up: set[Place] = set()  # the copies whose writers were reported to leave them
         self._had: dict[Slot, _Had] = {}
         self._failovers = Failovers(world)
@@ -137,8 +137,12 @@ class Surprises:
 
     def on_choice(self, place: Place) -> None:
         """`volume use` or a restore has named a copy. That counts for a service until a slot goes to another one."""
-        self._still_old.discard(place)
+        self._still_old = (self._still_old | set(self.world.disks.elsewhere(place))) - {place}
         self._chosen |= {(place.source, name): place.host for name in stack.NAMES}
+
+    def on_move(self, old: Place, host: str) -> None:
+        """A choice of a copy follows its files."""
+        self._chosen |= {key: host for key, at in self._chosen.items() if Place(at, key[0]) == old}
 
     def on_restore(self, place: Place) -> None:
         """That counts for the slots that had these files, even if another copy is chosen afterwards."""
@@ -253,7 +257,8 @@ class Surprises:
 
     def _returns_as_new(self, had: _Had, old: Mounted) -> bool:
         """Whether nothing says that a slot had a copy: its tasks are gone, and readers and global slots claim none."""
-        return not (old.writes and had.container.task.slot) and self._was_scaled_away(had)
+        has_claim = old.writes and had.container.task.slot and old.place not in self._still_old
+        return not has_claim and self._was_scaled_away(had)
 
     def _is_superseded(self, container: RunningContainer, place: Place) -> bool:
         """Whether a move has left a copy, or another one has been chosen."""
