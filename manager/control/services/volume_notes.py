@@ -100,7 +100,7 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
         is_checked = sharing.server or any(
             c.service == spec.name for e in sharing.copies(name) for c in e.claims
         )
-        if replicas and holders and nodes and not (holders & nodes or is_checked or sharing.mode == SEPARATE):
+        if replicas and holders and not (holders & nodes or is_checked or sharing.mode == SEPARATE):
             yield (
                 f"its constraints exclude node {_names(view, holders)}, which has volume {name}, so new tasks may get a "
                 f"separate copy; change the constraints, move the volume (covey volume move), or {USE_SEPARATE}"

@@ -371,3 +371,10 @@ def test_old_tasks_stay_gathered_while_an_update_takes_their_volume_away() -> No
     cluster.wait(200)
     assert [each for each in "abc" if cluster.location(each)] == ["a"]
     assert cluster.where(proxy) == []
+
+
+def test_constraints_that_no_node_meets_yet_exclude_the_node_of_a_volume_too() -> None:
+    cluster = DataCluster()
+    cluster.volume("b", "data", used=True)
+    (warning,) = volume_warnings(cluster.tables, spec("app", "constraint=node.labels.disk==ssd"), None)
+    assert "its constraints exclude node b, which has volume data" in warning
