@@ -213,7 +213,9 @@ class VolumeOperations:
                 f"{'' if all(each.ended for each in users) else '-f '}{' '.join(one_offs)}"
             )
         if any(not each.ended for each in users):
-            raise FailedPrecondition(f"volume {name} is in use by {_named(users)}; remove the service first")
+            raise FailedPrecondition(
+                f"volume {name} is in use by {_named(users)}; stop or remove the service first"
+            )
         if users and ended_count:
             raise FailedPrecondition(
                 f"volume {name} is in use by {_named(users)}; force its removal, or remove the service first"

@@ -157,7 +157,8 @@ def old_copy(view: View, service: str, path: str, volume: str, node_id: str) -> 
     """Say that a slot comes to a node that has an old copy of its volume. The last data is never to be removed."""
     names = NodeNames(view.all(Node))
     node = names.typed(node_id)
-    remedy = f"keep the service off that node, or first remove the old copy (covey volume rm --node {node} {volume})"
+    remove = f"covey volume rm --force --node {node} {volume}"  # tasks that have ended may still have it
+    remedy = f"keep the service off that node, or first remove the old copy ({remove})"
     if not any(each.used and not each.superseded for each in view.find(VolumeLocation, BY_VOLUME, volume)):
         remedy = (
             f"no current copy has data, so do not remove this one; `covey volume inspect {volume}` lists all"

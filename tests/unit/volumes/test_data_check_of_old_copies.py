@@ -34,7 +34,7 @@ def test_a_new_replica_gets_an_old_copy_last_and_only_after_a_report() -> None:
     assert cluster.where("svc-db") == ["b", "c"]
     (risk,) = cluster.risks_of(lambda: cluster.scale("svc-db", 3))
     assert "a task of db will have older files at /data" in risk.text
-    assert "covey volume rm --node a data" in risk.text
+    assert "covey volume rm --force --node a data" in risk.text
     cluster.wait(20)
     assert cluster.where("svc-db") == ["b", "c", "a"]
     assert kinds(cluster, lambda: cluster.scale("svc-db", 4)) == []
