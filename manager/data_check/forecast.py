@@ -19,7 +19,7 @@ from covey.model.volumes import is_folder, volume_name
 from manager.store.lookup import get_cluster
 from manager.store.view import View
 from manager.volumes.awaited_backups import awaited_by
-from manager.volumes.claims import passed_on_release
+from manager.volumes.claims import passed_on_release, waits_no_longer
 from manager.volumes.held_files import HeldFiles, SlotHistory
 from manager.volumes.rejoined_hosts import rejoined_as
 from manager.volumes.removal_order import removal_order
@@ -260,10 +260,11 @@ class Forecast:
 
     @cached_property
     def _told_not_to_wait(self) -> frozenset[SlotKey]:
-        """The slots whose newest task waits for no copy at all, as after the removal of the node with its data."""
+        """The slots whose newest task waits for no copy at all, as after `covey service start --empty`."""
         in_order = sorted(self.sharing.tasks, key=lambda each: each.meta.created_at_ns)
         last = {SlotKey(each.slot): each for each in in_order}
-        return frozenset(slot for slot, e in last.items() if passed_on_release(self.view, e, self._volumes))
+        passed = {slot: passed_on_release(self.view, each, self._volumes) for slot, each in last.items()}
+        return frozenset(slot for slot, each in passed.items() if waits_no_longer(self.view, each))
 
     def fallback_nodes(
         self, slot: SlotKey, data: SlotData, among: frozenset[str] | None = None

@@ -8,6 +8,7 @@ from covey.model.objects import Node, Service, VolumeLocation, location_id
 from covey.model.project_data import kept_volumes
 from covey.model.risks import Risk, RiskKind
 from covey.model.specs import ServiceSpec
+from covey.model.states import NodeState
 from covey.model.storage import mount_at, mounted_storage
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volumes import writable_volumes
@@ -121,7 +122,10 @@ class _SlotCheck:
     def _on_other_node(self, forecast: Forecast, held: HeldFiles, outcome: NextFiles) -> RiskKind | None:
         view, copy = self._after.view, held.copy
         node = self._before.get(Node, held.node_id)
-        with_files = {copy.restored_on if copy else "", node and rejoined_as(view, node, held.storage)}
+        restored = view.get(Node, copy.restored_on) if copy else None
+        with_files = {node and rejoined_as(view, node, held.storage)}
+        if restored is not None and restored.status.state is not NodeState.DOWN:  # else it may be lost too
+            with_files.add(restored.id)
         awaited = {
             (each.service, each.volume) for each in awaited_backups(view) if each.node_id == held.node_id
         }

@@ -32,7 +32,7 @@ from covey.model.names import listed
 from covey.model.objects import Task, VolumeLocation
 from covey.model.reasons import TaskReason
 from covey.model.standbys import is_restarting
-from covey.model.states import Availability, DataState, NodeState
+from covey.model.states import Availability, NodeState
 from covey.model.volumes import is_folder
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
@@ -138,7 +138,7 @@ class DataPlacer:
             return
         copy = self._copy_to_wait_for(data)
         wait_ns = self._volumes.wait_ns(copy.node_id, data)
-        if wait_ns and not (task.missing_data and task.missing_data.state is DataState.RELEASED):
+        if wait_ns and not claims.waits_no_longer(self._draft, task.missing_data):
             self._wait(task, data, copy, wait_ns)
         elif not self._waits_for_move(task, other_move):
             self._place_elsewhere(task, data, "it has stopped waiting for its data")
@@ -199,12 +199,9 @@ class DataPlacer:
             text = unheard
         if not text:
             return False
-        copy, before = data.copies[0][0], task.missing_data
+        copy = data.copies[0][0]
         wait_ns = self._volumes.wait_ns(copy.node_id, data)
-        # Removing a node also releases the tasks that had data there. That does not end this wait: the user has given
-        # up one copy, but has not chosen among the others.
-        is_released = before and before.state is DataState.RELEASED and before.node_id in self._nodes.nodes
-        if is_released or not wait_ns:
+        if claims.waits_no_longer(self._draft, task.missing_data) or not wait_ns:
             return False
         self._writer.explain(
             task, doubt_text(text, wait_ns), waiting_reason(wait_ns), self._volumes.missing(copy)

@@ -12,8 +12,9 @@ from covey.model.names import place_name
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.one_offs import newest_task
 from covey.model.specs import JoinedTask, ServiceSpec
-from covey.model.states import DataState, SilenceState, TaskState
+from covey.model.states import SilenceState, TaskState
 from manager.store.view import BY_NAME, BY_OWNER, BY_SERVICE, View
+from manager.volumes.claims import waits_no_longer
 from manager.volumes.held_files import SlotHistory
 from manager.volumes.service_volumes import volumes_of
 
@@ -60,7 +61,7 @@ def _read(view: View, service: Service) -> Sidecar:
     if volumes is None or not (data := volumes.find(task or first)).copies:
         rebooted = _rebooted_folder_nodes(view, service, revision.spec) if task else frozenset[str]()
         return Sidecar(service, revision, task, rebooted or None, bool(rebooted))
-    is_released = task is None or (task.missing_data and task.missing_data.state is DataState.RELEASED)
+    is_released = task is None or waits_no_longer(view, task.missing_data)
     waits = not is_released and volumes.wait_ns(data.copies[0][0].node_id, data) > 0
     return Sidecar(service, revision, task, data.nodes | data.restored_nodes, waits)
 

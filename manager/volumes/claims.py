@@ -154,7 +154,7 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, now_ns:
             if _stays_current(volumes, task, location):
                 draft.put(copies.dropped(location, own))
             else:
-                replicas = _replicas_that_follow(volumes, location, own, node)
+                replicas = _replicas_that_follow(draft, volumes, location, own, node)
                 rest = [e for e in location.claims if e == own or not (e in replicas or _is_idle(draft, e))]
                 leaving = (own, *replicas, *_jobs_that_follow(draft, rest, own))
                 draft.put(vacate(draft, location, (*leaving, *idle_claims(draft, location, leaving)), now_ns))
@@ -183,7 +183,7 @@ def _stays_current(volumes: ServiceVolumes, task: Task, location: VolumeLocation
 
 
 def _replicas_that_follow(
-    volumes: ServiceVolumes, location: VolumeLocation, leaving: VolumeClaim, node: Node
+    view: View, volumes: ServiceVolumes, location: VolumeLocation, leaving: VolumeClaim, node: Node
 ) -> list[VolumeClaim]:
     """List the claims of gathered replicas that leave a copy together with `leaving`, so that none returns to it alone.
 
@@ -193,7 +193,7 @@ def _replicas_that_follow(
         return []
     staying = {leaving.slot}
     for task in volumes.sharing.tasks:
-        is_released = task.missing_data is not None and task.missing_data.state is DataState.RELEASED
+        is_released = waits_no_longer(view, task.missing_data)
         if task.desired_state.wants_up and not (is_released or location.restored_on == node.id):
             staying.add(task.slot)
     return [each for each in location.claims if each.service == leaving.service and each.slot not in staying]
@@ -363,8 +363,8 @@ def claimed_slots(view: View, service: Service) -> list[int]:
 def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
     """Delete the locations of a node that is removed, and return them. `name` is the node's name.
 
-    The newest task of each slot that claimed one is marked as released. So the slot starts on another node, and its
-    next task says that it lacks the data.
+    The newest task of each slot that claimed one is marked as released. So its next task says that it lacks the
+    data.
     """
     note_heard(draft, node_id)
     drop_standbys_on(draft, node_id)
@@ -382,7 +382,7 @@ def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
             keep_survivors(draft, location)
         copies.delete(draft, location)
         missing = MissingData(location.name, node_id, name, DataState.RELEASED)
-        for task in (each for each in _last_tasks(draft, location) if _mounts(draft, each, location)):
+        for task in (each for each in _last_tasks(draft, location) if has_mounted(draft, each, location)):
             if task.desired_state.wants_up or (location.id, task.service_id, task.slot) not in restored:
                 draft.put(replace(task, missing_data=missing))
     return locations
@@ -397,7 +397,7 @@ def claim_before_start(draft: Draft, own: VolumeClaim, node_id: str, name: str) 
         draft.put(copies.claimed(copy, own.service, claims))
 
 
-def _mounts(view: View, task: Task, location: VolumeLocation) -> bool:
+def has_mounted(view: View, task: Task, location: VolumeLocation) -> bool:
     """Tell whether a task has a volume or folder. Its slot may still claim one that it has given up."""
     revision, node = view.get(Revision, task.revision_id), view.get(Node, location.node_id) or Node()
     return revision is None or location.name in _volume_names(revision.spec, task, node)
@@ -419,6 +419,16 @@ def _last_tasks(view: View, location: VolumeLocation) -> list[Task]:
     return list(last.values())
 
 
+def waits_no_longer(view: View, missing: MissingData | None) -> bool:
+    """Tell whether a task with this `missing_data` may start without the data that it has on nodes.
+
+    The removal of a node gives up only the data on that node. Its release merely lets the next task say what it lacks.
+    """
+    if missing is None or missing.state is not DataState.RELEASED:
+        return False
+    return view.get(Node, missing.node_id) is not None
+
+
 def passed_on_release(view: View, last: Task, volumes: ServiceVolumes | None) -> MissingData | None:
     """Return the release of a slot's last task from its wait, if a successor with these `volumes` gets it too.
 
@@ -427,12 +437,13 @@ def passed_on_release(view: View, last: Task, volumes: ServiceVolumes | None) ->
     missing = last.missing_data
     if volumes is None or missing is None or missing.state is not DataState.RELEASED:
         return None
-    own = view.get(Revision, last.revision_id)
-    had = () if own is None else _volume_names(own.spec, last, Node())
-    if missing.volume in had and missing.volume not in _volume_names(volumes.spec, last, Node()):
+    own, node = view.get(Revision, last.revision_id), view.get(Node, missing.node_id) or Node()
+    if own is None or missing.volume not in _volume_names(own.spec, last, node):
+        return missing  # a stopped slot was released for the mounts that it has got since
+    if missing.volume not in _volume_names(volumes.spec, last, node):
         return None
-    followed = (copy for each in volumes.find(last).copies for copy in each)
-    return missing if all(_mounts(view, last, copy) for copy in followed) else None
+    has_more = any(not has_mounted(view, last, copy) for each in volumes.find(last).copies for copy in each)
+    return None if has_more and waits_no_longer(view, missing) else missing
 
 
 def of_present_services(view: View, claims: Iterable[VolumeClaim]) -> list[VolumeClaim]:

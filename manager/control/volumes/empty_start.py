@@ -1,6 +1,7 @@
 """Lets the slots of a service start without their data, when a user asks for it."""
 
 from collections.abc import Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -20,6 +21,7 @@ from manager.scheduler.task_group import read_group
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
 from manager.volumes.awaited_backups import awaited_by, end_waits
+from manager.volumes.claims import has_mounted
 from manager.volumes.unfinished_restores import clear_unfinished, unfinished_for_service
 
 
@@ -116,7 +118,9 @@ def _release_stopped(view: View, service: Service, tasks: Sequence[Task]) -> lis
             and not data.moving
             and not any(fits_once_stopped(group, task, each) for each in nodes)
         ):
-            missing = group.volumes.missing(data.copies[0][0], DataState.RELEASED)
+            # Name a volume that is new to the slot, if there is one: see `passed_on_release`.
+            copy = min((each[0] for each in data.copies), key=partial(has_mounted, view, task))
+            missing = group.volumes.missing(copy, DataState.RELEASED)
             marked.append(replace(task, missing_data=missing))
         elif data.lost and not (data.moving or data.restored_nodes):
             missing = group.volumes.missing(data.lost[0], DataState.RELEASED)

@@ -306,8 +306,11 @@ def test_a_restored_backup_on_a_node_that_is_down_does_not_make_a_removal_safe()
     cluster.set_node("b", NodeState.DOWN, availability=Availability.ACTIVE)
     cluster.wait(20)
     assert cluster.location("a").restored_on == "b"
-    assert removed(cluster, "a") == [NO_FILES]
-    assert cluster.where("svc-db") == ["c"]
+    assert removed(cluster, "a") == [OTHER]
+    assert cluster.where("svc-db") == []
+    cluster.set_node("b", NodeState.READY)
+    cluster.wait(20)
+    assert cluster.where("svc-db") == ["b"]
 
 
 def released_from_data(*others) -> DataCluster:
@@ -352,3 +355,42 @@ def test_a_task_says_that_it_starts_empty_as_long_as_it_mounts_the_lost_volume(m
     cluster.run(3)
     (task,) = cluster.running("svc-db")
     assert (task.missing_data and task.missing_data.volume) == expected
+
+
+def test_a_stopped_slot_still_says_what_it_lacks_on_the_node_of_another_volume() -> None:
+    cluster = started(service())
+    cluster.stop("svc-db")
+    cluster.run(1)
+    removed(cluster, "a")
+    cluster.volume("c", "more", used=True)
+    updated(cluster, mounting(volume(), volume("more", "/more")))
+    cluster.stop("svc-db", stopped=False)
+    cluster.run(3)
+    (task,) = cluster.running("svc-db")
+    assert (task.node_id, task.missing_data.volume, task.missing_data.node_id) == ("c", "data", "a")
+
+
+def test_a_removal_does_not_give_up_a_backup_that_is_restored_afterwards() -> None:
+    cluster = started(service())
+    cluster.stop("svc-db")
+    cluster.run(1)
+    assert removed(cluster, "a") == [NO_FILES]
+    cluster.volume("b", "data", used=True, restored_ns=cluster.now_ns())
+    cluster.only("c")
+    cluster.stop("svc-db", stopped=False)
+    cluster.wait(20)
+    assert cluster.where("svc-db") == []
+    cluster.only("b", "c")
+    cluster.run(3)
+    assert cluster.where("svc-db") == ["b"]
+
+
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_a_removal_does_not_give_up_a_volume_on_another_node(is_paused) -> None:
+    cluster = started(service())
+    cluster.volume("b", "more", used=True)
+    cluster.set_node("a", NodeState.DOWN)
+    updated(cluster, mounting(volume(), volume("more", "/more")))
+    cluster.only(*("c" if is_paused else "bc"))
+    assert removed(cluster, "a") == [NO_FILES]
+    assert cluster.where("svc-db") == ([] if is_paused else ["b"])

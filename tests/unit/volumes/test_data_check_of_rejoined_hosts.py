@@ -133,7 +133,7 @@ def test_a_reader_that_is_sent_from_such_a_host_to_an_empty_volume_is_reported()
     assert cluster.where("svc-web") == ["b"]
 
 
-@pytest.mark.parametrize(
+TAKES_NO_TASK = pytest.mark.parametrize(
     ("state", "availability"),
     [
         (NodeState.DOWN, Availability.ACTIVE),
@@ -141,11 +141,25 @@ def test_a_reader_that_is_sent_from_such_a_host_to_an_empty_volume_is_reported()
         (NodeState.READY, Availability.PAUSE),
     ],
 )
-@pytest.mark.parametrize("replicas", [1, 2])
-def test_removing_the_old_node_is_a_risk_while_the_new_one_takes_no_task(
-    state, availability, replicas
+
+
+@TAKES_NO_TASK
+def test_a_single_replica_waits_for_the_new_node_once_the_old_one_is_removed(state, availability) -> None:
+    cluster = started(service())
+    rejoined(cluster)
+    cluster.set_node("a2", state, availability=availability)
+    assert kinds(cluster, lambda: cluster.write(lambda draft: remove_node(draft, "a", force=False))) == []
+    assert cluster.where("svc-db") == []
+    cluster.set_node("a2", NodeState.READY, availability=Availability.ACTIVE)
+    cluster.wait(20)
+    assert cluster.where("svc-db") == ["a2"]
+
+
+@TAKES_NO_TASK
+def test_removing_the_old_node_is_a_risk_to_replicas_while_the_new_one_takes_no_task(
+    state, availability
 ) -> None:
-    cluster = started(service(f"replicas={replicas}"))
+    cluster = started(service("replicas=2"))
     rejoined(cluster)
     cluster.set_node("a2", state, availability=availability)
     (risk,) = cluster.risks_of(lambda: cluster.write(lambda draft: remove_node(draft, "a", force=False)))

@@ -5,10 +5,11 @@ import pytest
 from covey.errors import FailedPrecondition
 from covey.model.missing_data import left_data
 from covey.model.objects import MissingData
-from covey.model.states import Availability, DataState, NodeState
+from covey.model.specs import Mount
+from covey.model.states import Availability, DataState, MountKind, NodeState
 from manager.control.services.changes import stop_service
 from manager.control.volumes.empty_start import start_empty
-from tests.support.planners.data_cluster import DataCluster
+from tests.support.planners.data_cluster import DataCluster, with_mounts
 
 
 def stop(cluster: DataCluster, id: str) -> None:
@@ -67,3 +68,25 @@ def test_it_is_refused_if_nothing_waits(stopped: bool, slot: int | None, message
         stop(cluster, id)
     with pytest.raises(FailedPrecondition, match=message):
         cluster.write(lambda draft: start_empty(draft, id, slot))
+
+
+@pytest.mark.parametrize("names", [["more"], ["data", "more"], ["data", "more", "most"]], ids="+".join)
+@pytest.mark.parametrize("is_changed_first", [True, False])
+def test_a_release_covers_the_volumes_that_the_service_has_at_that_time(names, is_changed_first) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c()
+    stop(cluster, id)
+    cluster.volume("b", "more", used=True)
+    cluster.volume("b", "most", used=True)
+    cluster.only()
+    mounts = [Mount(MountKind.VOLUME, name, f"/{name}") for name in names]
+    steps = [
+        lambda: cluster.update(id, lambda spec: with_mounts(spec, *mounts)),
+        lambda: cluster.write(lambda draft: start_empty(draft, id)),
+    ]
+    for step in steps if is_changed_first else reversed(steps):
+        step()
+        cluster.run(2)
+    cluster.only("a")
+    cluster.run(3)
+    assert cluster.where(id) == (["a"] if is_changed_first else [])
