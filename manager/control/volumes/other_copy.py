@@ -7,6 +7,7 @@ The copy that the user names is the *target*. Unless `--from` chooses the slots,
 * If its host has joined again, the slots that had the copy there.
 * Otherwise, the slots of all services that do not claim the target. Each of these services must have only one other copy.
 * Other services that claim the old copy of such a slot switch too, unless another slot of the slot's service stays there.
+  Gathered replicas never stay.
 
 The choice also ends the doubts after a restore of the cluster (`manager.volumes.cluster_restore`).
 
@@ -36,6 +37,7 @@ from manager.volumes.copies import chosen, superseded, with_restored_on
 from manager.volumes.lost_data import note_chosen
 from manager.volumes.rejoined_hosts import earlier_records
 from manager.volumes.rewinds import note_rewound_claims
+from manager.volumes.sharing import VolumeSharing
 from manager.volumes.spares import keep_survivors
 
 from .move_plan import check_not_moving, check_stoppable, no_such_volume
@@ -208,8 +210,8 @@ def _move_claims(
     coming = {_slot_name(claim): claim for claim in target.former_claims if _slot_name(claim) in slots}
     sources = [each for each in _other_copies(draft, target) if slots & set(map(_slot_name, each.claims))]
     for source in sources:
-        services = {service for service, _ in slots}
-        stays = any(claim.service in services and _slot_name(claim) not in slots for claim in source.claims)
+        apart = {service for service, _ in slots if not _is_gathered(draft, service, source.name)}
+        stays = any(claim.service in apart and _slot_name(claim) not in slots for claim in source.claims)
         leaving = [claim for claim in source.claims if _slot_name(claim) in slots or not stays]
         coming |= {_slot_name(claim): claim for claim in leaving}
         idle = idle_claims(draft, source, leaving)
@@ -224,6 +226,10 @@ def _move_claims(
     draft.put(chosen(target, [accepted_on(draft, claim, node) for claim in coming.values()]))
     note_rewound_claims(draft, target, coming.values())
     return set(coming), sources
+
+
+def _is_gathered(view: View, service: str, volume: str) -> bool:
+    return any(volume in VolumeSharing(view, each).gathered for each in view.find(Service, BY_NAME, service))
 
 
 def _mounts(slot: BoundSlot, copy: VolumeLocation, node: Node) -> bool:

@@ -172,3 +172,17 @@ def test_a_slot_that_has_dropped_a_volume_does_not_follow_it_with_its_other_data
     assert (done.service_ids, [each.name for each in done.left]) == ([], ["old"])
     assert cluster.running(id) == [task]
     assert not cluster.location("a").superseded
+
+
+def test_replicas_that_share_a_volume_return_together_also_those_that_came_later() -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy_on_c()
+    other = cluster.deploy("other")
+    cluster.move("a")
+    cluster.scale(id, 2)
+    cluster.wait(20)
+    assert cluster.where(id) == ["a", "a"]
+    cluster.use("c")
+    cluster.wait(20)
+    assert (cluster.where(id), cluster.where(other)) == (["c", "c"], ["c"])
+    assert cluster.location("a").superseded
