@@ -217,7 +217,7 @@ class CopiesWorld(StandbysWorld):
         for spec in self.file.values():
             for name in services.volumes_of(spec):
                 found, now_ms = self.rows.copies(name), self.clock.now_ms
-                kinds = {e.kind for e in found if self.rows.newest_ms(e.rows) > now_ms - 25_000}
+                kinds = {e.kind for e in found if self.rows.last_write_ms(e.rows) > now_ms - 25_000}
                 if spec.backup and "backup" not in kinds:
                     yield f"(d) volume {name} gets no backups"
                 is_blocked = any(

@@ -63,6 +63,10 @@ class WriteChecker:
             self.expected[name] = volume.rows
             self._counted.add(number)
 
+    def last_write_ms(self, rows: Rows) -> float:
+        """Return the time of the last of these writes, expected or not."""
+        return self._written_ms[max(rows)] if rows else 0.0
+
     def newest_ms(self, rows: Rows) -> float:
         """Return the time of the last of these writes that the user would want back."""
         wanted = (rows & self._counted) - self.released
