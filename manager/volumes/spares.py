@@ -36,7 +36,7 @@ from . import copies
 from .standby_records import standby_of
 
 _ENTRY_ID = re.compile("[0-9a-f]{12}")
-_UNKNOWN_FILES = "unknown"  # the node has a pin that the store lacks, as after a restore of the cluster
+_UNKNOWN_FILES = "unknown"  # a pin whose reason the store no longer has, as after a restore of the cluster
 
 
 def can_store(view: View) -> bool:
@@ -210,6 +210,10 @@ def _first_seen(
             pinned_for=next(map(files_of, lost), _UNKNOWN_FILES) if entry.is_pinned else pin,
         )
     files_ns, removed_ns = (max(0, min(ns, now_ns or ns)) for ns in (entry.files_ns, entry.removed_ns))
+    # A new leader may know only an early moment of a standby. Its volume was given up on the strength of that.
+    is_underrated = known.is_standby and files_ns > known.files_ns + limits.copy_moments_apart_ns
+    if is_underrated and not (known.source_id or known.is_removed or known.pinned_for):
+        known = replace(known, pinned_for=_UNKNOWN_FILES)
     return replace(known, is_standby=False, is_leaving=False, files_ns=files_ns, removed_ns=removed_ns)
 
 

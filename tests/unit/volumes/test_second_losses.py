@@ -1,8 +1,14 @@
 """A copy survives a second mishap, and a report of the trash that comes late."""
 
+import pytest
+from msgspec.structs import replace
+
 from covey.derived.copy_advice import ways_back
 from covey.derived.known_copies import KnownCopies
+from covey.model.objects import SpareCopy
 from covey.model.states import NodeState
+from manager.control.volumes.empty_start import start_empty
+from tests.support.planners.problems import problems_of
 from tests.unit.volumes.test_surviving_copies import TrashCluster
 
 
@@ -67,3 +73,20 @@ def test_a_standby_that_is_turned_on_again_is_not_said_to_have_what_is_in_the_tr
     cluster.set_standby(cluster.id, 10**9)
     cluster.write(lambda draft: cluster.chores.planner.plan(draft, cluster.now_ms, cluster.now_ns()))
     assert (cluster.entry().rows, cluster.status().equal_at_ns) == ({"first"}, 0)
+
+
+@pytest.mark.parametrize("too_early_s", [0, 10])
+def test_a_standby_that_was_passed_over_is_pinned_if_it_turns_out_to_be_newer(too_early_s: int) -> None:
+    cluster = TrashCluster()
+    cluster.turn("c", NodeState.DOWN)
+    cluster.turn(cluster.keeper, NodeState.DOWN)
+    cluster.write(lambda draft: start_empty(draft, cluster.id))
+    cluster.keep(8)
+    (spare,) = cluster.tables.all(SpareCopy)
+    # As if a backup had outranked it, by the last moment that the store had when the leader failed too.
+    outranked = replace(spare, pinned_for="", files_ns=spare.files_ns - too_early_s * 10**9)
+    cluster.write(lambda draft: draft.put(outranked))
+    cluster.turn(cluster.keeper, NodeState.READY)
+    cluster.keep(8)
+    assert (cluster.entry().rows, cluster.entry().is_pinned) == ({"first"}, bool(too_early_s))
+    assert any(cluster.entry().id in each.text for each in problems_of(cluster)) or not too_early_s
