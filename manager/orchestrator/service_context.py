@@ -238,7 +238,8 @@ class ServiceContext:
         last = slot.newest if self.volumes else None
         if self.is_held(revision):
             revision = self._revision_before_hold() or revision
-        released = last and passed_on_release(self.plan.draft, last, self.volumes.get(revision.id))
+        volumes = self.volumes.get(revision.id)
+        released = None if last is None else passed_on_release(self.plan.draft, last, volumes)
         if self.must_wait(revision) or slot.key in self.predecessors or self.has_silent_writer(slot):
             desired = min(desired, TaskState.READY)
         after_ns = max((each.meta.created_at_ns for each in slot.tasks), default=0)

@@ -112,7 +112,7 @@ def test_a_task_that_will_get_the_volume_keeps_it() -> None:
     assert node.remove("data-1") == ["data-1"]
     node.create("data-1")
     node.host.step(AssignmentsReceived(full(task("t1"), revisions=(revision(mounts=(OF_SLOT_1,)),), index=2)))
-    with pytest.raises(FailedPrecondition, match=r"data-1 is in use by task web\.1\.t1; remove the service"):
+    with pytest.raises(FailedPrecondition, match=r"data-1 is in use by task web\.1\.t1; stop or remove the"):
         node.remove("data-1", force=True)
     assert node.remove(named=True) == []
     assert node.names() == ["data-1"]
