@@ -363,8 +363,7 @@ def claimed_slots(view: View, service: Service) -> list[int]:
 def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
     """Delete the locations of a node that is removed, and return them. `name` is the node's name.
 
-    The newest task of each slot that claimed one is marked as released. So its next task says that it lacks the
-    data.
+    The newest task of each slot that claimed one is marked as released, so that its next task says what it lacks.
     """
     note_heard(draft, node_id)
     drop_standbys_on(draft, node_id)

@@ -210,7 +210,7 @@ def _first_seen(
             pinned_for=next(map(files_of, lost), _UNKNOWN_FILES) if entry.is_pinned else pin,
         )
     files_ns, removed_ns = (max(0, min(ns, now_ns or ns)) for ns in (entry.files_ns, entry.removed_ns))
-    # A new leader may know only an early moment of a standby. Its volume was given up on the strength of that.
+    # A new leader may know only an early moment of a standby. Its volume may have been given up for a worse copy.
     is_underrated = known.is_standby and files_ns > known.files_ns + limits.copy_moments_apart_ns
     if is_underrated and not (known.source_id or known.is_removed or known.pinned_for):
         known = replace(known, pinned_for=_UNKNOWN_FILES)

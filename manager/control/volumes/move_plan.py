@@ -359,9 +359,8 @@ def check_stoppable(view: View, location: VolumeLocation) -> None:
         )
     for user in users:
         kind, service = user.revision.spec.mode.kind, user.revision.spec.name
-        stays = (
-            user.may_run if kind.job else kind.everywhere
-        )  # a global task that has failed gets a successor
+        # A global task that has failed gets a successor on the same node.
+        stays = user.may_run if kind.job else kind.everywhere
         if stays and user.task.desired_state < TaskState.SHUTDOWN:
             what, remedy = ("job", "wait for it to end, or stop") if kind.job else ("global service", "stop")
             raise FailedPrecondition(

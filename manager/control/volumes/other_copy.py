@@ -73,10 +73,9 @@ def use_volume(
         switched, sources = _move_claims(draft, id, slots, node, now_ns)
         left |= {each.id: each for each in sources}
         targets.append(id)
+        copy = draft.get(VolumeLocation, id) or target
         for slot in (before[key] for key in sorted(switched & before.keys())):
-            if _mounts(slot, draft.get(VolumeLocation, id) or target, node) or any(
-                map(slot.follows, sources)
-            ):
+            if _mounts(slot, copy, node) or any(map(slot.follows, sources)):
                 todo += [(other, {slot.key}) for other in _other_volumes(draft, slot, node)]
     if not left and not target.claims:
         left = {each.id: each for each in _supersede_unclaimed(draft, target)}
