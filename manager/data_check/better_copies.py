@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from covey.derived.copy_advice import gone_back_words
 from covey.derived.known_copies import CopyKind, KnownCopies, KnownCopy, is_out_of_reach, pinned_copy_id
 from covey.derived.lost_data import services_needing
+from covey.derived.stable_revision import current_revision
 from covey.model.objects import BackupSeries, Node, Service, SpareCopy, VolumeLocation
 from covey.model.risks import Risk, RiskKind
 from covey.model.volumes import depends_on_node, local_mounts, volume_name
@@ -12,6 +13,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_NODE, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 from manager.volumes.held_files import SlotHistory
+from manager.volumes.sharing import placed
 from manager.volumes.spares import current_copies
 from manager.volumes.standby_records import has_standby
 
@@ -74,8 +76,8 @@ def _volumes(forecast: Forecast, history: SlotHistory) -> dict[str, str]:
     }
 
 
-def removed_node_risks(draft: Draft) -> Iterator[Risk]:
-    """Yield what the removal of a node does to data that no service's own risk covers."""
+def removed_node_risks(draft: Draft, reported: Sequence[Risk]) -> Iterator[Risk]:
+    """Yield what the removal of a node does to data that none of the services' `reported` risks covers."""
     changes = draft.changes()
     for node in (each.before for each in changes if isinstance(each.before, Node) and each.after is None):
         before, after = KnownCopies(draft.base), KnownCopies(draft)
@@ -87,6 +89,29 @@ def removed_node_risks(draft: Draft) -> Iterator[Risk]:
                 yield Risk(RiskKind.NO_FILES, "", (), "", text)
         for name, best in _last_copies(before, node.id).items():
             yield Risk(RiskKind.OLDER_FILES, "", (), "", texts.last_copy_leaves(name, best))
+        told = {(each.service, each.path) for each in reported}
+        yield from (e for e in _awaited_copy_risks(draft, node) if (e.service, e.path) not in told)
+
+
+def _awaited_copy_risks(draft: Draft, node: Node) -> Iterator[Risk]:
+    """Yield the last copies on a removed node that slots are to start on without a claim, such as a restored backup."""
+    before, to_restore = draft.base, {each.volume for each in awaited_backups(draft)}
+    there = (e for e in before.find(VolumeLocation, BY_NODE, node.id) if e.used and e.name not in to_restore)
+    last = {each.id for each in there if not any(other.used for other in current_copies(draft, each.name))}
+    for service in sorted(before.all(Service) if last else (), key=lambda each: each.name):
+        if service.pending_delete or not local_mounts(current_revision(before, service).spec):
+            continue
+        forecast, history = Forecast(before, service), SlotHistory(before, service.name, service)
+        if forecast.spec.one_off is not None or forecast.may_lose_node:
+            continue
+        paths = _volumes(forecast, history)
+        running = {task.slot for task in placed(forecast.sharing.tasks)}
+        slots = (each for each in forecast.all_slots(history) if each.number not in running)
+        followed = (each for slot in slots for some in forecast.data(slot).copies for each in some)
+        lost = (e for e in followed if e.id in last and all(c.service != service.name for c in e.claims))
+        for name in sorted({each.name for each in lost} & paths.keys()):
+            text = texts.awaited_copy_leaves(before, service.name, paths[name], name, node)
+            yield Risk(RiskKind.NO_FILES, service.name, (), paths[name], text)
 
 
 def _last_copies(known: KnownCopies, node_id: str) -> dict[str, KnownCopy]:

@@ -66,7 +66,7 @@ def find_risks(draft: Draft) -> list[Risk]:
         risks += [*of_slots, *gone_back_risks(draft.base, draft, service)]
         risks += directory_risks(draft.base, draft, service, {each.path for each in of_slots})
         risks += _risks_of_replicas(draft.base, sides(without, forecast), {each.path for each in of_slots})
-    return [*risks, *removed_node_risks(draft)]
+    return [*risks, *removed_node_risks(draft, risks)]
 
 
 def _risks_of_replicas(

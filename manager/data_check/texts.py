@@ -196,6 +196,18 @@ def last_copy_leaves(volume: str, best: KnownCopy) -> str:
     )
 
 
+def awaited_copy_leaves(view: View, service: str, path: str, volume: str, node: Node) -> str:
+    """Say that a node which is removed has the files that a service is to start on."""
+    name = NodeNames(view.all(Node)).shown(node.id)
+    remedy = f"start {name} again instead of removing it"
+    if node.status.state is NodeState.READY:
+        remedy = f"first move it (covey volume move {volume} --to NODE)"
+    return (
+        f"service {service} is to have volume {volume} of node {name} at {path}, and will start without those files; "
+        f"to keep them, {remedy}"
+    )
+
+
 def other_directory(service: str, old: str, new: str) -> str:
     """Say that a database is given another data directory."""
     return (

@@ -32,7 +32,7 @@ from covey.model.names import listed
 from covey.model.objects import Task, VolumeLocation
 from covey.model.reasons import TaskReason
 from covey.model.standbys import is_restarting
-from covey.model.states import Availability, NodeState
+from covey.model.states import Availability, DataState, NodeState
 from covey.model.volumes import is_folder
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
@@ -138,23 +138,31 @@ class DataPlacer:
             return
         copy = self._copy_to_wait_for(data)
         wait_ns = self._volumes.wait_ns(copy.node_id, data)
-        if wait_ns and not claims.waits_no_longer(self._draft, task.missing_data):
+        if wait_ns and not self._is_released(task):
             self._wait(task, data, copy, wait_ns)
         elif not self._waits_for_move(task, other_move):
             self._place_elsewhere(task, data, "it has stopped waiting for its data")
+
+    def _is_released(self, task: Task) -> bool:
+        """Tell whether a task waits no longer. With separate copies, none takes the place of one on a removed node."""
+        missing = task.missing_data
+        if self._volumes.sharing.is_dispensable:
+            return missing is not None and missing.state is DataState.RELEASED
+        return claims.waits_no_longer(self._draft, missing)
 
     def _wait(self, task: Task, data: SlotData, copy: VolumeLocation, wait_ns: int) -> None:
         """Record that a task waits for a copy, and the ways out."""
         name, missing = self._group.service.name, self._volumes.missing(copy)
         obstacle, remedy = self._obstacle(data, copy)
-        if copy.name in self._volumes.sharing.gathered and self._is_new_writer(task):
+        is_up = self._volumes.node_of(copy).status.state is NodeState.READY
+        # For a node that is down, the text promises that the remedy loses nothing.
+        if is_up and copy.name in self._volumes.sharing.gathered and self._is_new_writer(task):
             remedy = ", or ".join(filter(None, (remedy, "allow separate copies (--volume-sharing separate)")))
         remedy = rejoined_text(self._draft, name, missing) or remedy
         claims.inherit(self._draft, self._volumes, task, data)
         if command := self._joining_move(data, copy):
             text = apart_text(missing, obstacle, command, wait_ns)
         else:
-            is_up = self._volumes.node_of(copy).status.state is NodeState.READY
             copy = get_or_new(self._draft, copy.node_id, copy.name)
             is_sound = is_up and not copy.gone_back
             advice = "" if is_sound else restore_advice(self._draft, self._volumes.spec, copy)

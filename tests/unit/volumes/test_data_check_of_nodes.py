@@ -8,6 +8,7 @@ from covey.model.specs import DataWait, ServiceMode
 from covey.model.states import Availability, NodeState, ServiceModeKind
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import FOLDERS_LABEL
+from manager.control.nodes import remove_node
 from manager.control.volumes.move_plan import plan_drain
 from manager.control.volumes.moves import begin_move
 from manager.orchestrator import revisions, trials
@@ -394,3 +395,39 @@ def test_a_removal_does_not_give_up_a_volume_on_another_node(is_paused) -> None:
     cluster.only(*("c" if is_paused else "bc"))
     assert removed(cluster, "a") == [NO_FILES]
     assert cluster.where("svc-db") == ([] if is_paused else ["b"])
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+@pytest.mark.parametrize("is_restored_first", [False, True])
+def test_the_removal_of_a_second_node_with_the_awaited_copy_is_reported(
+    is_stopped, is_restored_first
+) -> None:
+    cluster = started(service())
+    cluster.only()
+    cluster.stop("svc-db", is_stopped)
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.wait(20)
+
+    def restore() -> None:
+        cluster.volume("b", "data", used=True, restored_ns=cluster.now_ns())
+        cluster.set_node("b", NodeState.DOWN)
+
+    steps = [restore, lambda: removed(cluster, "a")]
+    for step in steps if is_restored_first else reversed(steps):
+        step()
+        cluster.wait(20)
+    cluster.only("c")
+    (risk,) = cluster.risks_of(lambda: cluster.write(lambda draft: remove_node(draft, "b", force=False)))
+    assert (risk.kind, risk.service, risk.path) == (NO_FILES, "db", "/data")
+    assert "start b again instead of removing it" in risk.text
+    cluster.stop("svc-db", stopped=False)
+    cluster.wait(20)
+    assert cluster.where("svc-db") == ["c"]
+
+
+def test_a_separate_replica_does_not_wait_for_another_copy_once_its_node_is_removed() -> None:
+    cluster = started(service("replicas=2", sharing="separate"))
+    kinds(cluster, lambda: cluster.scale("svc-db", 1))
+    cluster.only("c")
+    assert removed(cluster, "a") == []
+    assert cluster.where("svc-db") == ["c"]

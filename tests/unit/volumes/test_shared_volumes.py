@@ -366,6 +366,9 @@ def test_old_tasks_stay_gathered_while_an_update_takes_their_volume_away() -> No
     cluster.set_node("a", NodeState.DOWN)
     cluster.scale(app, 2)
     cluster.run(3)
+    assert not any(
+        "separate" in each.status.err for each in cluster.waiting(app)
+    )  # that would start one empty
     cluster.holds = lambda task, state: task.service_id == app and state is TaskState.RUNNING
     cluster.update(app, lambda spec: with_mounts(spec, mount("other")))
     cluster.wait(200)
