@@ -18,7 +18,7 @@ field, member of an enumeration, kind of object, or format of the log:
   keep the files of one-off tasks.
 * 6: release 0.6.0.
 * 7: release 0.7.0.
-* 8: after release 0.7.0. Besides the fields with `since=8`: agents report and pin their trash, and stamp snapshots.
+* 8: release 0.8.0. Besides the fields with `since=8`: agents report and pin their trash, and stamp snapshots.
 """
 
 from collections.abc import Iterable, Sequence
