@@ -19,6 +19,7 @@ field, member of an enumeration, kind of object, or format of the log:
 * 6: release 0.6.0.
 * 7: release 0.7.0.
 * 8: release 0.8.0. Besides the fields with `since=8`: agents report and pin their trash, and stamp snapshots.
+* 9: the release after 0.8.0.
 """
 
 from collections.abc import Iterable, Sequence
@@ -61,7 +62,7 @@ from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
 
-FEATURE_LEVEL = 8
+FEATURE_LEVEL = 9
 """The level of this release."""
 
 KINDS_SINCE: dict[type[Struct], int] = {

@@ -22,8 +22,9 @@ V0_4 = "2484bc4195b561178ab83639513cb272af6e9e9d"
 V0_5 = "02c5448b1249df877cf99bf0fde69725bf29ab0a"
 V0_6 = "51fd08112c182a50fe933143cdd36d7c53ba019d"
 V0_7 = "6f5ba217ac1cfac3bd35756e44366a5d0c88fe22"
-LATEST = V0_7
-LEVELS = {V0_1: 1, V0_2: 2, V0_3: 3, V0_4: 4, V0_5: 5, V0_6: 6, V0_7: 7}
+V0_8 = "b30155c0b3a06176bbef57cdc3240866524d6df9"
+LATEST = V0_8
+LEVELS = {V0_1: 1, V0_2: 2, V0_3: 3, V0_4: 4, V0_5: 5, V0_6: 6, V0_7: 7, V0_8: 8}
 # Up to 0.3.0, releases took their versions from the installation.
 REPORTED = {
     V0_1: "0.1.0",
@@ -33,6 +34,7 @@ REPORTED = {
     V0_5: "0.5.0.dev0",
     V0_6: "0.6.0",
     V0_7: "0.7.0",
+    V0_8: "0.8.0",
 }
 EACH_RELEASE = [
     pytest.param(commit, id=commit[:7], marks=() if commit == LATEST else pytest.mark.campaign)
