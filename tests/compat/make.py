@@ -97,11 +97,14 @@ COMMANDS = """
         IMAGES/tools:1 true
     run --rm --constraint node.hostname==m1 --volume trashed:/data IMAGES/tools:1 sh -c 'echo grüß > /data/note'
     volume rm --node m1 trashed
-    stack deploy -c FILES/stack.yml -c FILES/second.yml blog
+    stack deploy --rollback-on-failure -c FILES/stack.yml -c FILES/second.yml blog
     stack rollback blog
     volume create --node m1 mirrored
     service create --name mirrored --standby 5s --mount source=mirrored,target=/data --volume-sharing exclusive
         IMAGES/tools:1 sh -c 'echo grüß > /data/note; exec idle'
+    service create --name dependent --depends-on mirrored --constraint node.hostname==m1 IMAGES/tools:1
+    service create --name documents --replicas 0 --backup @yearly --backup-database mongodb IMAGES/web:1
+    node update --dns-address 192.0.2.1 m1
     service create --name watched --replicas 0 --route watched.localhost --update-max-errors 5% --userns private
         IMAGES/web:1
     secret update --revoke password FILES/greeting
@@ -135,6 +138,7 @@ KEPT = (
     "state/node.json", "state/identity", "state/manager", "state/agent/t*", "state/containers/*/record.json",
     "state/volumes", "state/blobs", "state/interfaces.json", "run/node.json", "run/dns",
     "state/kept/*/kept.json", "state/kept/*/upper/note", "state/trash", "state/agent/volumes",
+    "state/agent/usage.db*",
 )  # fmt: skip
 
 
@@ -185,15 +189,26 @@ def main(folder: Path) -> None:
 
 
 def _switch_to_the_standby(host: str) -> None:
-    """Move a volume away, so that the node whose files are kept has its standby, and its old copy in the trash."""
+    """Recover a volume from a lost node, and move it back.
+
+    So the node whose files are kept has its standby, and its old copy in the trash.
+    """
 
     def wait_for_standby(node: str) -> None:
         listed = partial(covey, "volume", "ls", COVEY_HOST=host)
         wait_until(f"a standby on {node}", lambda: re.search(f"{node}, .* behind", listed()), 120)
 
-    wait_for_standby("w1")
-    covey("volume", "move", "mirrored", "--to", "w1", COVEY_HOST=host)
-    wait_for_standby(NODE)
+    def move_away() -> None:
+        wait_for_standby("w1")
+        covey("volume", "move", "mirrored", "--to", "w1", COVEY_HOST=host)
+        wait_for_standby(NODE)
+
+    move_away()
+    covey("dev", "kill", "w1", "--name", CLUSTER)
+    wait_until("w1 to be down", lambda: "Down" in covey("node", "ls", COVEY_HOST=host), 120)
+    covey("service", "recover", "--yes", "mirrored", COVEY_HOST=host)
+    covey("dev", "start", "w1", "--name", CLUSTER)
+    move_away()
 
 
 def back_up_volume(folder: Path, program: str) -> None:

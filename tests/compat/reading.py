@@ -5,12 +5,14 @@ Each function returns plain values (what JSON takes), so that a later release ca
 
 import json
 from collections.abc import Iterable
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from agent.dns.io.persistence import Persistence
+from agent.history.history_file import HistoryFile
 from agent.images.blobs import BlobStore
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.io.kept_store import KeptStore
@@ -48,6 +50,7 @@ async def everything(folder: Path) -> Values:
         "kept": await kept(state),
         "trash": trash(state),
         "standbys": standbys(state),
+        "usage": usage(state),
     }
 
 
@@ -143,6 +146,12 @@ def standbys(state: Path) -> Values:
         }
         for name, each in folders.standbys().items()
     }
+
+
+def usage(state: Path) -> list[str]:
+    """Return the services that an agent finds in its usage history."""
+    with closing(HistoryFile(state / "agent" / "usage.db", kept_s=0)) as history:
+        return history.services(0, 2**40)[0]
 
 
 def volume(state: Path, name: str) -> Path:

@@ -107,6 +107,8 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _remove_a_volume(dev, release)
     if release.level >= 7:
         _keep_a_standby(dev, release)
+    if release.level >= 8:
+        _record_usage(dev)
     assert not any(_is_new(dev, release, node) for node in dev.config.nodes)
     containers = dev.processes("web") | dev.processes("client")
     host = Host(dev.paths.socket("m1"))
@@ -167,6 +169,8 @@ def _go_on_with_what_the_release_left(dev: SeveralManagers, release: Release) ->
         _close_the_ingress_network(dev)
     if release.level >= 5:
         _replace_the_owner_of_the_sidecar(dev)
+    if release.level >= 8:
+        assert "former" in dev.covey("stats", "--since", "1h")
     if release.level >= 6:
         _restore_the_volume(dev)
     if release.level >= 7:
@@ -400,6 +404,13 @@ def _move_to_the_standby(dev: SeveralManagers) -> None:
     assert "that node keeps the standby" in dev.covey("volume", "move", "mirrored", "--to", "w2")
     dev.until_ready("mirrored")
     assert dev.covey("exec", "mirrored", "ls", "/data").split() == ["before", "new-leader", "old-leader"]
+
+
+def _record_usage(dev: SeveralManagers) -> None:
+    """Leave the history of a service that only the released agents have seen."""
+    dev.create("former", dev.tools)
+    dev.until("its history", lambda: "former" in dev.covey("stats", "--since", "1h"), 150)
+    dev.covey("service", "rm", "former")
 
 
 def _return_to_the_first_release(dev: SeveralManagers) -> None:

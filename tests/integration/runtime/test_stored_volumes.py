@@ -23,7 +23,7 @@ from covey.model.specs import Mount
 from covey.model.states import MountKind
 from tests.support.agents.container_bed import ContainerBed
 from tests.support.data import odd_tree
-from tests.support.releases.released import LATEST, V0_2, V0_3, V0_4, V0_5, V0_6, Release
+from tests.support.releases.released import LATEST, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, Release
 from tests.support.runs.campaign import in_campaign
 
 from .test_oci_inside_container import said
@@ -112,7 +112,7 @@ def test_an_archive_there_and_back_is_the_same_to_the_byte(bed: ContainerBed) ->
 
 
 @pytest.mark.parametrize(
-    "commit", [*map(in_campaign, (V0_2, V0_3, V0_4, V0_5, V0_6)), LATEST], ids=lambda commit: commit[:7]
+    "commit", [*map(in_campaign, (V0_2, V0_3, V0_4, V0_5, V0_6, V0_7)), LATEST], ids=lambda commit: commit[:7]
 )
 def test_a_release_restores_our_backups_and_we_its(tmp_path: Path, commit: str) -> None:
     (released,) = Release(tmp_path / "released", commit).folder.glob("agent/**/volume_files.py")
