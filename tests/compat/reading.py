@@ -131,9 +131,14 @@ async def kept(state: Path) -> Values:
 def trash(state: Path) -> Values:
     """Return the note and the file names of each entry of the trash, by its id."""
     return {
-        each.id: {"note": _plain(each.note), "files": sorted(path.name for path in each.files.iterdir())}
+        each.id: {"note": _note(each.note), "files": sorted(path.name for path in each.files.iterdir())}
         for each in TrashFolders(state).list()
     }
+
+
+def _note(note: msgspec.Struct) -> Values:
+    """Leave out the time of an unpinning, which is that of a file. git does not keep it."""
+    return {key: value for key, value in _plain(note).items() if key != "unmarked_ns"}
 
 
 def standbys(state: Path) -> Values:

@@ -187,6 +187,24 @@ def test_the_seventh_release_stored_what_its_level_brought() -> None:
     assert cluster["spec"]["strict_confinement"]
 
 
+def test_the_eighth_release_stored_what_its_level_brought() -> None:
+    contents = json.loads((STORED / "b30155c0" / "contents.json").read_text())
+    objects = contents["objects"]
+    assert objects.keys() >= {kind.__name__ for kind, level in KINDS_SINCE.items() if level <= 8}
+    services = {each["name"]: each for each in objects["Service"].values()}
+    (switch,) = objects["SwitchRecord"].values()
+    assert (switch["volumes"], switch["from_node_name"], switch["is_switched"]) == (["mirrored"], "w1", True)
+    assert {each["name"] for each in objects["SpareCopy"].values()} == {"mirrored", "trashed"}
+    assert [each["service"] for each in services["mirrored"]["rewind"]["dependents"]] == ["dependent"]
+    assert services["dependent"]["restart_round"] == 1
+    assert objects["Revision"][services["documents"]["revision_id"]]["spec"]["backup_database"] == "mongodb"
+    assert any("image" in each["services"][0].get("changes", ()) for each in objects["Release"].values())
+    assert "192.0.2.1" in [each["spec"].get("dns_address") for each in objects["Node"].values()]
+    assert "web" in contents["usage"]
+    (cluster,) = objects["Cluster"].values()
+    assert cluster["feature_level"] == 8
+
+
 def test_the_blobs_of_the_third_release_are_found(tmp_path: Path) -> None:
     (image,) = json.loads((STORED / "8469a1e3" / "contents.json").read_text())["objects"][
         "ClusterImage"
