@@ -140,6 +140,7 @@ CLOSED_INGRESS = _feature(ClusterSpec, "closed_ingress", "a closed ingress netwo
 STRICT_CONFINEMENT = _feature(
     ClusterSpec, "strict_confinement", "--confinement strict", FeatureScope.ALL_NODES
 )
+STRICT_REVISIONS = _feature(Revision, "strict_confinement", "strict confinement from the next update")
 COMPOSE = Feature(3, "covey compose", instead="use `covey stack deploy`")
 COMPOSE_CLIENT = Feature(SINGLE_CONTAINERS.level, "docker compose", instead="use `covey compose up`")
 EMPTY_ENTRYPOINT = Feature(4, "an empty entrypoint")  # earlier agents take the empty word for a program

@@ -49,6 +49,11 @@ def older(feature: Feature, nodes: Iterable[Node]) -> list[str]:
     return sorted(node_name(each) for each in nodes if each.description.feature_level < feature.level)
 
 
+def older_agents(feature: Feature, nodes: Iterable[Node]) -> list[str]:
+    """Name the nodes that can have tasks, and lack a feature. One that has never described itself has none."""
+    return older(feature, (each for each in nodes if each.description.data_address))
+
+
 def older_managers(feature: Feature, nodes: Iterable[Node]) -> list[str]:
     """Name the managers among the nodes that lack a feature."""
     return older(feature, (each for each in nodes if NodeRole.MANAGER in (each.role, each.spec.role)))

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from covey.model.autoscaling import with_replicas
 from covey.model.objects import Revision, Service, Trial
 from covey.model.specs import ServiceMode, ServiceSpec
+from covey.model.task_changes import needs_new_tasks
 
 AUTOMATIC: Final = "covey"
 """The author of an automatic rollback."""
@@ -130,6 +131,11 @@ def _stable_target(trial: Trial, kept: Mapping[str, Revision]) -> Revision | Non
 def only_runs_again(before: ServiceSpec, after: ServiceSpec) -> bool:
     """Tell whether an update does nothing but run a job, as `covey service restart` does."""
     return after.mode.kind.job and _unforced(before) == _unforced(after)
+
+
+def changes_tasks(before: ServiceSpec, after: ServiceSpec) -> bool:
+    """Tell whether an update needs new tasks for more than a restart."""
+    return needs_new_tasks(_unforced(before), _unforced(after))
 
 
 def _unforced(spec: ServiceSpec) -> ServiceSpec:

@@ -751,6 +751,8 @@ class Revision(Part, frozen=True):
     """It was replaced while it was held, or after its update had failed. Only a rollback that names it restores it."""
     deploy: Annotated[int, Option(since=6, managers_only=True)] = 0
     """The number of the release whose deploy made it, or kept it after a failure; 0 if none did."""
+    strict_confinement: Annotated[bool, Option(since=9, managers_only=True)] = False
+    """Its tasks are confined strictly, unless the cluster has chosen a confinement. It changes only with new tasks."""
 
 
 class LimitsHit(Part, frozen=True):

@@ -869,7 +869,7 @@ class ClusterSpec(Spec, frozen=True):
     `rebalance_after_ns` is how long a node must have been well before tasks move to it. An update turns that off with 0.
 
     With `closed_ingress`, a task reaches another on the ingress network only where everybody may. Clusters that earlier
-    releases created have None, and are open. An update with None keeps it as it is.
+    releases created have None, until the leader closes them. An update with None keeps it as it is.
 
     With `new_node_routes_denied`, hosts that join as workers get `NodeSpec.routes_denied`. An update with None keeps it.
 

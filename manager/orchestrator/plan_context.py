@@ -155,7 +155,7 @@ class PlanContext:
             missing_data=missing_data,
             run=run,
             restarts=restarts,
-            strict_confinement=confines_strictly(self.draft),
+            strict_confinement=confines_strictly(self.draft, revision.id),
             restart_round=service.restart_round if service else 0,
         )
         self.draft.put(task)

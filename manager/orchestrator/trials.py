@@ -65,7 +65,11 @@ def adopt_update(
     trial = None
     if in_trial and new_tasks and not needs_new_tasks(stable.spec, revision.spec):
         # The update undoes the candidate. With this restart generation, the stable tasks are not replaced.
-        revision = replace(revision, restart_generation=stable.restart_generation)
+        revision = replace(
+            revision,
+            restart_generation=stable.restart_generation,
+            strict_confinement=stable.strict_confinement,
+        )
     elif revision.spec.canary is not None:
         trial = _next_trial(draft, service, current, revision, scale=scale)
     draft.put(revision)

@@ -22,9 +22,13 @@ def find_cluster(view: View) -> Cluster | None:
     return next(iter(view.all(Cluster)), None)
 
 
-def confines_strictly(view: View) -> bool:
-    """Tell whether new tasks get strict confinement."""
-    return any(each.spec.strict_confinement for each in view.all(Cluster))
+def confines_strictly(view: View, revision_id: str) -> bool:
+    """Tell whether new tasks of a revision get strict confinement. The cluster's choice, if it has one, wins."""
+    cluster = find_cluster(view)
+    if cluster is not None and cluster.spec.strict_confinement is not None:
+        return cluster.spec.strict_confinement
+    revision = view.get(Revision, revision_id)
+    return revision is not None and revision.strict_confinement
 
 
 def get_cluster(view: View) -> Cluster:

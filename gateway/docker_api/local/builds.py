@@ -102,7 +102,7 @@ async def new_job(
     check_platform(platform)
     async with manager_of(request) as channel:
         await ClusterImages(channel).list()  # a cluster that does not answer shows before a long build
-        strict = bool((await ClusterClient(channel).cluster()).spec.strict_confinement)
+        strict = (await ClusterClient(channel).cluster()).spec.strict_confinement is not False
     if of_compose:
         check_build((await request.follower.read())[0], options.names)
     if not find_program("buildah"):

@@ -7,13 +7,14 @@ from covey.client.views import Reachability
 from covey.feature_level import CLOSED_INGRESS, STRICT_CONFINEMENT, VOLUME_LOCATIONS
 from covey.identity.certificates import load_root, utc_ns
 from covey.model.address import tell_manager_command
-from covey.model.names import listed, node_name
+from covey.model.names import listed
 from covey.model.objects import Cluster, Node, Revision, Task
 from covey.model.quantity import duration_text
 from covey.model.root_rotation import progress_text
 from covey.model.states import NodeState, TaskState
 from covey.problems.manager_facts import ClusterFacts
-from covey.version_gate import older
+from covey.version_gate import older_agents
+from manager.store.lookup import find_cluster
 from manager.store.view import View
 
 _DAY_NS = 24 * 3_600 * 1_000_000_000
@@ -36,49 +37,31 @@ def notes_on(cluster: Cluster | None) -> tuple[str, ...]:
 
 
 def notes_on_ingress(cluster: Cluster | None, nodes: Iterable[Node]) -> Iterator[str]:
-    """Say that the ingress network is open, unless somebody chose that, or which nodes are too old to close it."""
-    if cluster is None:
+    """Say which nodes are too old to close the ingress network, unless somebody chose to leave it open."""
+    if cluster is None or cluster.spec.closed_ingress is False:
         return
-    too_old = sorted(node_name(node) for node in nodes if _cannot_close(node))
-    if cluster.spec.closed_ingress is None:
-        when = (
-            ""
-            if cluster.feature_level >= CLOSED_INGRESS.level and not too_old
-            else "upgrade all nodes, and then "
-        )
+    if too_old := older_agents(CLOSED_INGRESS, nodes):
         yield (
-            "the ingress network is open: tasks with published ports or routes reach all ports of each other there; to "
-            f"close it, {when}run `covey cluster update --ingress closed`"
+            "the ingress network is not fully closed while it has nodes of an earlier release, so tasks can reach all "
+            f"ports of other tasks there; upgrade or remove {listed(too_old)}"
         )
-    elif cluster.spec.closed_ingress and too_old:
-        yield (
-            "the ingress network is not fully closed: nodes of an earlier release do not enforce that, so their tasks "
-            f"can reach all ports of other tasks there, and be reached; upgrade or remove {listed(too_old)}"
-        )
-
-
-def _cannot_close(node: Node) -> bool:
-    """Tell whether a node's agent is too old. One that has never described itself runs no task."""
-    return bool(node.description.data_address) and node.description.feature_level < CLOSED_INGRESS.level
 
 
 def notes_on_confinement(view: View) -> Iterator[str]:
-    """Say that confinement is not strict, unless somebody chose that, or which nodes and services still lack it."""
-    too_old = older(STRICT_CONFINEMENT, (each for each in view.all(Node) if each.description.data_address))
-    for cluster in view.all(Cluster):
-        if cluster.spec.strict_confinement is None:
-            is_ready = cluster.feature_level >= STRICT_CONFINEMENT.level and not too_old
-            yield (
-                "containers can make system calls that Docker refuses, such as for new namespaces; to refuse them, "
-                f"{'' if is_ready else 'upgrade all nodes, and then '}run `covey cluster update --confinement strict`"
-            )
-        if cluster.spec.strict_confinement and too_old:
-            yield f"nodes of an earlier release lack strict confinement; upgrade or remove {listed(too_old)}"
-        if cluster.spec.strict_confinement and (names := _with_legacy_tasks(view)):
-            yield (
-                f"tasks of {listed(names)} still run with legacy confinement; replace them with `covey service update "
-                "--force NAME`, or `covey restart NAME` for a single container"
-            )
+    """Say which nodes and services still lack strict confinement, unless somebody chose the legacy one."""
+    cluster = find_cluster(view)
+    if cluster is None or cluster.spec.strict_confinement is False:
+        return
+    if too_old := older_agents(STRICT_CONFINEMENT, view.all(Node)):
+        yield f"nodes of an earlier release lack strict confinement; upgrade or remove {listed(too_old)}"
+    elif names := _with_legacy_tasks(view):
+        remedy = (
+            "replace them with `covey service update --force NAME`, or `covey restart NAME` for a single container"
+            if cluster.spec.strict_confinement
+            else "a service becomes strict with the next update that changes its tasks, and a single container when "
+            "it is created again"
+        )
+        yield f"tasks of {listed(names)} still run with legacy confinement; {remedy}"
 
 
 def _with_legacy_tasks(view: View) -> list[str]:

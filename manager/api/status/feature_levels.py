@@ -1,4 +1,7 @@
-"""Raises the cluster's feature level once every manager has been upgraded. See `covey/feature_level.py`."""
+"""Raises the cluster's feature level once every manager has been upgraded. See `covey/feature_level.py`.
+
+It then closes the ingress network, unless somebody has chosen `--ingress`.
+"""
 
 # shell: asks the other managers for their levels now and then
 
@@ -12,12 +15,13 @@ from msgspec.structs import replace
 
 from covey.errors import CoveyError
 from covey.feature_level import (
+    CLOSED_INGRESS,
     FEATURE_LEVEL,
     cluster_level,
 )
-from covey.model.objects import Cluster
+from covey.model.objects import Cluster, Node
 from covey.problems.manager_facts import ManagerInfo
-from covey.version_gate import refusal
+from covey.version_gate import older_agents, refusal
 from covey.wire.request_features import needed_by_request
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
@@ -53,7 +57,7 @@ class FeatureLevels:
             raise refusal(needed, (name for has, name in await self._levels() if has < needed.level))
 
     async def run(self) -> None:
-        """Raise the level as soon as all managers allow it, then return. For the leader."""
+        """Raise the level and close the ingress network, each as soon as the hosts allow it. For the leader."""
         while get_cluster(self._store).feature_level < FEATURE_LEVEL:
             lowest = min((FEATURE_LEVEL, *(level for level, _ in await self._levels())))
             if lowest > get_cluster(self._store).feature_level:
@@ -61,6 +65,11 @@ class FeatureLevels:
                 log.info("the cluster's feature level is %d now", lowest)
             if lowest < FEATURE_LEVEL:
                 await asyncio.sleep(FEATURE_LEVEL_CHECK_S)
+        while get_cluster(self._store).spec.closed_ingress is None:
+            if older_agents(CLOSED_INGRESS, self._store.all(Node)):
+                await asyncio.sleep(FEATURE_LEVEL_CHECK_S)
+            else:
+                await self._store.update(_close_ingress)
 
     async def _levels(self) -> list[tuple[int, str]]:
         """Ask the other managers for their levels."""
@@ -75,6 +84,12 @@ class FeatureLevels:
             except CoveyError as error:
                 log.debug("cannot ask %s for its feature level: %s", manager, error)
         return 1, f"{manager.hostname or manager.node_id} (does not answer)"
+
+
+def _close_ingress(draft: Draft) -> None:
+    cluster = get_cluster(draft)
+    if cluster.spec.closed_ingress is None:
+        draft.put(replace(cluster, spec=replace(cluster.spec, closed_ingress=True)))
 
 
 def _raise_level(draft: Draft, *, level: int) -> None:

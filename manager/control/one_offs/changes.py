@@ -146,7 +146,7 @@ def _put_task(draft: Draft, revision: Revision, rng: Random, now_ns: int, after_
         slot=0 if revision.spec.mode.kind.job else 1,
         desired_state=TaskState.READY,
         status=TaskStatus(message="created", at_ns=now_ns),
-        strict_confinement=confines_strictly(draft),
+        strict_confinement=confines_strictly(draft, revision.id),
     )
     draft.put(task)
     return task

@@ -26,6 +26,7 @@ from covey.feature_level import (
     FIXED_ADDRESSES,
     SINGLE_CONTAINERS,
     STANDBYS,
+    STRICT_CONFINEMENT,
     cluster_level,
 )
 from covey.ids import new_id
@@ -34,7 +35,7 @@ from covey.model.access import with_limits_kept
 from covey.model.addressing import is_ipv6
 from covey.model.autoscaling import scales_itself, with_kept_replicas
 from covey.model.canaries import until_trial_ends
-from covey.model.history import rollback_target
+from covey.model.history import changes_tasks, rollback_target
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Network, Node, Revision, Service, Task, UpdateStatus
 from covey.model.one_offs import deciding_task, follows_docker, is_over, one_off_state
@@ -46,7 +47,7 @@ from covey.older_nodes import require_upgraded_nodes
 from covey.validation.errors import invalid
 from covey.validation.macvlan import check_macvlan_ports
 from covey.validation.networks import check_predefined
-from covey.version_gate import require_nodes
+from covey.version_gate import older_agents, require_nodes
 from manager.allocator.address_claims import check_in_network, claim_addresses, older_nodes
 from manager.allocator.ports import claimed_ports, services_naming
 from manager.allocator.routes import claim_routes
@@ -110,7 +111,7 @@ def put_service(
     service_id = new_id(rng)
     revision = first_revision(service_id, with_files(draft, with_networks(draft, spec)), rng, author=author)
     service = adopt(Service(id=service_id, name=spec.name), None, revision)
-    draft.put(with_wording(draft, revision, docker_wording))
+    draft.put(with_wording(draft, _confined(draft, revision), docker_wording))
     draft.put(service)
     return service
 
@@ -175,6 +176,8 @@ def update_service(
     require_login(draft, spec, current.spec)
     refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
+    if changes_tasks(current.spec, spec):
+        revision = _confined(draft, revision)
     revision = with_wording(draft, revision, docker_wording)
     mark_abandoned(draft, service, revision)
     service = after_update(draft, service, current.spec, spec)
@@ -182,6 +185,14 @@ def update_service(
     if service.schedule is not None and spec.task.force_update > current.spec.task.force_update:
         service = replace(service, schedule=replace(service.schedule, requested_by=author or "somebody"))
     draft.put(service)
+
+
+def _confined(view: View, revision: Revision) -> Revision:
+    """Make a revision strict, if the cluster has chosen no confinement and all nodes can."""
+    is_chosen = any(each.spec.strict_confinement is not None for each in view.all(Cluster))
+    if is_chosen or older_agents(STRICT_CONFINEMENT, view.all(Node)):
+        return revision
+    return replace(revision, strict_confinement=True)
 
 
 def with_image(spec: ServiceSpec, image: str) -> ServiceSpec:

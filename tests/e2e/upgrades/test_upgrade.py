@@ -156,6 +156,7 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
 
 
 def _go_on_with_what_the_release_left(dev: SeveralManagers, release: Release) -> None:
+    _until_the_ingress_network_is_closed(dev)
     _stay_with_data(dev)
     if release.level >= 3:
         _promote_the_canary(dev)
@@ -165,8 +166,6 @@ def _go_on_with_what_the_release_left(dev: SeveralManagers, release: Release) ->
         _pass_the_guard(dev)
         _restore_the_backup(dev)
         _start_the_single_containers(dev)
-    else:
-        _close_the_ingress_network(dev)
     if release.level >= 5:
         _replace_the_owner_of_the_sidecar(dev)
     if release.level >= 8:
@@ -176,8 +175,6 @@ def _go_on_with_what_the_release_left(dev: SeveralManagers, release: Release) ->
     if release.level >= 7:
         _move_to_the_standby(dev)
         _return_to_the_first_release(dev)
-    else:
-        _confine_strictly(dev)
 
 
 def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
@@ -541,23 +538,7 @@ def _follow_the_advice_on_data(dev: SeveralManagers) -> None:
     assert command not in dev.covey("cluster", "status")
 
 
-def _confine_strictly(dev: SeveralManagers) -> None:
-    """The status advises it, and then names the services whose tasks began before."""
-    command = "covey cluster update --confinement strict"
-    dev.until("the advice", lambda: f"to refuse them, run `{command}`" in dev.covey("cluster", "status"))
-    dev.covey(*command.split()[1:])
-    assert "still run with legacy confinement" in dev.covey("cluster", "status")
-
-
-def _close_the_ingress_network(dev: SeveralManagers) -> None:
-    """It is open, and the status says how to close it."""
-    command = "covey cluster update --ingress closed"
-    dev.until(
-        "the advice to close it", lambda: f"to close it, run `{command}`" in dev.covey("cluster", "status")
-    )
-    assert not any("covey_bridges" in dev.exec(node, "nft", "list", "tables") for node in dev.config.nodes)
-    dev.covey(*command.split()[1:])
-    assert "ingress network" not in dev.covey("cluster", "status")
+def _until_the_ingress_network_is_closed(dev: SeveralManagers) -> None:
     dev.until(
         "all nodes to close it",
         lambda: all("covey_bridges" in dev.exec(node, "nft", "list", "tables") for node in dev.config.nodes),

@@ -12,8 +12,6 @@ from manager.dispatcher.versioned_table import VersionedTable
 from manager.store.draft import Draft
 from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
-COMMAND = "`covey cluster update --ingress closed`"
-
 
 def test_nodes_learn_each_change_and_an_older_client_changes_nothing() -> None:
     tables, ingress = two_nodes_one_service(), Network(id="in", spec=NetworkSpec(name="in", ingress=True))
@@ -30,20 +28,17 @@ def test_nodes_learn_each_change_and_an_older_client_changes_nothing() -> None:
 
 
 @pytest.mark.parametrize(
-    ("closed", "cluster_level", "node_level", "said"),
+    ("closed", "node_level", "said"),
     [
-        (None, 4, 4, f"to close it, run {COMMAND}"),
-        (None, 3, 4, f"upgrade all nodes, and then run {COMMAND}"),
-        (None, 4, 3, f"upgrade all nodes, and then run {COMMAND}"),
-        (True, 4, 3, "upgrade or remove w1"),
-        (True, 4, 4, ""),
-        (False, 4, 3, ""),
+        (None, 4, ""),
+        (None, 3, "upgrade or remove w1"),
+        (True, 3, "upgrade or remove w1"),
+        (True, 4, ""),
+        (False, 3, ""),
     ],
 )
-def test_the_status_says_what_keeps_it_open(
-    closed: bool | None, cluster_level: int, node_level: int, said: str
-) -> None:
-    cluster = Cluster(feature_level=cluster_level, spec=ClusterSpec(closed_ingress=closed))
+def test_the_status_says_what_keeps_it_open(closed: bool | None, node_level: int, said: str) -> None:
+    cluster = Cluster(spec=ClusterSpec(closed_ingress=closed))
     worker = Node(
         description=NodeDescription(hostname="w1", data_address="192.0.2.1", feature_level=node_level)
     )

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Unavailable
 from covey.feature_level import FEATURE_LEVEL, FILES, Feature
-from covey.model.objects import Cluster
+from covey.model.objects import Cluster, Node, NodeDescription
 from covey.model.specs import (
     ClusterSpec,
     ContainerSpec,
@@ -37,10 +37,12 @@ from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.status.feature_levels import FeatureLevels
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
+from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
 from tests.support.releases.later_release import redeclared
-from tests.support.waiting import wait_until_async
+from tests.support.waiting import until, wait_until_async
 
 MANAGERS = tuple(ManagerInfo(f"n{i}", f"m{i}", f"10.0.0.{i}:2377") for i in (1, 2, 3))
 
@@ -88,6 +90,34 @@ def test_the_level_rises_once_the_last_manager_is_upgraded(monkeypatch: pytest.M
         await asyncio.wait_for(running, 60)
         assert level_of(store) == FEATURE_LEVEL
         require(store, FILES)
+        await store.close()
+
+    asyncio.run(story())
+
+
+@pytest.mark.parametrize(("chosen", "closed"), [(None, True), (False, False)])
+def test_the_ingress_network_closes_once_all_nodes_can_unless_it_was_chosen(
+    monkeypatch: pytest.MonkeyPatch, chosen: bool | None, closed: bool
+) -> None:
+    monkeypatch.setattr("manager.api.status.feature_levels.FEATURE_LEVEL_CHECK_S", 0.01)
+    old = Node(id="w1", description=NodeDescription(data_address="192.0.2.1", feature_level=3))
+    spec = ClusterSpec(closed_ingress=chosen)
+
+    def upgrade(draft: Draft) -> None:
+        (node,) = draft.all(Node)
+        draft.put(replace(node, description=replace(node.description, feature_level=FEATURE_LEVEL)))
+
+    async def story() -> None:
+        store, features = await begun(Managers(m2=FEATURE_LEVEL, m3=FEATURE_LEVEL))
+        await store.update(lambda draft: draft.put(replace(get_cluster(draft), feature_level=8)))
+        await store.update(lambda draft: draft.put(replace(get_cluster(draft), spec=spec)))
+        await store.update(lambda draft: draft.put(old))
+        running = asyncio.create_task(features.run())
+        await until(lambda: level_of(store) == FEATURE_LEVEL)
+        assert get_cluster(store).spec.closed_ingress is chosen
+        await store.update(upgrade)
+        await asyncio.wait_for(running, 60)
+        assert get_cluster(store).spec.closed_ingress is closed
         await store.close()
 
     asyncio.run(story())

@@ -23,7 +23,7 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.errors import InvalidArgument
-from covey.feature_level import FEATURE_LEVEL, Feature
+from covey.feature_level import FEATURE_LEVEL, STRICT_REVISIONS, Feature
 from covey.model.backups import policy_text
 from covey.model.objects import AuditSummary, Cluster
 from covey.model.pause import pause_words
@@ -267,7 +267,7 @@ def _print_settings(found: Cluster) -> None:
     echo(f"Autolock: {'on' if spec.autolock else 'off'}")
     echo(f"Routes on new workers: {'denied' if spec.new_node_routes_denied else 'allowed'}")
     echo(f"Ingress network: {'closed' if spec.closed_ingress else 'open'}")
-    echo(f"Confinement of new tasks: {'strict' if spec.strict_confinement else 'legacy'}")
+    echo(f"Confinement of new tasks: {_confinement_text(found)}")
     echo(f"Notifications: {_notifications_text(found)}")
     echo(f"Backups of the cluster: {policy_text(spec.backup) if spec.backup and spec.backup.cron else 'off'}")
     after_ns = spec.rebalance_after_ns
@@ -281,6 +281,12 @@ def _print_settings(found: Cluster) -> None:
     )
     if senders := proxy_protocol_subnets(routes):
         echo(f"PROXY protocol: from {', '.join(senders)}")
+
+
+def _confinement_text(found: Cluster) -> str:
+    if found.spec.strict_confinement is None and found.feature_level >= STRICT_REVISIONS.level:
+        return "strict (for services from before the upgrade: from their next update)"
+    return "strict" if found.spec.strict_confinement else "legacy"
 
 
 def _notifications_text(found: Cluster) -> str:
