@@ -13,7 +13,7 @@ from covey.io import host_key
 from covey.io.waiting import aligned_s
 from covey.model.states import NodeRole
 
-from . import autolock
+from . import autolock, membership
 from .daemon import Daemon
 
 STORED_KEYS_CHECK_S = 2.0  # the file may be on a mount that comes later
@@ -88,6 +88,7 @@ class KeyFollower:
         if not key:
             autolock.turn_off(daemon.state)
             return
+        membership.forget_upgrade_backup(daemon.state)  # it opens without this key
         autolock.set_key(daemon.state, key)
         if not autolock.is_protected(daemon.state):
             await self._protect(cluster_id)

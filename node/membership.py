@@ -17,7 +17,7 @@ from covey.io.cleanup import logged_cleanup
 from covey.io.trees import remove_tree
 from covey.model import bootstrap
 from covey.model.address import join_host_port
-from covey.model.node_config import NodeConfig
+from covey.model.node_config import UPGRADE_BACKUP, NodeConfig
 from covey.model.refused_nodes import CLONE_FILE
 from covey.trash.folders import TrashFolders
 
@@ -154,6 +154,12 @@ def forget_manager(state: Path) -> None:
         if folder.exists():
             _remove_state(folder)
             files.sync_directory(state)
+    forget_upgrade_backup(state)
+
+
+def forget_upgrade_backup(state: Path) -> None:
+    """Delete the backup of `covey cluster upgrade`. It outlasts a forced leave, which comes before its restore."""
+    files.remove(state / UPGRADE_BACKUP)
 
 
 def forget_removed_manager(state: Path) -> None:

@@ -13,6 +13,9 @@ from covey.model.states import NodeRole
 
 CDI_SPEC_DIRS = ("/etc/cdi", "/var/run/cdi")
 
+UPGRADE_BACKUP = "upgrade.backup"
+"""The file in a manager's state directory in which `covey cluster upgrade` keeps its backup."""
+
 
 class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The settings of one node. All paths are derived from `state_dir` and `run_dir`.

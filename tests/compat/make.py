@@ -177,7 +177,7 @@ def main(folder: Path) -> None:
         )
         time.sleep(2)  # until the last tables are written
         folder.mkdir(parents=True)
-        covey("cluster", "backup", str(folder / "cluster.backup"), COVEY_HOST=host)
+        covey("cluster", "backup", "--unencrypted", str(folder / "cluster.backup"), COVEY_HOST=host)
         covey("dev", "pause", NODE, "--name", CLUSTER)
         _copy(home, folder)
     finally:

@@ -152,6 +152,7 @@ class FakeHosts:
             [sys.executable, "-m", "covey.cli", *map(str, arguments)],
             env=self.environment(),
             cwd=self.folder,
+            stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,

@@ -76,7 +76,8 @@ def test_an_upgrade_repairs_it_and_restarts_no_task(hosts: Hosts, package: Path)
     assert hosts.outside.run(NODES) == f"h1 Ready {version}\nh2 Ready {version}"
     assert hosts.outside.run(f"{UPGRADE} 2>&1").count("is up to date") == 2
     assert containers(hosts) == before
-    hosts.outside.run("test -s covey-backup-*")
+    hosts.outside.run("! ls covey-backup-*")
+    assert hosts[1].run("stat -c '%U %a' /var/lib/covey/upgrade.backup") == "root 600"
 
 
 def test_an_upgraded_host_serves_after_a_reboot(hosts: Hosts) -> None:

@@ -7,6 +7,8 @@
 * `node_logins` finds out which node each login leads to.
 * `node_return` waits until a node is ready, and unlocks it.
 * `upgrade_order` decides which host is next, and whether a manager may restart. Pure.
+* `upgrade_changes` lists what an upgrade changes in a cluster. Pure.
+* `manager_backup` keeps the backup from before an upgrade on the managers.
 * `options` has the flags that the commands share.
 * `system_updates` lists and installs a host's updates, and tells it to reboot.
 * `reboot_rules` says what stands against a reboot, and what serves. Pure.

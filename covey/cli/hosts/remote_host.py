@@ -46,6 +46,8 @@ echo "covey:unit_state=$(systemctl show --value --property ActiveState coveyd)"
 echo "covey:unit_command=$(systemctl show --value --property ExecStart coveyd)"
 echo "covey:installation=$(readlink /usr/lib/covey/current)"
 echo "covey:program=$(tr '\\0' '\\n' <"/proc/$(systemctl show --value --property MainPID coveyd)/cmdline" | sed 1q)"
+echo "covey:forwarding_setting=$(cat /etc/sysctl.d/*.conf | grep '^ *net.ipv4.ip_forward *=' | tail -n 1 | grep '= *1')"
+echo "covey:block_subnet_setting=$(grep -m 1 '^ *block-subnet *=' /etc/covey/coveyd.toml)"
 cd /var/lib/covey && [ -e identity/certificate.pem ] || exit 0
 echo "covey:stored_cluster_id=$(grep -o '"cluster_id": *"[^"]*' node.json | cut -d'"' -f4)"
 """
@@ -142,7 +144,8 @@ class RemoteHost:
     Without apt it has no `architecture`, and without systemd no `unit_state`. `stored_cluster_id` is from the usual
     state directory, which outlasts the package. `installation` is the name of the package's newest folder, and
     `program` the path of what the unit runs, which is in such a folder. `ssh_address` is the host's end of the login, and
-    `ssh_client` ours, as the host sees it.
+    `ssh_client` ours, as the host sees it. The settings are the lines of its files that turn forwarding on, and that set
+    `block-subnet`.
     """
 
     login: RemoteAddress
@@ -160,6 +163,8 @@ class RemoteHost:
     ssh_address: str = ""
     ssh_client: str = ""
     boot_id: str = ""
+    forwarding_setting: str = ""
+    block_subnet_setting: str = ""
 
     @classmethod
     async def inspect(cls, login: RemoteAddress) -> Self:

@@ -292,7 +292,7 @@ def test_a_start_fails_after_the_host_has_left_and_restored_the_cluster(tmp_path
         dev.until_gateways_answer()
         for policy in ("always", "no"):
             shown(api, "run", "-d", f"--name={policy}", f"--restart={policy}", dev.tools, "idle")
-        dev.covey("cluster", "backup", backup)
+        dev.covey("cluster", "backup", "--unencrypted", backup)
         dev.covey("leave", "--force")
         dev.covey("cluster", "restore", "--advertise-addr", address_of("m1"), backup, timeout_s=120)
         dev.until("the gateway", lambda: "Down" in docker(api, "node", "ls").stdout)

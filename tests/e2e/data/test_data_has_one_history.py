@@ -121,7 +121,7 @@ def with_database(dev: DevCluster, node: str, backup: Path) -> None:
     dev.until("its report", lambda: dev.call(lambda client: client.list_volume_locations("rows")))
     dev.create("db", *MOUNT, dev.tools, "sh", "-c", f"{APPEND}; exec idle")
     dev.until("its row", lambda: rows(dev) == {node: 1})
-    dev.covey("cluster", "backup", str(backup))
+    dev.covey("cluster", "backup", "--unencrypted", str(backup))
 
 
 @pytest.mark.campaign

@@ -143,7 +143,7 @@ def test_a_container_that_a_restored_cluster_forgets_is_kept_through_a_restart_o
 ) -> None:
     with several_managers("t", managers=1, workers=1) as dev:
         dev.restart_with("w1", (dev.paths.home("w1") / "coveyd.toml").read_text() + 'trash-retention = "0"\n')
-        dev.covey("cluster", "backup", str(tmp_path / "backup"))
+        dev.covey("cluster", "backup", "--unencrypted", str(tmp_path / "backup"))
         script = "trap 'echo x >/stopping' TERM; echo x >/ready; while true; do sleep 1; done"
         run = ("run", "--constraint=node.hostname==w1")
         dev.covey(*run, "--name=removed", dev.tools, "touch", "/rows")

@@ -306,7 +306,7 @@ def test_a_late_node_runs_it_after_a_loss_and_a_restore_says_what_is_missing(tmp
         dev.until("w2 to hold it", lambda: holders(dev, digest) == {"m1", "w2"})
         dev.covey("node", "rm", "w1")
 
-        dev.covey("cluster", "backup", str(tmp_path / "backup"))
+        dev.covey("cluster", "backup", "--unencrypted", str(tmp_path / "backup"))
         for node in ("m1", "w2"):
             nodes.power_loss(dev.paths, node)
         for path in dev.paths.state("m1").iterdir():
@@ -332,7 +332,7 @@ def test_a_late_node_runs_it_after_a_loss_and_a_restore_says_what_is_missing(tmp
 def test_a_host_that_left_and_is_restored_holds_its_images_again(tmp_path: Path) -> None:
     with several_managers("k", managers=1, workers=0) as dev:
         digest = load(dev, "app", "1")
-        dev.covey("cluster", "backup", str(tmp_path / "backup"))
+        dev.covey("cluster", "backup", "--unencrypted", str(tmp_path / "backup"))
         dev.covey("leave", "--force")
         advertise = ("--advertise-addr", address_of("m1"))
         dev.covey("cluster", "restore", *advertise, str(tmp_path / "backup"), node="m1", timeout_s=120)

@@ -96,12 +96,12 @@ def test_backup_while_writes_go_on_and_restore_on_another_machine(dev: SeveralMa
     file = dev.paths.root / "backup"
     with Writer(host, f"{dev.web}:1", seed=3, replicas_max=0) as writer:
         dev.until("some writes", lambda: writer.ledger.acknowledged > 10)
-        said = dev.covey("cluster", "backup", str(file), node="m1")
+        said = dev.covey("cluster", "backup", "--unencrypted", str(file), node="m1")
         assert "keys" in said
         early = dev.paths.root / "early"
         early.write_bytes(file.read_bytes())
         with writer.pause():  # so that we know what must be in the next one
-            said = dev.covey("cluster", "backup", str(file), node="m1")
+            said = dev.covey("cluster", "backup", "--unencrypted", str(file), node="m1")
             ledger = deepcopy(writer.ledger)
         assert file.read_bytes() != early.read_bytes()
     assert file.stat().st_mode & 0o777 == 0o600

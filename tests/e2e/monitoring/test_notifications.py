@@ -86,7 +86,7 @@ def test_every_door_checks_the_urls_and_a_restored_cluster_is_silent(tmp_path: P
         dev.covey(*deploy)
         dev.until_none("problems", lambda: own_problems(dev))
 
-        dev.covey("cluster", "backup", backup)
+        dev.covey("cluster", "backup", "--unencrypted", backup)
         dev.covey("leave", "--force", node="m1")
         calls = len(inbox.got("GET"))
         assert "`covey cluster resume`" in dev.covey("cluster", "restore", backup, node="m1")

@@ -68,7 +68,7 @@ def test_the_only_manager(tmp_path: Path) -> None:
         dev.until_agents_answer()
         assert dev.processes("web") | dev.processes("client") == containers
 
-        dev.covey("cluster", "backup", str(tmp_path / "backup"))
+        dev.covey("cluster", "backup", "--unencrypted", str(tmp_path / "backup"))
         rotated = dev.covey("unlock-key", "--rotate", "-q").strip()
         nodes.power_loss(dev.paths, "m1")  # for 100 days
         signed_ns = time.time_ns() - 100 * DAY_NS
@@ -142,7 +142,7 @@ def test_a_rotation_of_the_root_and_registry_passwords_leave_nothing_readable(
         (tmp_path / "auth.json").write_text(json.dumps({"auths": {dev.paths.registry: login}}))
         monkeypatch.setenv("REGISTRY_AUTH_FILE", str(tmp_path / "auth.json"))
         dev.create("web", "--with-registry-auth", "--env", "WORD=not protected", f"{dev.web}:1")
-        dev.covey("cluster", "backup", str(tmp_path / "backup"))
+        dev.covey("cluster", "backup", "--unencrypted", str(tmp_path / "backup"))
         assert b"password of anna" in msgspec.msgpack.encode(
             archive.open_archive(tmp_path / "backup", "").objects()
         )

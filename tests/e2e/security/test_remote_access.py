@@ -100,7 +100,7 @@ docker logs TASK; docker volume inspect kept; docker image ls; docker system df 
 """
 VIEWERS_ARE_REFUSED = """
 covey service rm web; covey service update --plan --replicas 2 web; covey join-token worker; covey secret ls
-covey cluster client-certificate --directory HERE/more more; covey cluster backup HERE/backup
+covey cluster client-certificate --directory HERE/more more; covey cluster backup --unencrypted HERE/backup
 covey system audit --repair
 covey exec web true; covey top web; covey cp web:/etc/passwd HERE/copy; covey volume rm --node m1 kept
 docker service rm web; docker swarm join-token worker; docker swarm unlock-key; docker secret ls

@@ -162,7 +162,7 @@ def test_a_backup_from_the_first_step_has_the_old_root_and_continues_the_rotatio
     dev.kill("w1", "node", signal.SIGSTOP)
     try:
         dev.covey(*ROTATE, "--detach")
-        dev.covey("cluster", "backup", str(file))
+        dev.covey("cluster", "backup", "--unencrypted", str(file))
     finally:
         dev.kill("w1", "node", signal.SIGCONT)
     dev.covey(*ROTATE, timeout_s=180)

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from covey.io.encrypted_file import is_encrypted
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of
 from tests.fakes.fake_hosts import FakeHosts, build_package
@@ -44,7 +45,16 @@ def test_an_upgrade_takes_the_leader_last_and_names_what_it_skips(dev: DevCluste
     told = hosts.covey(*upgrade, "m1", "w1", "w2", code=1)
     assert "w2 was not installed from the package" in told
     assert hosts.installations() == ["w1", "m1"], told
-    assert len(list(tmp_path.glob("covey-backup-*"))) == 1
+    assert not list(tmp_path.glob("covey-backup-*"))
+    backup = dev.paths.state("m1") / "upgrade.backup"
+    assert (str(backup) in told, backup.stat().st_mode & 0o777) == (True, 0o600)
+    backup.unlink()
+
+    hosts.add_installed("m1", dev.paths.socket("m1"))
+    local = (*upgrade, "--backup-dir", tmp_path, "--skip", "w2", "m1", "w1")
+    assert "--unencrypted" in hosts.covey(*local, code=2)
+    hosts.covey(*local, "--unencrypted")
+    assert (len(list(tmp_path.glob("covey-backup-*"))), backup.exists()) == (1, False)
 
 
 @pytest.mark.campaign
@@ -137,4 +147,7 @@ def upgrade_all(hosts: FakeHosts, dev: SeveralManagers) -> None:
     told = hosts.covey(*upgrade, "m3")
     assert hosts.installations()[earlier:] == ["m3", "w1", "m2" if leader == "m1" else "m1", leader], told
     assert hosts.covey(*upgrade, "m3").count("is up to date") == 4
-    assert len(list(hosts.folder.glob("covey-backup-*"))) == 1
+    kept = {name: dev.paths.state(name) / "upgrade.backup" for name in dev.config.nodes}
+    assert [name for name, file in kept.items() if file.exists() and is_encrypted(file)] == ["m1", "m2"]
+    dev.covey("node", "demote", "m2", node="m1")
+    dev.until("a worker without the cluster's keys", lambda: not kept["m2"].exists())

@@ -82,13 +82,18 @@ def test_a_backup_is_complete_and_private_and_replaces_an_older_one(
 ) -> None:
     file = tmp_path / "backup"
     file.write_text("an older one")
-    said, _ = covey(fake_cluster, "cluster", "backup", str(file))
+    _, err = covey(fake_cluster, "cluster", "backup", str(file), code=2)
+    assert "--passphrase-file FILE, or add --unencrypted" in err
+    assert file.read_text() == "an older one"
+    said, _ = covey(fake_cluster, "cluster", "backup", "--unencrypted", str(file))
     assert "keys" in said
     assert file.read_bytes().startswith(b"COVEY-BACKUP 1\n")
     assert file.stat().st_mode & 0o777 == 0o600
     assert [path.name for path in tmp_path.iterdir()] == ["backup"]
     assert "is restored" in covey(fake_cluster, "cluster", "restore", str(file))[0]
-    _, err = covey(fake_cluster, "cluster", "backup", str(tmp_path / "nowhere" / "backup"), code=1)
+    _, err = covey(
+        fake_cluster, "cluster", "backup", "--unencrypted", str(tmp_path / "nowhere" / "backup"), code=1
+    )
     assert "cannot write" in err
 
 
@@ -110,8 +115,9 @@ def test_a_backup_with_a_passphrase_is_restored_with_it_alone(
     _, err = covey(fake_cluster, *restore, "--passphrase-file", other, file, code=1)
     assert "passphrase is wrong" in err
     assert "horse" not in err
-    _, err = covey(fake_cluster, "cluster", "backup", file)
-    assert "Warning: the backup is not encrypted; use --passphrase-file" in err
+    both = ("cluster", "backup", "--unencrypted", "--passphrase-file", passphrase, file)
+    assert "not both" in covey(fake_cluster, *both, code=2)[1]
+    covey(fake_cluster, "cluster", "backup", "--unencrypted", file)
     assert "not encrypted" in covey(fake_cluster, *restore, "--passphrase-file", passphrase, file, code=1)[1]
 
 

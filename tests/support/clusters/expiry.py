@@ -19,7 +19,7 @@ DAY_NS = 86_400 * 1_000_000_000
 
 def root_of(dev: DevCluster, folder: Path) -> RootAuthority:
     path = folder / f"backup-{os.urandom(4).hex()}"
-    dev.covey("cluster", "backup", str(path))
+    dev.covey("cluster", "backup", "--unencrypted", str(path))
     backup = archive.open_archive(path, "")
     root = archive.check_content(backup, backup.objects()).root_ca
     return RootAuthority(root.certificate_pem.encode(), root.key_pem.encode())

@@ -49,32 +49,53 @@ def passphrase_option(help_text: str) -> Callable[[F], F]:
     return click.option("--passphrase-file", "passphrase", type=read, help=help_text)
 
 
+unencrypted_option = click.option(
+    "--unencrypted", is_flag=True, help="Write the backup, with the cluster's keys and secrets, in the clear."
+)
+
+
+def choose_passphrase(passphrase: str | None, *, unencrypted: bool) -> str:
+    """Return the passphrase of a new backup on this machine; empty if it was asked for unencrypted."""
+    if passphrase and unencrypted:
+        raise click.UsageError("use --passphrase-file or --unencrypted, not both")
+    if passphrase or unencrypted:
+        return passphrase or ""
+    if not sys.stdin.isatty():
+        raise click.UsageError(
+            "the backup contains the cluster's keys and secrets; encrypt it with --passphrase-file FILE, or add "
+            "--unencrypted"
+        )
+    return str(click.prompt("Passphrase of the backup", hide_input=True, confirmation_prompt=True, err=True))
+
+
 @click.command(
     epilog=example(
         "covey cluster backup --passphrase-file /root/passphrase /root/covey-backup",
-        "covey cluster backup /root/covey-backup",
+        "covey cluster backup --unencrypted /root/covey-backup",
     )
 )
 @click.argument("file", type=FILE)
-@passphrase_option("Encrypt the backup with the passphrase in this file.")
+@passphrase_option("Encrypt the backup with the passphrase in this file. Without it, a terminal asks.")
+@unencrypted_option
 @stale
 @click.pass_obj
-def backup(host: Host, file: Path, passphrase: str | None) -> None:
+def backup(host: Host, file: Path, passphrase: str | None, unencrypted: bool) -> None:
     """Back up the whole cluster to FILE. The cluster keeps running.
 
     An existing FILE is replaced, but only once the backup is complete. The backup contains the keys of the
-    cluster, all secrets and registry passwords. Without a passphrase, keep it where only root can read it.
+    cluster, all secrets and registry passwords. So it needs a passphrase, or --unencrypted.
     """
-    run(lambda: save_backup(host, file, passphrase))
+    chosen = choose_passphrase(passphrase, unencrypted=unencrypted)
+    run(lambda: save_backup(host, file, chosen))
 
 
-async def save_backup(host: Host, file: Path, passphrase: str | None) -> None:
+async def save_backup(host: Host, file: Path, passphrase: str) -> None:
     """Write a backup of the cluster, and say so."""
     path = file.absolute()  # noqa: ASYNC240  it reads nothing
     async with connect(host) as manager:
         try:
             with files.replace_file(path) as written:
-                async for piece in _encrypted(manager.backup(), passphrase):
+                async for piece in encrypted(manager.backup(), passphrase):
                     await asyncio.to_thread(written.write, piece)
                 size = data_size(written.tell())
         except OSError as error:
@@ -85,12 +106,9 @@ async def save_backup(host: Host, file: Path, passphrase: str | None) -> None:
         )
         return
     echo(f"{file}: {size}, readable only by its owner. It contains the keys of the cluster.")
-    print_warnings(
-        ["the backup is not encrypted; use --passphrase-file if anybody else may get a copy of it"]
-    )
 
 
-async def _encrypted(pieces: AsyncIterator[bytes], passphrase: str | None) -> AsyncIterator[bytes]:
+async def encrypted(pieces: AsyncIterator[bytes], passphrase: str) -> AsyncIterator[bytes]:
     """Give the pieces of a backup, encrypted if there is a passphrase."""
     encryptor = await asyncio.to_thread(encrypted_file.Encryptor, passphrase) if passphrase else None
     if encryptor is not None:

@@ -7,9 +7,11 @@ from pathlib import Path
 
 import click
 from click import echo
+from click.core import ParameterSource
 
 from covey import limits
 from covey.cli.app import OK, REFUSED, print_warnings, run
+from covey.cli.hosts.manager_backup import keep_on_managers
 from covey.cli.hosts.node_logins import find_hosts
 from covey.cli.hosts.node_return import unlocking, wait_until_back
 from covey.cli.hosts.options import (
@@ -19,12 +21,20 @@ from covey.cli.hosts.options import (
     return_timeout,
     skip_option,
 )
-from covey.cli.hosts.package_file import PackageFile, PackageVersion
+from covey.cli.hosts.package_file import PackageFile, PackageVersion, is_newer
 from covey.cli.hosts.package_supply import PackageSupply, package_supply
 from covey.cli.hosts.remote_host import RemoteHost
-from covey.cli.hosts.upgrade_order import blocking_managers, in_order, is_manager, why_not_back
+from covey.cli.hosts.upgrade_changes import CHANGED_IN, BeforeUpgrade, changes_text, upgrade_changes
+from covey.cli.hosts.upgrade_order import (
+    blocking_managers,
+    in_order,
+    is_manager,
+    unreachable_managers,
+    why_not_back,
+)
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
+from covey.cli.terminal import is_terminal
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.remote_address import RemoteAddress
@@ -38,7 +48,7 @@ from covey.model.objects import Node
 from covey.model.quantity import counted
 from covey.model.states import NodeRole
 
-from .backup import passphrase_option, save_backup
+from .backup import choose_passphrase, encrypted, passphrase_option, save_backup, unencrypted_option
 
 _POLL_S = 1.0
 
@@ -63,7 +73,7 @@ class _HostUpgrade:
     cls=PackageCommand,
     epilog=example(
         "covey cluster upgrade root@m1 root@m2 root@m3 admin@w1",
-        "covey cluster upgrade --package covey.deb --skip w2 --backup-dir /root m1 w1",
+        "covey cluster upgrade --package covey.deb --skip w2 m1 w1",
     ),
 )
 @logins_argument
@@ -74,9 +84,11 @@ class _HostUpgrade:
     type=click.Path(file_okay=False, exists=True, path_type=Path),
     default=".",
     show_default=True,
-    help="Directory on this machine for the backup that is made first.",
+    help="Keep the backup in this local directory, not on the managers. It needs a passphrase, or --unencrypted.",
 )
-@passphrase_option("Encrypt the backup with the passphrase in this file.")
+@passphrase_option("Keep the backup in --backup-dir, encrypted with the passphrase in this file.")
+@unencrypted_option
+@click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 @return_timeout
 @click.pass_obj
 def upgrade(
@@ -86,37 +98,81 @@ def upgrade(
     skipped: Sequence[str],
     backup_dir: Path,
     passphrase: str | None,
+    unencrypted: bool,
+    yes: bool,
     timeout_ns: int,
 ) -> int:
     """Upgrade all hosts through ssh, one at a time. Containers keep running.
 
     Give a login for each node, in any order: root, or a user who may use sudo without a password. The hosts get the
-    version of this command, and are never downgraded. First all are checked, the packages are built, and the cluster
-    is backed up. Then come the workers, the managers, and last the leader. No manager is restarted while another one
-    is unreachable, and those with autolock are unlocked.
+    version of this command, and are never downgraded. First it lists what the upgrade changes in this cluster, which a
+    terminal confirms. All hosts are checked, the packages are built, and a backup is kept on the managers. Then come the
+    workers, the managers, and last the leader. No manager is restarted while another one is unreachable, and those with
+    autolock are unlocked.
 
     It stops at the first host that does not come back. Run it again to continue. Hosts that do not run from the
     package are left out, and the exit code is then 1, unless --skip names them.
     """
-
-    async def work(supply: PackageSupply) -> int:
-        hosts = await find_hosts(host, logins, skipped)
+    local = _local_backup(backup_dir, passphrase, unencrypted=unencrypted)
+    with one_login_per_host(), sigterm_interrupts(), package_supply(packages) as supply:
+        hosts = run(lambda: find_hosts(host, logins, skipped))
+        packaged = [each for each in hosts if each[1].runs_from_package]
         left_out = [node_name(node) for node, remote in hosts if not remote.runs_from_package]
         print_warnings(f"{name} was not installed from the package, and is skipped" for name in left_out)
-        upgrades = await _prepare(host, [each for each in hosts if each[1].runs_from_package], supply)
-        nodes, status = await _look(host)
-        if any(each.restarts for each in upgrades.values()):
-            _refuse_endangered_quorum(upgrades, nodes, status)
-            file = backup_dir / time.strftime("covey-backup-%Y%m%d-%H%M%S")
-            await save_backup(host, file, passphrase)
-        await _upgrade_all(host, upgrades, timeout_ns)
-        echo(f"Covey {supply.version} runs on {len(upgrades)} of {counted(len(nodes), 'node')}.")
-        if left_out:
-            print_warnings([f"upgrade {listed(left_out)} the same way that Covey was installed there"])
-        return REFUSED if left_out else OK
+        if not is_newer(CHANGED_IN, supply.version):
+            _confirm_changes(host, packaged, asks=not yes)
 
-    with one_login_per_host(), sigterm_interrupts(), package_supply(packages) as supply:
-        return run(lambda: work(supply))
+        async def work() -> None:
+            upgrades = await _prepare(host, packaged, supply)
+            nodes, status = await _look(host)
+            if any(each.restarts for each in upgrades.values()):
+                _refuse_endangered_quorum(upgrades, nodes, status)
+                if local:
+                    await save_backup(host, *local)
+                elif any(is_manager(node, status) and upgrades[node.id].restarts for node, _ in packaged):
+                    await _back_up_on_managers(host, hosts, status)
+            await _upgrade_all(host, upgrades, timeout_ns)
+            echo(f"Covey {supply.version} runs on {len(upgrades)} of {counted(len(nodes), 'node')}.")
+
+        run(work)
+    if left_out:
+        print_warnings([f"upgrade {listed(left_out)} the same way that Covey was installed there"])
+    return REFUSED if left_out else OK
+
+
+def _local_backup(folder: Path, passphrase: str | None, *, unencrypted: bool) -> tuple[Path, str] | None:
+    """Return the file and the passphrase, if a flag asks for a backup on this machine."""
+    is_named = click.get_current_context().get_parameter_source("backup_dir") is not ParameterSource.DEFAULT
+    if not (is_named or passphrase or unencrypted):
+        return None
+    file = folder / time.strftime("covey-backup-%Y%m%d-%H%M%S")
+    return file, choose_passphrase(passphrase, unencrypted=unencrypted)
+
+
+def _confirm_changes(host: Host, hosts: Sequence[tuple[Node, RemoteHost]], *, asks: bool) -> None:
+    async def look() -> BeforeUpgrade:
+        async with connect(host) as cluster:
+            specs = [each.revision.spec for each in await cluster.services()]
+            return BeforeUpgrade(await cluster.cluster(), hosts, specs)
+
+    if changes := upgrade_changes(run(look)):
+        echo(changes_text(changes))
+        if asks and is_terminal(0) and not click.confirm("Upgrade now?", err=True):
+            raise click.ClickException("nothing was upgraded")
+
+
+async def _back_up_on_managers(
+    host: Host, hosts: Sequence[tuple[Node, RemoteHost]], status: ClusterStatus
+) -> None:
+    managers = [
+        remote
+        for node, remote in hosts
+        if is_manager(node, status) and not unreachable_managers([node], status)
+    ]
+    async with connect(host) as cluster:
+        key = await cluster.unlock_key()
+        backup = b"".join([piece async for piece in encrypted(cluster.backup(), key)])
+    await keep_on_managers(managers, backup, is_encrypted=bool(key))
 
 
 async def _prepare(

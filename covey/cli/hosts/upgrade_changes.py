@@ -1,0 +1,136 @@
+"""Lists the behaviour that an upgrade changes in a cluster, and how to keep the old one. Pure.
+
+Each function in `_CHANGES` is one change, and yields it only if it applies. Its advice must work on the release that the
+cluster still runs, or say that it is for afterwards: an older coveyd does not start with a setting that it does not know.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple
+
+from covey.feature_level import CLOSED_INGRESS, STRICT_CONFINEMENT, Feature
+from covey.model.names import listed, node_name
+from covey.model.objects import Cluster, Node
+from covey.model.one_offs import follows_docker
+from covey.model.specs import ServiceSpec
+from covey.model.stacks import stack_of
+from covey.model.states import PublishMode
+
+from .remote_host import RemoteHost
+
+CHANGED_IN = "0.9.0.dev0"
+"""The first version with these changes."""
+_LEVEL = 9
+_BLOCK_SUBNET_LEVEL = 7
+
+
+class BeforeUpgrade(NamedTuple):
+    """A cluster, the nodes that are to be upgraded with their hosts, and its services and single containers."""
+
+    cluster: Cluster
+    hosts: Sequence[tuple[Node, RemoteHost]]
+    specs: Sequence[ServiceSpec]
+
+    @property
+    def has_old_managers(self) -> bool:
+        """Whether the managers have yet to make their changes."""
+        return self.cluster.feature_level < _LEVEL
+
+    @property
+    def old_hosts(self) -> list[tuple[Node, RemoteHost]]:
+        """The hosts that have yet to make theirs."""
+        return [(node, remote) for node, remote in self.hosts if node.description.feature_level < _LEVEL]
+
+
+class UpgradeChange(NamedTuple):
+    """What changes, and what keeps the old behaviour."""
+
+    what: str
+    to_keep: str
+
+
+def upgrade_changes(before: BeforeUpgrade) -> list[UpgradeChange]:
+    """List the changes that apply."""
+    return [each for change in _CHANGES for each in change(before)]
+
+
+def changes_text(changes: Sequence[UpgradeChange]) -> str:
+    """Return the list for people."""
+    entries = (f"- {each.what}.\n  To keep the old behaviour, {each.to_keep}." for each in changes)
+    return "\n".join(["This upgrade changes how the cluster behaves:", *entries])
+
+
+def _choose(before: BeforeUpgrade, setting: Feature, flag: str) -> str:
+    when = "before" if before.cluster.feature_level >= setting.level else "after"
+    return f"run this {when} the upgrade: covey cluster update {flag}"
+
+
+def _ingress(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
+    if before.cluster.spec.closed_ingress is None:
+        yield UpgradeChange(
+            "The ingress network is closed: there, tasks reach only those ports of each other that are open to everybody",
+            _choose(before, CLOSED_INGRESS, "--ingress open"),
+        )
+
+
+def _confinement(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
+    if before.has_old_managers and before.cluster.spec.strict_confinement is None:
+        yield UpgradeChange(
+            "New containers and builds may not make the system calls that Docker refuses, which sandboxes such as "
+            "Chromium's need. A service is confined from its next update, and a rollback undoes that",
+            _choose(before, STRICT_CONFINEMENT, "--confinement legacy"),
+        )
+
+
+def _forwarding(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
+    if names := [node_name(node) for node, remote in before.old_hosts if not remote.forwarding_setting]:
+        yield UpgradeChange(
+            f"Nodes stop routing between their other links, as a VPN server or a router does ({listed(names)})",
+            "write `net.ipv4.ip_forward = 1` into /etc/sysctl.d/90-forward.conf on such a host before the upgrade",
+        )
+
+
+def _metadata(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
+    if nodes := [node for node, remote in before.old_hosts if not remote.block_subnet_setting]:
+        is_known = all(each.description.feature_level >= _BLOCK_SUBNET_LEVEL for each in nodes)
+        when = "before the upgrade" if is_known else "after the upgrade, and restart coveyd"
+        yield UpgradeChange(
+            "Tasks cannot reach a cloud's metadata service, which gives out the credentials of instance roles "
+            f"({listed([node_name(each) for each in nodes])})",
+            f"add `block-subnet = []` to /etc/covey/coveyd.toml on such a host {when}",
+        )
+
+
+def _container_ports(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
+    names = [
+        spec.name
+        for spec in before.specs
+        if follows_docker(spec)
+        and any(each.publish_mode is PublishMode.INGRESS for each in spec.endpoint.ports)
+    ]
+    if before.has_old_managers and names:
+        yield UpgradeChange(
+            "Containers of `docker run -p` and `docker compose` open their ports on their own node alone, once they "
+            f"are created again ({listed(sorted(names))})",
+            "replace them with services that publish these ports",
+        )
+
+
+def _deploys(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
+    stacks = sorted({stack_of(each.labels) for each in before.specs} - {""})
+    if before.has_old_managers and stacks:
+        yield UpgradeChange(
+            "Deploys refuse an unset variable in a command, a port, a mount or a credential, and a protecting key that "
+            f'would be ignored. They honour `restart: "no"` ({listed(stacks)})',
+            "write ${NAME:-}, remove that key, and write `restart: always` before the next deploy; "
+            "`covey stack deploy --plan` names what is refused",
+        )
+
+
+_CHANGES: Sequence[Callable[[BeforeUpgrade], Iterator[UpgradeChange]]] = (
+    _ingress,
+    _confinement,
+    _forwarding,
+    _metadata,
+    _container_ports,
+    _deploys,
+)

@@ -1,0 +1,50 @@
+"""What `covey cluster upgrade` says will change: only what applies, with advice that works in time."""
+
+from covey.cli.hosts.remote_host import RemoteHost, parse_login
+from covey.cli.hosts.upgrade_changes import BeforeUpgrade, changes_text, upgrade_changes
+from covey.model.objects import Cluster, Node, NodeDescription
+from covey.model.specs import ClusterSpec, EndpointSpec, OneOff, PortConfig, ServiceSpec
+from covey.model.stacks import NAMESPACE_LABEL
+from covey.model.states import PublishMode
+
+CHOSEN = ClusterSpec(closed_ingress=False, strict_confinement=False)
+SET = {"forwarding_setting": "net.ipv4.ip_forward = 1", "block_subnet_setting": "block-subnet = []"}
+
+
+def before(level: int, *specs: ServiceSpec, spec: ClusterSpec = CHOSEN, **settings: str) -> BeforeUpgrade:
+    node = Node(description=NodeDescription(hostname="m1", feature_level=level))
+    hosts = [(node, RemoteHost(parse_login("m1"), **settings))]
+    return BeforeUpgrade(Cluster(spec=spec, feature_level=level), hosts, specs)
+
+
+def container(name: str, mode: PublishMode, *, as_docker: bool = True) -> ServiceSpec:
+    endpoint = EndpointSpec(ports=(PortConfig(target_port=80, publish_mode=mode),))
+    return ServiceSpec(name, endpoint=endpoint, one_off=OneOff(as_docker=as_docker))
+
+
+def test_nothing_is_listed_that_was_chosen_or_has_changed_already() -> None:
+    assert upgrade_changes(before(8, ServiceSpec("web"), **SET)) == []
+    specs = container("a", PublishMode.INGRESS), ServiceSpec("b", labels={NAMESPACE_LABEL: "shop"})
+    assert upgrade_changes(before(9, *specs, spec=ClusterSpec(closed_ingress=True))) == []
+
+
+def test_the_advice_is_for_afterwards_if_the_release_does_not_know_the_setting() -> None:
+    def times(level: int) -> list[bool]:
+        return ["before the upgrade" in e.to_keep for e in upgrade_changes(before(level, spec=ClusterSpec()))]
+
+    assert (times(8), times(6), times(3)) == (
+        [True] * 4,
+        [True, False, True, False],
+        [False, False, True, False],
+    )
+
+
+def test_the_containers_and_stacks_concerned_are_named() -> None:
+    specs = (
+        container("everywhere", PublishMode.INGRESS),
+        container("local", PublishMode.HOST),
+        container("ours", PublishMode.INGRESS, as_docker=False),
+        ServiceSpec("shop_web", labels={NAMESPACE_LABEL: "shop"}),
+    )
+    text = changes_text(upgrade_changes(before(8, *specs, **SET)))
+    assert ("(everywhere)" in text, "(shop)" in text, text.count("To keep")) == (True, True, 2)
