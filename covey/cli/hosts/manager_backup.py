@@ -49,7 +49,8 @@ async def keep_on_managers(managers: Sequence[RemoteHost], backup: bytes, *, is_
     echo(f"The cluster is backed up on {listed([each.node_name for each in infos])}, {protection}.")
     echo(
         f"To restore it, run `covey leave --force` on each manager, last on {last.node_name}, and then there:\n"
-        f"    {shlex.join([*restore, files[-1]])}"
+        f"    {shlex.join([*restore, files[-1]])}\n"
+        "Then join the other managers again. All become new nodes, so choose their volumes (`covey cluster status`)."
     )
 
 

@@ -4,6 +4,7 @@ Each function in `_CHANGES` is one change, and yields it only if it applies. Its
 cluster still runs, or say that it is for afterwards: an older coveyd does not start with a setting that it does not know.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
@@ -90,13 +91,19 @@ def _forwarding(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
 
 
 def _metadata(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
-    if nodes := [node for node, remote in before.old_hosts if not remote.block_subnet_setting]:
-        is_known = all(each.description.feature_level >= _BLOCK_SUBNET_LEVEL for each in nodes)
+    names = defaultdict[str, list[str]](list)
+    for node, remote in before.old_hosts:
+        setting = remote.block_subnet_setting.replace(" ", "")
+        if "=[]" in setting or "169.254.169.254" in setting:
+            continue
+        step = 'add "none" to `block-subnet` in' if setting else "add `block-subnet = []` to"
+        is_known = not setting and node.description.feature_level >= _BLOCK_SUBNET_LEVEL
         when = "before the upgrade" if is_known else "after the upgrade, and restart coveyd"
+        names[f"{step} /etc/covey/coveyd.toml on such a host {when}"].append(node_name(node))
+    for to_keep, hosts in names.items():
         yield UpgradeChange(
-            "Tasks cannot reach a cloud's metadata service, which gives out the credentials of instance roles "
-            f"({listed([node_name(each) for each in nodes])})",
-            f"add `block-subnet = []` to /etc/covey/coveyd.toml on such a host {when}",
+            f"Tasks cannot reach a cloud's metadata service, as programs with an instance role do ({listed(hosts)})",
+            to_keep,
         )
 
 

@@ -176,9 +176,7 @@ def update_service(
     require_login(draft, spec, current.spec)
     refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
-    if changes_tasks(current.spec, spec):
-        revision = _confined(draft, revision)
-    revision = with_wording(draft, revision, docker_wording)
+    revision = with_wording(draft, _confined(draft, revision, current.spec), docker_wording)
     mark_abandoned(draft, service, revision)
     service = after_update(draft, service, current.spec, spec)
     service = trials.adopt_update(draft, service, current, revision, scale=scale)
@@ -187,8 +185,10 @@ def update_service(
     draft.put(service)
 
 
-def _confined(view: View, revision: Revision) -> Revision:
-    """Make a revision strict, if the cluster has chosen no confinement and all nodes can."""
+def _confined(view: View, revision: Revision, before: ServiceSpec | None = None) -> Revision:
+    """Make a revision that changes the tasks strict, if the cluster has chosen no confinement and all nodes can."""
+    if before is not None and not changes_tasks(before, revision.spec):
+        return revision
     is_chosen = any(each.spec.strict_confinement is not None for each in view.all(Cluster))
     if is_chosen or older_agents(STRICT_CONFINEMENT, view.all(Node)):
         return revision

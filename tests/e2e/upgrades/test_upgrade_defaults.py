@@ -1,5 +1,6 @@
 """An upgrade with no option set says what changes, keeps its backup on the manager, and makes the cluster safe."""
 
+import json
 import shlex
 import sys
 from collections.abc import Iterator
@@ -36,7 +37,17 @@ def dev(release: Release, tmp_path: Path) -> Iterator[DevCluster]:
         with release.for_new_nodes():
             restart(dev, "m1")
         until_level(dev, release.level)
-        dev.create("web", "--publish", "8080:80", "--drain-time", "0s", dev.tools)
+        dev.create(
+            "web",
+            "--publish",
+            "8080:80",
+            "--drain-time",
+            "0s",
+            "--mount",
+            "source=data,target=/data",
+            dev.tools,
+        )
+        dev.covey("exec", "web", "touch", "/data/kept")
         yield dev
 
 
@@ -52,7 +63,6 @@ def upgrade(dev: DevCluster, folder: Path) -> str:
     (folder / "restart.py").write_text(RESTART)
     hosts.set("m1", postinst=f"PYTHONPATH={ROOT} {sys.executable} {folder}/restart.py {dev.paths.name} m1")
     told = hosts.covey("-H", "ssh://m1", "cluster", "upgrade", "--package", build_package(folder), "m1")
-    print(told)
     until_level(dev, FEATURE_LEVEL)
     assert not list(folder.glob("covey-backup-*"))
     return told
@@ -111,12 +121,23 @@ def test_what_was_chosen_stays_and_the_release_restores_the_locked_backup(
         restart(dev, "m1")
     restore(dev, told, "--passphrase-file", str(tmp_path / "key"))
     until_level(dev, release.level)
-    dev.until_ready("web")
     assert "NEW=1" not in dev.covey("exec", "web", "env")
+
+
+def node_id(dev: DevCluster) -> str:
+    return str(json.loads((dev.paths.run("m1") / "node.json").read_text())["node_id"])
 
 
 def restore(dev: DevCluster, told: str, *options: str) -> None:
     """Do what the upgrade has printed."""
+    former = node_id(dev)
     (line,) = (each for each in told.splitlines() if "covey cluster restore" in each)
     dev.covey("leave", "--force", node="m1")
     dev.covey(*shlex.split(line)[1:], *options, node="m1")
+    choice = ("volume", "use", "data", "--node", node_id(dev))
+    dev.until("the advice", lambda: shlex.join(choice) in dev.covey("cluster", "status"))
+    dev.covey(*choice)
+    dev.until("the former node to be down", lambda: "Down" in dev.covey("node", "ls"))
+    dev.covey("node", "rm", former)
+    dev.until_ready("web")
+    assert dev.covey("exec", "web", "ls", "/data") == "kept\n"

@@ -39,6 +39,13 @@ def test_the_advice_is_for_afterwards_if_the_release_does_not_know_the_setting()
     )
 
 
+def test_a_host_that_blocks_other_subnets_keeps_its_list() -> None:
+    (change,) = upgrade_changes(
+        before(8, **SET | {"block_subnet_setting": 'block-subnet = ["192.0.2.0/24"]'})
+    )
+    assert ('add "none"' in change.to_keep, "after the upgrade" in change.to_keep) == (True, True)
+
+
 def test_the_containers_and_stacks_concerned_are_named() -> None:
     specs = (
         container("everywhere", PublishMode.INGRESS),
