@@ -86,7 +86,8 @@ def _forwarding(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
     if names := [node_name(node) for node, remote in before.old_hosts if not remote.forwarding_setting]:
         yield UpgradeChange(
             f"Nodes stop routing between their other links, as a VPN server or a router does ({listed(names)})",
-            "write `net.ipv4.ip_forward = 1` into /etc/sysctl.d/90-forward.conf on such a host before the upgrade",
+            "write `net.ipv4.ip_forward = 1` (for IPv6: `net.ipv6.conf.all.forwarding = 1`) into "
+            "/etc/sysctl.d/90-forward.conf on such a host before the upgrade",
         )
 
 
