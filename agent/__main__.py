@@ -23,6 +23,7 @@ from pathlib import Path
 import covey.wire  # noqa: F401  before grpc is imported by anything: it sets what TLS versions grpc takes
 from agent.network.io.client_address_probe import cannot_keep_client_address
 from agent.network.io.sysctl import has_ipv6
+from agent.network.io.vpn_links import is_on_vpn
 from agent.tunnels.io.underlay import mtu_of
 from agent.tunnels.io.wireguard_probe import find_wireguard
 from covey.errors import CoveyError, FailedPrecondition
@@ -107,6 +108,7 @@ def _probe_networking(config: NodeConfig) -> tuple[NodeNetworking, str]:
         encryption=wireguard.kind if wireguard is not None else "",
         remarks=(remark,) if remark else (),
         without_ipv6=not has_ipv6(),
+        on_vpn=is_on_vpn(config.source_address),
         answers_probes=True,
         serves_routes=not config.no_routes,
     )

@@ -23,6 +23,7 @@ from agent.calls.kept_collector import KeptCollector
 from agent.calls.node_events import NodeEvents
 from agent.calls.node_parts import NodeParts
 from agent.calls.operations import all_operations
+from agent.calls.received_call import Operation, Operations
 from agent.condition_reporter import ConditionSource, KnownConditions, report_conditions
 from agent.disk_watcher import DiskWatcher
 from agent.dns.names import Names
@@ -117,6 +118,7 @@ class Parts:
     proxy: Proxy | None = None
     standbys: Standbys | None = None
     history: HistoryRecorder | None = None
+    operations: Operations = field(default_factory=dict[str, Operation])  # of calls that concern no task
 
 
 _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {
@@ -195,7 +197,10 @@ class Agent:
             self._spawn(self._parts.database.run(), "agent database")
             await self._take_over()
             self._parts.local.answer_audit = self._audit_for_host
-            self._parts.local.calls.operations = all_operations(self._node_parts)
+            self._parts.local.calls.operations = {
+                **all_operations(self._node_parts),
+                **self._parts.operations,
+            }
             self._spawn(self._kept.run(), "files of single containers")
             self._spawn(self.auditor.run_periodically(self.session.rng, self._report_audit), "audits")
             volumes, trash = self._parts.runtime.volumes, self._parts.runtime.trash

@@ -17,6 +17,7 @@ from random import SystemRandom
 from msgspec.structs import replace
 
 from agent.agent import Agent, Parts
+from agent.calls.tunnel_operations import TunnelOperations
 from agent.calls.usage_operations import fullest_disk
 from agent.condition_reporter import KnownConditions
 from agent.device_watcher import DeviceWatcher
@@ -176,6 +177,7 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
                 proxy=_proxy(config, networking),
                 standbys=runtime.standbys,
                 history=_history(config, tasks),
+                operations=TunnelOperations(tunnels, prober).operations(),
             )
             agent = Agent(parts, _session(config, networking, stored, rng), tasks, stored)
             try:

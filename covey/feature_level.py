@@ -39,6 +39,7 @@ from covey.model.objects import (
     Endpoint,
     ErrorWatch,
     FileContent,
+    Network,
     Node,
     NotificationReceiver,
     Release,
@@ -177,6 +178,9 @@ VOLUME_CREATION_TIMES = _feature(VolumeLocation, "created_ns", "the creation tim
 FOLDER_COPIES = _feature(VolumeLocation, "copied_from", "copies of folders", FeatureScope.NODE)
 SUBFOLDER_COPIES = Feature(8, "copies of a folder in a volume", FeatureScope.NODE)
 USAGE_HISTORY = Feature(8, "the usage history", FeatureScope.NODE)
+ENCRYPTION_SWITCH = _feature(
+    Network, "protection", "switching the encryption of networks", FeatureScope.ALL_NODES
+)
 RISKY_CHANGES = _feature(ClusterSpec, "refuse_risky_changes", "--risky-changes")
 CLUSTER_IMAGES = Feature(
     KINDS_SINCE[ClusterImage], "images that the cluster keeps", FeatureScope.MANAGERS | FeatureScope.NODE

@@ -321,6 +321,10 @@ tunnel_rotation_s = 12 * 3600
 tunnel_rotation_s_min = 30  # two overlaps
 tunnel_overlap_s = 15.0  # old keys are kept until they have been unused for this long
 tunnel_probe_s = 12.0  # for a test packet to arrive; WireGuard retries after 5 s, so this allows two retries
+tunnel_trial_s = (
+    180.0  # that one step of a trial of tunnels may take; nodes end a trial that pauses for so long
+)
+encryption_switch_s = 30.0  # for a node to confirm that its networks have switched
 tunnel_unreachable_s = 10.0  # a peer that has not responded for this long is reported
 network_mtu_bytes_min = 576  # every host must accept this (RFC 791)
 network_mtu_bytes_max = 65_535 - vxlan_overhead_bytes

@@ -70,9 +70,9 @@ async def _form(paths: ClusterPaths, config: DevClusterConfig, say: ReportStep) 
     first = config.nodes[0]
     outside = [node for node in config.nodes if not await _belongs(paths, node)]
     if outside == config.nodes:
-        say(f"covey init on {first}")
+        say(f"covey init --plain-networks on {first}")  # no packet leaves this machine
         async with connect_daemon(_host(paths, first)) as daemon:
-            await daemon.init(advertise_address=address_of(first))
+            await daemon.init(advertise_address=address_of(first), plain_networks=True)
         outside.remove(first)
     missing = outside
     roles = {node: NodeRole.MANAGER if node in config.manager_nodes else NodeRole.WORKER for node in missing}

@@ -85,6 +85,7 @@ from manager.store.store import Store
 from .api.autolock import KeyReporter, UnlockKeyServer
 from .api.autoscaling import autoscaling_bindings
 from .api.certificates import CertificateServer, IssuingLoop
+from .api.encryption.encryption_server import EncryptionServer
 from .api.node_calls import NodeCallServer
 from .api.notifications import Notifications
 from .api.root_rotation import RotationServer
@@ -174,6 +175,7 @@ class _Manager:
         )
         self._switches = SwitchServer(store, self._standbys.leading_loop, self._backups.restore)
         self._address_records = RecordServer(store, self._node_calls.call_for_manager)
+        self._encryption = EncryptionServer(store, self._node_calls.call_for_manager, self._rng)
         self._status = self._status_server()
         self._notifications = Notifications(
             store, config.node_id, self._status.problems, self._describe_managers, self._ask_status
@@ -228,6 +230,7 @@ class _Manager:
         bindings += [
             *CertificateServer(self._store, self._config.node_id).bindings(),
             *self._address_records.bindings(),
+            *self._encryption.bindings(),
             *self._standbys.bindings(),
             *self._switches.bindings(),
         ]
@@ -335,6 +338,7 @@ class _Manager:
                 parts.create_task(planning, name="planners")
                 parts.create_task(run_roles(self._store, self._backend.group), name="roles")
                 parts.create_task(rotate_keys(self._store), name="key rotation")
+                parts.create_task(self._encryption.notice_vpn(), name="VPN")
                 parts.create_task(self._rotation.run(), name="root rotation")
                 parts.create_task(self._cluster_images.run_copies(), name="copies of images")
                 parts.create_task(self._backups.make_backups(), name="backups")

@@ -20,6 +20,7 @@ its configuration is `RUN/host.json`.
 * `manager_operations`: what concerns managers: role changes, leaving, forcing a new cluster and
   restoring a backup, following a rotation of the root certificate.
 * `rejoin`: `covey join` on a node that cannot reach its managers any more.
+* `data_path`: whether the host can protect the traffic between nodes, as its cluster demands.
 * `autolock`: which files are encrypted, and with what. `lock_operations`: unlocking, and following the cluster's key.
 * `store_operations`: changes the endpoints and credentials of etcd.
 * `manager_client` calls other managers, `local_manager` the one on this host.

@@ -28,7 +28,16 @@ from covey.model.states import Availability, NodeRole
 from covey.model.store_access import StoreAccess
 from covey.statemachine.backoff import Backoff
 
-from . import addresses, autolock, host_addresses, local_manager, manager_client, membership, new_cluster
+from . import (
+    addresses,
+    autolock,
+    data_path,
+    host_addresses,
+    local_manager,
+    manager_client,
+    membership,
+    new_cluster,
+)
 from .host_addresses import Wanted
 from .membership import HostMembership
 from .processes import Processes
@@ -260,6 +269,7 @@ class Daemon:
         """
         self.require_no_cluster()
         record = self.manager_addresses(Wanted(advertise_address, data_address, listen_address))
+        spec = new_cluster.with_default_encryption(spec, on_vpn=data_path.is_on_vpn(record.source_address))
         if access is not None:
             from manager.store.log.etcd import ping
 
@@ -301,6 +311,8 @@ class Daemon:
         joined = await manager_client.join(token, address, key, self.settings.node_name, availability)
         identity = joined.identity
         try:
+            node_id = identity.identity.node_id
+            await data_path.require_protection(joined.protection, record.source_address, node_id, self.run)
             self.save_store_access(None)
             if identity.identity.role is NodeRole.MANAGER:
                 addresses.require_manager_ports(record.listen_address)
@@ -312,7 +324,7 @@ class Daemon:
                 await manager_client.cancel_join(token, address, key, identity.root_pem)
             raise
         if identity.identity.role is NodeRole.MANAGER:
-            await local_manager.wait_voting(self.run, self.processes, identity.identity.node_id)
+            await local_manager.wait_voting(self.run, self.processes, node_id)
         return identity
 
     async def leave(self, force: bool) -> None:

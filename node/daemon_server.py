@@ -52,8 +52,12 @@ class DaemonServer:
     async def init(self, request: node_pb2.InitRequest, caller: Caller) -> node_pb2.InitResponse:
         """Create a cluster with this host as its manager."""
         settings = {name: getattr(request, name) for name in _SETTINGS if request.HasField(name)}
-        if request.encrypt_networks:
-            settings["encrypt_networks"] = True
+        if request.encrypt_networks and request.plain_networks:
+            raise InvalidArgument(
+                "--encrypt-networks and --plain-networks contradict each other; give one of them"
+            )
+        if request.encrypt_networks or request.plain_networks:
+            settings["encrypt_networks"] = request.encrypt_networks
         if request.refuse_risky_changes:
             settings["refuse_risky_changes"] = True
         own = set(own_addresses(addresses_by_interface()).values())

@@ -56,6 +56,7 @@ class JoinResult(Struct, frozen=True):
     identity: NodeIdentity
     managers: tuple[str, ...]
     vxlan_port: int
+    protection: str = ""
 
 
 async def join(
@@ -99,7 +100,7 @@ async def join(
         await cancel_join(token_text, address, key_pem, root_pem)
         raise
     managers = tuple(issued.managers) or (join_host_port(host, control_port),)
-    return JoinResult(identity, managers, issued.vxlan_port)
+    return JoinResult(identity, managers, issued.vxlan_port, issued.protection)
 
 
 async def cancel_join(token_text: str, address: str, key_pem: bytes, root_pem: bytes) -> None:

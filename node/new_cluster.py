@@ -27,11 +27,11 @@ from covey.identity import (
 from covey.ids import new_id
 from covey.model.addressing import DEFAULT_POOLS, UPPER_POOL
 from covey.model.bootstrap import ClusterBootstrap, ClusterContent
+from covey.model.encryption import protected
 from covey.model.objects import Cluster, JoinSecrets, Network, Node, NodeDescription, RootCa, UnlockKeys
 from covey.model.root_rotation import certificates_pem, trusted_roots
 from covey.model.specs import ClusterSpec, DataWait, IpamConfig, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
-from covey.validation.networks import with_encryption
 
 INGRESS_NAME = "ingress"
 _VXLAN_PORTS = range(1024, 49_152)  # as in Docker Swarm: neither privileged nor ephemeral
@@ -103,6 +103,13 @@ def cluster_spec(
     return spec
 
 
+def with_default_encryption(spec: ClusterSpec, *, on_vpn: bool) -> ClusterSpec:
+    """Encrypt all networks, unless the user has chosen, or the first node's data path is a VPN, which does that."""
+    if spec.encrypt_networks is not None:
+        return spec
+    return replace(spec, encrypt_networks=not on_vpn, over_vpn=on_vpn or None)
+
+
 def create_cluster(
     spec: ClusterSpec,
     key_pem: bytes,
@@ -151,7 +158,7 @@ def _ingress(spec: ClusterSpec, network_id: str) -> Network:
     of_default_pools = spec.address_pools in DEFAULT_POOLS
     ipam = (IpamConfig(subnet=limits.ingress_subnet_default),) if of_default_pools else ()
     ingress = NetworkSpec(name=INGRESS_NAME, ingress=True, ipam=ipam)
-    return Network(id=network_id, spec=with_encryption(ingress, spec))
+    return protected(Network(id=network_id, spec=ingress), spec)
 
 
 def _pool(text: str) -> IPv4Network | IPv6Network:

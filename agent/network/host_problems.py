@@ -79,6 +79,8 @@ class HostRequirements:
     parents: Mapping[str, str] = field(default_factory=dict[str, str])
     # the IPv4 subnet of the gateway bridge, once it is chosen
     gateway: str = ""
+    # some overlay network is not encrypted, so the firewall must accept VXLAN on the underlay
+    has_plain: bool = True
 
 
 def host_requirements(
@@ -87,9 +89,9 @@ def host_requirements(
     """What these networks need. The subnets of macvlan networks do not count: the host has routes to them, too."""
     overlays = [each for each in networks if each.spec.driver not in network_options.LAN_DRIVERS]
     ingress = {subnet.cidr for each in overlays if each.spec.ingress for subnet in each.subnets}
-    return HostRequirements(
-        [subnet.cidr for each in overlays for subnet in each.subnets], ingress, vtep, mtu, peers, parents
-    )
+    subnets = [subnet.cidr for each in overlays for subnet in each.subnets]
+    has_plain = not all(network_options.encrypted(each.spec.options) for each in overlays)
+    return HostRequirements(subnets, ingress, vtep, mtu, peers, parents, has_plain=has_plain)
 
 
 def find_problems(

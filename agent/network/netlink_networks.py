@@ -17,6 +17,7 @@ from agent.audit_result import AuditResult, merge_results
 from covey.errors import CoveyError
 from covey.io.clock import now_ms
 from covey.io.netns import PinnedProcess
+from covey.model.encryption import VPN
 from covey.model.objects import Network, NetworkRepair, Subnet
 from covey.model.tables import NetworkTable
 
@@ -79,6 +80,8 @@ class NetlinkNetworks:
         def work() -> None:
             unblocked = state.unblock([network.id], now_ms())
             known = state.phase is Phase.CURRENT and state.networks.get(network.id) == network
+            if (state.networks.get(network.id, network).protection == VPN) != (network.protection == VPN):
+                state.forget_kernel()  # it concerns the node's own firewall, too
             if unblocked or not known:
                 self._replace(state.networks, network.id, network)
                 state.blocked.check([network.id])

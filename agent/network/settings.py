@@ -40,6 +40,7 @@ class NetworkSettings:
             links_with_ra=conditions.links_with_ra,
             interfaces=conditions.interfaces,
             tunnel_address=self.tunnel_address,
+            vpn_links=conditions.vpn_links,
             bridge_filtered=conditions.bridge_filtered,
             matches_sockets=conditions.matches_sockets,
             blocked_subnets=self.blocked_subnets,

@@ -59,8 +59,9 @@ def _in_order(sizes: set[int]) -> list[int]:
 class PathMonitor:
     """Call `begin_round`, send its probes, and pass those that were answered to `end_round`."""
 
-    def __init__(self, rng: Random) -> None:
-        self._rng = rng
+    def __init__(self, rng: Random, new_path_rounds: int = NEW_PATH_ROUNDS) -> None:
+        self._rng, self._new_path_rounds = rng, new_path_rounds
+        self.passed = set[PathKey]()  # the paths on which a full-size probe was answered
         self._round = 0
         self._paths: Mapping[PathKey, Target] = {}
         self._due_round: dict[PathKey, int] = {}  # the first round in which each path may be tried
@@ -92,6 +93,7 @@ class PathMonitor:
             lost = min((size for size in sizes if size > passed), default=0)
             if not lost:
                 self._suspects.pop(key, None)
+                self.passed.add(key)
             elif key in self._suspects:
                 self._suspects[key].observe(passed, lost)
             elif len(self._suspects) < limits.node_broken_paths_max:
@@ -111,7 +113,10 @@ class PathMonitor:
         new = [key for key in paths if key not in self._due_round]
         self._rng.shuffle(new)  # else all nodes would try the same peer at the same time
         self._queue = deque([*(key for key in self._queue if key in paths), *new])
-        self._due_round = {key: self._due_round.get(key, self._round + NEW_PATH_ROUNDS) for key in paths}
+        self._due_round = {
+            key: self._due_round.get(key, self._round + self._new_path_rounds) for key in paths
+        }
+        self.passed.intersection_update(paths)
         self._suspects = {
             key: suspect
             for key, suspect in self._suspects.items()

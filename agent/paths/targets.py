@@ -71,7 +71,7 @@ class Targets:
 def _networks(facts: NetworkFacts) -> Iterator[Network]:
     """The overlay networks that this node is on, and whose VXLAN port is guarded by its firewall tables.
 
-    The guard of tunnels is there as soon as the network is known; that of plain VXLAN comes with the first device.
+    The guard of tunnels is there as soon as the network has peers; that of plain VXLAN comes with the first device.
     """
     if not facts.host.mtu:  # no interface has the data address, or it is IPv6: there are no overlays here
         return
@@ -79,5 +79,5 @@ def _networks(facts: NetworkFacts) -> Iterator[Network]:
     for network in facts.networks.values():
         guarded = is_encrypted(network) or network.spec.ingress or network.id in attached
         is_overlay = network.vni and not is_lan(network)
-        if guarded and is_overlay and network.id in facts.tables and local_vtep(network, facts.host):
+        if guarded and is_overlay and network.id in facts.tables and facts.vxlan_source(network):
             yield network

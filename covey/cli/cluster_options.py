@@ -1,7 +1,6 @@
 """The options for settings of the cluster, in `covey init`, `covey node add --init` and `covey cluster update`."""
 
 from collections.abc import Callable
-from ipaddress import ip_address
 from typing import Any, TypeVar
 
 import click
@@ -41,6 +40,12 @@ _OPTIONS = (
         help="How often encrypted networks get new keys.",
     ),
     click.option(
+        "--encrypt-networks/--plain-networks",
+        default=None,
+        help="Whether the traffic of all overlay networks is encrypted between nodes. A new cluster encrypts it, "
+        "unless its data path is an interface of WireGuard or Tailscale.",
+    ),
+    click.option(
         "--autolock/--no-autolock",
         default=None,
         help="Encrypt the keys on the managers' disks. A manager that restarts then needs `covey unlock`.",
@@ -54,13 +59,6 @@ _OPTIONS = (
 )
 
 network_options = several(
-    click.option(
-        "--encrypt-networks",
-        is_flag=True,
-        default=None,
-        help="Encrypt every overlay network, including the one for published ports and routes. Use it if the nodes "
-        "reach each other over the internet. It cannot be changed later.",
-    ),
     click.option(
         "--data-path-port",
         "vxlan_port",
@@ -85,17 +83,6 @@ network_options = several(
 """What only a new cluster can choose."""
 
 
-def plaintext_warnings(data_address: str, *, encrypt_networks: bool | None) -> list[str]:
-    """Warn if a new cluster would send the traffic of its tasks over the internet unencrypted."""
-    if encrypt_networks or not data_address or not ip_address(data_address).is_global:
-        return []
-    return [
-        f"{data_address} is a public address, and traffic between tasks on different nodes is not encrypted. To "
-        "encrypt it, run `covey leave --force` on this host while the cluster is still empty, and create it again "
-        "with --encrypt-networks"
-    ]
-
-
 def settings_options(command: F) -> F:
     """Add the options to a command."""
     for option in reversed(_OPTIONS):
@@ -111,3 +98,8 @@ def settings_in_fields(options: dict[str, Any]) -> dict[str, Any]:
     if (risky_changes := renamed.pop("risky_changes", None)) is not None:
         renamed["refuse_risky_changes"] = risky_changes == "refuse"
     return renamed
+
+
+def init_arguments(options: dict[str, Any]) -> dict[str, Any]:
+    """Return the given options as `DaemonClient.init` takes them."""
+    return settings_in_fields(options) | {"plain_networks": options.get("encrypt_networks") is False}

@@ -37,17 +37,17 @@ RUN: Headings = {COMMON: "rm interactive tty detach name like env publish volume
 _ETCD: Headings = {"Cluster state in etcd": "store*"}
 _NEW_CLUSTER: Headings = {
     "This node": "availability listen-addr data-path-addr",
-    "Networks of a new cluster": "default-addr-pool* data-path-port tunnel-rotation",
+    "Networks of a new cluster": "default-addr-pool* data-path-port encrypt-networks tunnel-rotation",
     "Settings of a new cluster": "autolock cert-expiry dispatcher-heartbeat task-history-limit",
 }
 INIT: Headings = {
-    COMMON: "advertise-addr encrypt-networks risky-changes",
+    COMMON: "advertise-addr risky-changes",
     **_NEW_CLUSTER,
     **_ETCD,
     OTHER_OPTIONS: "force-new-cluster",
 }
 NODE_ADD: Headings = {
-    COMMON: "package role init encrypt-networks risky-changes advertise-addr btrfs",
+    COMMON: "package role init risky-changes advertise-addr btrfs",
     **_NEW_CLUSTER,
     OTHER_OPTIONS: "timeout",
 }
@@ -64,7 +64,7 @@ CLUSTER_UPDATE: Headings = {
     COMMON: "backup notify* risky-changes",
     "Tasks and nodes": "data-wait rebalance-after task-history-limit dispatcher-heartbeat",
     "Routes": "route-* new-node-routes",
-    "Security": "autolock cert-expiry tunnel-rotation ingress confinement",
+    "Security": "autolock cert-expiry encrypt-networks tunnel-rotation ingress confinement",
 }
 NETWORK_CREATE: Headings = {
     COMMON: "driver subnet opt internal label",

@@ -9,7 +9,7 @@ import msgspec
 
 from covey import limits
 from covey.errors import FailedPrecondition
-from covey.feature_level import RISKY_CHANGES
+from covey.feature_level import ENCRYPTION_SWITCH, RISKY_CHANGES
 from covey.model.objects import Part
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2 as pb
@@ -133,11 +133,16 @@ class DaemonClient:
         encrypt_networks: bool = False,
         preferred_address: str = "",
         refuse_risky_changes: bool = False,
+        plain_networks: bool = False,
     ) -> Initialised:
         """Create a cluster with this host as its first manager. Empty values and None mean the defaults.
 
         A host with several addresses advertises `preferred_address`, unless another argument chooses one.
+        The networks are encrypted, unless the data path is a VPN or `plain_networks` is set; with `encrypt_networks`
+        also in a VPN.
         """
+        is_default = not encrypt_networks and not plain_networks
+        await self._require("encryption by default", ENCRYPTION_SWITCH.level, is_used=is_default)
         await self._require("--encrypt-networks", 1, is_used=encrypt_networks)
         await self._require(RISKY_CHANGES.name, RISKY_CHANGES.level, is_used=refuse_risky_changes)
         request = pb.InitRequest(
@@ -157,6 +162,7 @@ class DaemonClient:
             encrypt_networks=encrypt_networks,
             preferred_address=preferred_address,
             refuse_risky_changes=refuse_risky_changes,
+            plain_networks=plain_networks,
         )
         timeout_s = limits.membership_timeout_s + limits.manager_starting_ms / 1000
         answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=timeout_s)

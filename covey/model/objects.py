@@ -290,6 +290,8 @@ class NodeNetworking(Part, frozen=True):
     answers_probes: Annotated[bool, Option(since=3)] = False
     serves_routes: Annotated[bool, Option(since=3)] = False
     last_repair: Annotated[NetworkRepair | None, Option(since=6)] = None
+    on_vpn: Annotated[bool, Option(since=9)] = False
+    """Whether its data address is on an interface of WireGuard or Tailscale."""
 
 
 class NodeCondition(Part, frozen=True):
@@ -918,6 +920,8 @@ class Network(Part, frozen=True):
     subnets: tuple[Subnet, ...] = ()
     allocation_error: str = ""
     pending_delete: bool = False
+    protection: Annotated[str, Option(since=9)] = ""
+    """What the cluster's setting gives it beyond what its creator asked for: see `covey.model.encryption`."""
 
 
 class Endpoint(Part, frozen=True):

@@ -907,8 +907,10 @@ class ClusterSpec(Spec, frozen=True):
     backup: Annotated[BackupPolicy | None, Option(since=4, label="--backup")] = None
     """When the cluster saves its state and images. An update ends that with one that has no times; None keeps it."""
     encrypt_networks: Annotated[bool | None, Option(since=5, label="--encrypt-networks")] = None
-    """Whether every overlay network is encrypted. It is fixed when the cluster is created."""
+    """Whether every overlay network is encrypted. None: nobody has chosen. An update cannot change it."""
     refuse_risky_changes: Annotated[bool | None, Option(since=7, label="--risky-changes")] = None
     """Whether a change with a risk is refused unless its caller accepts that. An update with None keeps it."""
     strict_confinement: Annotated[bool | None, Option(since=7, label="--confinement")] = None
     """Whether new tasks and build steps are refused what Docker refuses. Clusters of earlier releases have None."""
+    over_vpn: Annotated[bool | None, Option(since=9, label="overlay networks that stay in a VPN")] = None
+    """Whether the nodes' own VPN encrypts the overlay networks, and they may use nothing else. An update keeps it."""

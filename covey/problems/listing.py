@@ -11,6 +11,7 @@ from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from . import (
     backups,
     copies,
+    encryption,
     managers,
     nodes,
     notifications,
@@ -44,6 +45,8 @@ FINDERS: tuple[Finder, ...] = (
     notifications.managers_without_apprise,
     nodes.down,
     nodes.invalid_certificates,
+    encryption.plain_networks,
+    encryption.unprotected_nodes,
     nodes.reboots,
     nodes.audits,
     service_data.left_copies,  # before the services, whose problem with the same key names the task

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from covey.v1 import types_pb2 as covey_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18\x63ovey/v1/bootstrap.proto\x12\x08\x63ovey.v1\x1a\x14\x63ovey/v1/types.proto\"\x1b\n\x19GetRootCertificateRequest\"5\n\x1aGetRootCertificateResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\"\xb0\x01\n\x1bIssueNodeCertificateRequest\x12\x1b\n\x13signing_request_pem\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\t\x12\x10\n\x08hostname\x18\x03 \x01(\t\x12,\n\x0c\x61vailability\x18\x04 \x01(\x0e\x32\x16.covey.v1.Availability\x12\x15\n\rfeature_level\x18\x05 \x01(\x03\x12\x0e\n\x06now_ns\x18\x06 \x01(\x03\"\xbd\x01\n\x1cIssueNodeCertificateResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12 \n\x04role\x18\x04 \x01(\x0e\x32\x12.covey.v1.NodeRole\x12\x10\n\x08managers\x18\x05 \x03(\t\x12\x12\n\nvxlan_port\x18\x06 \x01(\x03\x12\x17\n\x0fother_roots_pem\x18\x07 \x01(\t\"?\n\x11\x43\x61ncelJoinRequest\x12\x1b\n\x13signing_request_pem\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\t\"\x14\n\x12\x43\x61ncelJoinResponse\"l\n\x1dReissueNodeCertificateRequest\x12\x1b\n\x13signing_request_pem\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\t\x12\x0f\n\x07node_id\x18\x03 \x01(\t\x12\x0e\n\x06now_ns\x18\x04 \x01(\x03\"d\n\x1eReissueNodeCertificateResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\x12\x10\n\x08managers\x18\x02 \x03(\t\x12\x17\n\x0fother_roots_pem\x18\x03 \x01(\t2\x89\x03\n\tBootstrap\x12_\n\x12GetRootCertificate\x12#.covey.v1.GetRootCertificateRequest\x1a$.covey.v1.GetRootCertificateResponse\x12\x65\n\x14IssueNodeCertificate\x12%.covey.v1.IssueNodeCertificateRequest\x1a&.covey.v1.IssueNodeCertificateResponse\x12G\n\nCancelJoin\x12\x1b.covey.v1.CancelJoinRequest\x1a\x1c.covey.v1.CancelJoinResponse\x12k\n\x16ReissueNodeCertificate\x12\'.covey.v1.ReissueNodeCertificateRequest\x1a(.covey.v1.ReissueNodeCertificateResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18\x63ovey/v1/bootstrap.proto\x12\x08\x63ovey.v1\x1a\x14\x63ovey/v1/types.proto\"\x1b\n\x19GetRootCertificateRequest\"5\n\x1aGetRootCertificateResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\"\xb0\x01\n\x1bIssueNodeCertificateRequest\x12\x1b\n\x13signing_request_pem\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\t\x12\x10\n\x08hostname\x18\x03 \x01(\t\x12,\n\x0c\x61vailability\x18\x04 \x01(\x0e\x32\x16.covey.v1.Availability\x12\x15\n\rfeature_level\x18\x05 \x01(\x03\x12\x0e\n\x06now_ns\x18\x06 \x01(\x03\"\xd1\x01\n\x1cIssueNodeCertificateResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12 \n\x04role\x18\x04 \x01(\x0e\x32\x12.covey.v1.NodeRole\x12\x10\n\x08managers\x18\x05 \x03(\t\x12\x12\n\nvxlan_port\x18\x06 \x01(\x03\x12\x17\n\x0fother_roots_pem\x18\x07 \x01(\t\x12\x12\n\nprotection\x18\x08 \x01(\t\"?\n\x11\x43\x61ncelJoinRequest\x12\x1b\n\x13signing_request_pem\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\t\"\x14\n\x12\x43\x61ncelJoinResponse\"l\n\x1dReissueNodeCertificateRequest\x12\x1b\n\x13signing_request_pem\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\t\x12\x0f\n\x07node_id\x18\x03 \x01(\t\x12\x0e\n\x06now_ns\x18\x04 \x01(\x03\"d\n\x1eReissueNodeCertificateResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\x12\x10\n\x08managers\x18\x02 \x03(\t\x12\x17\n\x0fother_roots_pem\x18\x03 \x01(\t2\x89\x03\n\tBootstrap\x12_\n\x12GetRootCertificate\x12#.covey.v1.GetRootCertificateRequest\x1a$.covey.v1.GetRootCertificateResponse\x12\x65\n\x14IssueNodeCertificate\x12%.covey.v1.IssueNodeCertificateRequest\x1a&.covey.v1.IssueNodeCertificateResponse\x12G\n\nCancelJoin\x12\x1b.covey.v1.CancelJoinRequest\x1a\x1c.covey.v1.CancelJoinResponse\x12k\n\x16ReissueNodeCertificate\x12\'.covey.v1.ReissueNodeCertificateRequest\x1a(.covey.v1.ReissueNodeCertificateResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -39,15 +39,15 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_ISSUENODECERTIFICATEREQUEST']._serialized_start=145
   _globals['_ISSUENODECERTIFICATEREQUEST']._serialized_end=321
   _globals['_ISSUENODECERTIFICATERESPONSE']._serialized_start=324
-  _globals['_ISSUENODECERTIFICATERESPONSE']._serialized_end=513
-  _globals['_CANCELJOINREQUEST']._serialized_start=515
-  _globals['_CANCELJOINREQUEST']._serialized_end=578
-  _globals['_CANCELJOINRESPONSE']._serialized_start=580
-  _globals['_CANCELJOINRESPONSE']._serialized_end=600
-  _globals['_REISSUENODECERTIFICATEREQUEST']._serialized_start=602
-  _globals['_REISSUENODECERTIFICATEREQUEST']._serialized_end=710
-  _globals['_REISSUENODECERTIFICATERESPONSE']._serialized_start=712
-  _globals['_REISSUENODECERTIFICATERESPONSE']._serialized_end=812
-  _globals['_BOOTSTRAP']._serialized_start=815
-  _globals['_BOOTSTRAP']._serialized_end=1208
+  _globals['_ISSUENODECERTIFICATERESPONSE']._serialized_end=533
+  _globals['_CANCELJOINREQUEST']._serialized_start=535
+  _globals['_CANCELJOINREQUEST']._serialized_end=598
+  _globals['_CANCELJOINRESPONSE']._serialized_start=600
+  _globals['_CANCELJOINRESPONSE']._serialized_end=620
+  _globals['_REISSUENODECERTIFICATEREQUEST']._serialized_start=622
+  _globals['_REISSUENODECERTIFICATEREQUEST']._serialized_end=730
+  _globals['_REISSUENODECERTIFICATERESPONSE']._serialized_start=732
+  _globals['_REISSUENODECERTIFICATERESPONSE']._serialized_end=832
+  _globals['_BOOTSTRAP']._serialized_start=835
+  _globals['_BOOTSTRAP']._serialized_end=1228
 # @@protoc_insertion_point(module_scope)

@@ -34,7 +34,7 @@ class IssueNodeCertificateRequest(_message.Message):
     def __init__(self, signing_request_pem: _Optional[str] = ..., token: _Optional[str] = ..., hostname: _Optional[str] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., feature_level: _Optional[int] = ..., now_ns: _Optional[int] = ...) -> None: ...
 
 class IssueNodeCertificateResponse(_message.Message):
-    __slots__ = ("certificate_pem", "node_id", "cluster_id", "role", "managers", "vxlan_port", "other_roots_pem")
+    __slots__ = ("certificate_pem", "node_id", "cluster_id", "role", "managers", "vxlan_port", "other_roots_pem", "protection")
     CERTIFICATE_PEM_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -42,6 +42,7 @@ class IssueNodeCertificateResponse(_message.Message):
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
     VXLAN_PORT_FIELD_NUMBER: _ClassVar[int]
     OTHER_ROOTS_PEM_FIELD_NUMBER: _ClassVar[int]
+    PROTECTION_FIELD_NUMBER: _ClassVar[int]
     certificate_pem: str
     node_id: str
     cluster_id: str
@@ -49,7 +50,8 @@ class IssueNodeCertificateResponse(_message.Message):
     managers: _containers.RepeatedScalarFieldContainer[str]
     vxlan_port: int
     other_roots_pem: str
-    def __init__(self, certificate_pem: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., vxlan_port: _Optional[int] = ..., other_roots_pem: _Optional[str] = ...) -> None: ...
+    protection: str
+    def __init__(self, certificate_pem: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., vxlan_port: _Optional[int] = ..., other_roots_pem: _Optional[str] = ..., protection: _Optional[str] = ...) -> None: ...
 
 class CancelJoinRequest(_message.Message):
     __slots__ = ("signing_request_pem", "token")

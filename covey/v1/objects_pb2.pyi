@@ -249,7 +249,7 @@ class TunnelKey(_message.Message):
     def __init__(self, generation: _Optional[int] = ..., public_key: _Optional[str] = ..., port: _Optional[int] = ...) -> None: ...
 
 class NodeNetworking(_message.Message):
-    __slots__ = ("keeps_client_address", "encryption", "tunnel_keys", "remarks", "interfaces", "without_ipv6", "answers_probes", "serves_routes", "last_repair")
+    __slots__ = ("keeps_client_address", "encryption", "tunnel_keys", "remarks", "interfaces", "without_ipv6", "answers_probes", "serves_routes", "last_repair", "on_vpn")
     KEEPS_CLIENT_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     TUNNEL_KEYS_FIELD_NUMBER: _ClassVar[int]
@@ -259,6 +259,7 @@ class NodeNetworking(_message.Message):
     ANSWERS_PROBES_FIELD_NUMBER: _ClassVar[int]
     SERVES_ROUTES_FIELD_NUMBER: _ClassVar[int]
     LAST_REPAIR_FIELD_NUMBER: _ClassVar[int]
+    ON_VPN_FIELD_NUMBER: _ClassVar[int]
     keeps_client_address: bool
     encryption: str
     tunnel_keys: _containers.RepeatedCompositeFieldContainer[TunnelKey]
@@ -268,7 +269,8 @@ class NodeNetworking(_message.Message):
     answers_probes: bool
     serves_routes: bool
     last_repair: NetworkRepair
-    def __init__(self, keeps_client_address: _Optional[bool] = ..., encryption: _Optional[str] = ..., tunnel_keys: _Optional[_Iterable[_Union[TunnelKey, _Mapping]]] = ..., remarks: _Optional[_Iterable[str]] = ..., interfaces: _Optional[_Iterable[str]] = ..., without_ipv6: _Optional[bool] = ..., answers_probes: _Optional[bool] = ..., serves_routes: _Optional[bool] = ..., last_repair: _Optional[_Union[NetworkRepair, _Mapping]] = ...) -> None: ...
+    on_vpn: bool
+    def __init__(self, keeps_client_address: _Optional[bool] = ..., encryption: _Optional[str] = ..., tunnel_keys: _Optional[_Iterable[_Union[TunnelKey, _Mapping]]] = ..., remarks: _Optional[_Iterable[str]] = ..., interfaces: _Optional[_Iterable[str]] = ..., without_ipv6: _Optional[bool] = ..., answers_probes: _Optional[bool] = ..., serves_routes: _Optional[bool] = ..., last_repair: _Optional[_Union[NetworkRepair, _Mapping]] = ..., on_vpn: _Optional[bool] = ...) -> None: ...
 
 class NetworkRepair(_message.Message):
     __slots__ = ("at_ns", "damage")
@@ -1048,7 +1050,7 @@ class Subnet(_message.Message):
     def __init__(self, cidr: _Optional[str] = ..., gateway: _Optional[str] = ..., ip_range: _Optional[str] = ..., reserved: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class Network(_message.Message):
-    __slots__ = ("id", "meta", "spec", "vni", "subnets", "allocation_error", "pending_delete")
+    __slots__ = ("id", "meta", "spec", "vni", "subnets", "allocation_error", "pending_delete", "protection")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -1056,6 +1058,7 @@ class Network(_message.Message):
     SUBNETS_FIELD_NUMBER: _ClassVar[int]
     ALLOCATION_ERROR_FIELD_NUMBER: _ClassVar[int]
     PENDING_DELETE_FIELD_NUMBER: _ClassVar[int]
+    PROTECTION_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: _specs_pb2.NetworkSpec
@@ -1063,7 +1066,8 @@ class Network(_message.Message):
     subnets: _containers.RepeatedCompositeFieldContainer[Subnet]
     allocation_error: str
     pending_delete: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.NetworkSpec, _Mapping]] = ..., vni: _Optional[int] = ..., subnets: _Optional[_Iterable[_Union[Subnet, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., pending_delete: _Optional[bool] = ...) -> None: ...
+    protection: str
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.NetworkSpec, _Mapping]] = ..., vni: _Optional[int] = ..., subnets: _Optional[_Iterable[_Union[Subnet, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., pending_delete: _Optional[bool] = ..., protection: _Optional[str] = ...) -> None: ...
 
 class Endpoint(_message.Message):
     __slots__ = ("id", "meta", "network_id", "node_id", "task_id", "service_id", "number", "addresses", "state", "standby")

@@ -1,11 +1,9 @@
 """Checks the specs of networks. Raises `InvalidArgument`, which names the field, the value and what to do."""
 
-from msgspec.structs import replace
-
 from covey import limits
 from covey.model import network_options, predefined
 from covey.model.one_offs import follows_docker
-from covey.model.specs import ClusterSpec, NetworkSpec, ServiceSpec
+from covey.model.specs import NetworkSpec, ServiceSpec
 
 from .errors import check_labels, check_name, invalid, is_number
 from .ipam import check_ipam
@@ -36,16 +34,6 @@ def check_network(spec: NetworkSpec) -> None:
     for names in {names for driver in network_options.KNOWN.values() for names in driver}:
         if len([name for name in names if name in spec.options]) > 1:
             raise invalid("opt", " and ".join(names), "are the same option; give one of them")
-
-
-def with_encryption(spec: NetworkSpec, cluster: ClusterSpec) -> NetworkSpec:
-    """Return the spec with the option `encrypted`, if the cluster encrypts all its overlay networks."""
-    if not cluster.encrypt_networks or spec.config_only or spec.driver in network_options.LAN_DRIVERS:
-        return spec
-    if not network_options.encrypted({"encrypted": ""} | spec.options):
-        problem = "is not allowed in a cluster that was created with --encrypt-networks; remove the option"
-        raise invalid("opt encrypted", "false", problem)
-    return replace(spec, options=spec.options | {"encrypted": ""})
 
 
 def check_predefined(spec: ServiceSpec) -> None:

@@ -10,6 +10,7 @@ from covey.feature_level import (
     CLUSTER_IMAGES,
     CREATED_STOPPED,
     DNS_CHALLENGES,
+    ENCRYPTION_SWITCH,
     FILES,
     FOLLOW_UPS,
     KNOWN_COPIES,
@@ -35,7 +36,13 @@ from covey.feature_level import (
     newest,
 )
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec
-from covey.v1 import address_records_pb2, backups_pb2, cluster_images_pb2, route_certificates_pb2
+from covey.v1 import (
+    address_records_pb2,
+    backups_pb2,
+    cluster_images_pb2,
+    encryption_pb2,
+    route_certificates_pb2,
+)
 from covey.v1 import control_pb2 as pb
 
 from .codec import from_message
@@ -63,6 +70,7 @@ _FEATURES_OF_REQUESTS: Mapping[type[Message], Feature] = {
     cluster_images_pb2.BeginImageLoadRequest: CLUSTER_IMAGES,
     cluster_images_pb2.TagImageRequest: CLUSTER_IMAGES,
     cluster_images_pb2.UntagImageRequest: CLUSTER_IMAGES,
+    encryption_pb2.SetEncryptionRequest: ENCRYPTION_SWITCH,
     route_certificates_pb2.CreateRouteRootRequest: ROUTE_CERTIFICATES,
     route_certificates_pb2.EnableAcmeRequest: ROUTE_CERTIFICATES,
     route_certificates_pb2.DisableAcmeRequest: ROUTE_CERTIFICATES,

@@ -12,6 +12,7 @@ from covey.v1 import (
     ca_pb2,
     cluster_images_pb2,
     dispatcher_pb2,
+    encryption_pb2,
     logs_pb2,
     node_calls_pb2,
     node_pb2,
@@ -209,6 +210,18 @@ class DnsRecordsService:
     )
 
 
+class EncryptionService:
+    """Whether the traffic between nodes is encrypted."""
+
+    name = "covey.v1.Encryption"
+    set_encryption = ServerStream(
+        encryption_pb2.SetEncryptionRequest, encryption_pb2.SetEncryptionResponse, OPERATORS
+    )
+    check_tunnels = ServerStream(
+        encryption_pb2.CheckTunnelsRequest, encryption_pb2.CheckTunnelsResponse, OPERATORS
+    )
+
+
 class BackupsService:
     """Scheduled backups. Viewers only see what the store knows: all else works with the destination's keys."""
 
@@ -303,6 +316,7 @@ SERVICES = (
     ClusterImagesService,
     RouteCertificatesService,
     DnsRecordsService,
+    EncryptionService,
     BackupsService,
     NodeCaService,
     StoreKeepingService,

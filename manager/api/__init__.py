@@ -8,6 +8,7 @@ agents, registries or a CA is here. A subject is one module, or a package with a
 * `backup` writes the state to a file. `feed` streams its changes, `logs` the output of containers.
 * `node_calls` passes `exec`, `cp` and their like on to agents; `images` the images that the cluster keeps.
 * `standbys` keeps the standby copies of volumes, `address_records` the records in DNS that point at the nodes.
+* `encryption` tries the tunnels between nodes, and switches all networks to them.
 * `registries` asks registries, and has the cluster's logins there.
 * `autolock`, `certificates` (of routes), `remote_access` (of people) and `root_rotation` have keys and certificates.
 * `pipelines` keeps the calls of a pipeline within its stack.

@@ -7,16 +7,23 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unauthenticated
-from covey.feature_level import CERTIFICATE_ENDS, FEATURE_LEVEL, ROOT_ROTATION, cluster_level
+from covey.feature_level import (
+    CERTIFICATE_ENDS,
+    ENCRYPTION_SWITCH,
+    FEATURE_LEVEL,
+    ROOT_ROTATION,
+    cluster_level,
+)
 from covey.identity import Identity, JoinToken, PeerCertificate, make_token, parse_token
 from covey.identity.validity import clock_problem
 from covey.ids import new_id
+from covey.model.encryption import PLAIN_COMMAND, cannot_encrypt
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, NodeDescription
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
 from manager.store.draft import Draft
-from manager.store.lookup import get_cluster
+from manager.store.lookup import get_cluster, is_single_node
 from manager.store.view import View
 
 
@@ -102,6 +109,7 @@ def admit(
             f"covey node {'promote' if role is NodeRole.MANAGER else 'demote'} {node_name(known)}"
         )
     if known is None:
+        _check_protection(draft, cluster, hostname, feature_level)
         # A manager has all keys in its store, whatever its spec says.
         is_denied = cluster.spec.new_node_routes_denied if role is NodeRole.WORKER else None
         draft.put(
@@ -113,6 +121,24 @@ def admit(
             )
         )
     return cluster, Identity(node_id, cluster.id, role)
+
+
+def _check_protection(view: View, cluster: Cluster, hostname: str, feature_level: int) -> None:
+    """Refuse a host whose traffic the cluster could not protect. Whether the host can do its part, it checks itself."""
+    if cluster.spec.over_vpn and feature_level < ENCRYPTION_SWITCH.level:
+        raise FailedPrecondition(
+            f"{hostname} runs an older release of Covey, which does not keep its traffic within the cluster's VPN; "
+            "upgrade that host first"
+        )
+    if not cluster.spec.encrypt_networks or not is_single_node(view):
+        return
+    (first,) = view.all(Node)
+    if cannot_encrypt(first):
+        raise FailedPrecondition(
+            f"{hostname} cannot join, because the traffic between nodes is encrypted, which {node_name(first)} cannot "
+            f"do. `covey node inspect --pretty {first.id}` shows why; correct that, and restart coveyd there. If a VPN "
+            f"or a network that you trust connects all nodes, you can run `{PLAIN_COMMAND}` instead"
+        )
 
 
 def cancel_admission(draft: Draft, token_text: str, node_id: str) -> bool:

@@ -11,6 +11,7 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.identity import Identity, RootAuthority, node_id_of, read_certificate, sign_request
 from covey.io.logs import RepeatFilter
+from covey.model.encryption import protection_of
 from covey.model.objects import Cluster, Node
 from covey.model.root_rotation import certificates_pem, other_roots
 from covey.model.states import Availability
@@ -132,6 +133,7 @@ class AuthorityServer:
             role=types_pb2.NodeRole.Name(identity.role),
             managers=self._managers(),
             vxlan_port=cluster.spec.vxlan_port,
+            protection=protection_of(cluster.spec),
             other_roots_pem=certificates_pem(other_roots(cluster)),
         )
 

@@ -6,6 +6,7 @@ from covey.errors import Conflict, FailedPrecondition, Unavailable
 from covey.feature_level import STRICT_CONFINEMENT, Feature, FeatureScope, needed_by_agents
 from covey.identity.unlock_keys import new_unlock_key
 from covey.model.conditions import should_serve_routes
+from covey.model.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, UnlockKeys
 from covey.model.pause import paused_work
@@ -63,8 +64,9 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
                 field, new, f"cannot replace {old!r}: it is fixed when a cluster is created; keep it"
             )
     if spec.encrypt_networks not in (None, bool(present.spec.encrypt_networks)):
-        raise FailedPrecondition("encrypt-networks is fixed when a cluster is created; keep it")
-    spec = replace(spec, encrypt_networks=present.spec.encrypt_networks)
+        command = ENCRYPT_COMMAND if spec.encrypt_networks else PLAIN_COMMAND
+        raise FailedPrecondition(f"an update of the settings cannot change encrypt_networks; run `{command}`")
+    spec = replace(spec, encrypt_networks=present.spec.encrypt_networks, over_vpn=present.spec.over_vpn)
     check_cluster(spec)
     if spec.data_wait is None:  # an older client, which does not know the setting
         spec = replace(spec, data_wait=present.spec.data_wait)

@@ -52,6 +52,9 @@ class DirtySet:
                 case Node(id=id) if _visible_to_others(change.before) != _visible_to_others(change.after):
                     self.nodes.add(id)
                     self._add_rows(view.find(Endpoint, BY_NODE, id))
+                    is_count_changed = change.before is None or change.after is None
+                    if is_count_changed and len(list(view.all(Node))) <= 1 + len(commit.changes):
+                        self._add_tunnels(view)  # there may be, or have been, a single node, which has none
                 case Cluster():
                     self._add_cluster(view, change)
                 case _:
@@ -62,11 +65,14 @@ class DirtySet:
         for each in endpoints:
             self.networks[each.network_id].endpoints.add(each.id)
 
+    def _add_tunnels(self, view: View) -> None:
+        for each in view.all(Network):
+            if network_options.encrypted(each.spec.options):
+                self.networks[each.id].whole = True
+
     def _add_cluster(self, view: View, change: Change) -> None:
         if _key_generation(change.before) != _key_generation(change.after):
-            for each in view.all(Network):
-                if network_options.encrypted(each.spec.options):
-                    self.networks[each.id].whole = True
+            self._add_tunnels(view)
         if _is_ingress_closed(change.before) != _is_ingress_closed(change.after):
             for each in view.find(Network, BY_INGRESS, True):
                 self.networks[each.id].whole = True

@@ -27,7 +27,7 @@ from covey.model.states import (
 )
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from covey.model.tunnels import tunnel_address
-from manager.store.lookup import find_cluster
+from manager.store.lookup import find_cluster, is_single_node
 from manager.store.revisions import access_in_force
 from manager.store.view import BY_NETWORK, BY_ROUTED, View
 
@@ -59,6 +59,7 @@ class RowBuilder:
         self._network = network
         encrypted = network_options.encrypted(network.spec.options)
         self._tunnels_of = find_cluster(view) if encrypted else None
+        self._has_peers = encrypted and not is_single_node(view)
 
     def endpoint_row(self, endpoint_id: str) -> EndpointRow | None:
         """Describe an endpoint, with the state that the store has."""
@@ -114,17 +115,22 @@ class RowBuilder:
         return row if row.ports else None
 
     def peer_row(self, node_id: str) -> PeerRow | None:
-        """Describe the tunnel of a node that has an endpoint's row, if the network is encrypted."""
+        """Describe the tunnel of a node that has an endpoint's row, if the network needs tunnels."""
         cluster = self._tunnels_of
-        if cluster is None or (node := self._view.get(Node, node_id)) is None:
+        if cluster is None or not self._has_peers or (node := self._view.get(Node, node_id)) is None:
             return None
-        return PeerRow(
-            node_id=node_id,
-            data_address=node.description.data_address,
-            tunnel_address=tunnel_address(cluster.id, node_id),
-            keys=node.description.networking.tunnel_keys,
-            generation=cluster.tunnels.generation,
-        )
+        return peer_row(cluster, node)
+
+
+def peer_row(cluster: Cluster, node: Node) -> PeerRow:
+    """Describe a node's end of the tunnels."""
+    return PeerRow(
+        node_id=node.id,
+        data_address=node.description.data_address,
+        tunnel_address=tunnel_address(cluster.id, node.id),
+        keys=node.description.networking.tunnel_keys,
+        generation=cluster.tunnels.generation,
+    )
 
 
 def awaits_health(task: object) -> bool:

@@ -23,6 +23,7 @@ from covey.model.platforms import made_for
 from covey.model.quantity import mebibytes_text
 from covey.model.specs import GenericResource, Resources
 from covey.model.states import Availability, NodeState, TaskState
+from manager.store.lookup import is_single_node
 from manager.store.view import BY_NODE, BY_TASK, View
 
 from . import drain
@@ -162,7 +163,7 @@ def lost_encryption(view: View, node: Node) -> dict[str, str]:
 
     Nothing is sent in plaintext instead, so such tasks only reach their own node.
     """
-    if not is_evictable(node) or node.description.networking.encryption:
+    if not is_evictable(node) or node.description.networking.encryption or is_single_node(view):
         return {}
     why: dict[str, str] = {}
     for task in view.find(Task, BY_NODE, node.id):

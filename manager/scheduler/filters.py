@@ -22,7 +22,7 @@ from covey.model.platforms import made_for
 from covey.model.quantity import memory_text
 from covey.model.specs import Platform
 from covey.model.states import Availability, NodeState
-from manager.store.lookup import name_of_node
+from manager.store.lookup import is_single_node, name_of_node
 
 from .demand import Demand, format_cpus, format_distinct
 from .node_set import NodeInfo
@@ -459,9 +459,9 @@ class EncryptionFilter:
         self._network = ""
 
     def prepare(self, group: TaskGroup) -> bool:
-        """It applies to tasks on encrypted networks."""
+        """It applies to tasks on encrypted networks, unless there is no other node to send to."""
         self._network = next((each.spec.name for each in group.networks if encrypted(each.spec.options)), "")
-        return bool(self._network)
+        return bool(self._network) and not is_single_node(group.view)
 
     def capacity(self, info: NodeInfo) -> int:
         """All or nothing."""

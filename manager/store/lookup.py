@@ -123,3 +123,8 @@ def _only(candidates: Sequence[T], noun: str, text: str) -> T:
 def history_of(view: View, service_id: str) -> dict[int, Revision]:
     """Return the revisions of a service by number."""
     return {each.number: each for each in view.find(Revision, BY_SERVICE, service_id)}
+
+
+def is_single_node(view: View) -> bool:
+    """Tell whether the cluster has only one node, so that no packet crosses between nodes."""
+    return len(list(view.all(Node))) == 1

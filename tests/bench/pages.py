@@ -117,7 +117,8 @@ SECTIONS = {
 _INTRODUCTION = (
     "This page has a summary, with every row in which Covey is behind, and the tables that other pages cite. "
     "[performance.json](performance.json) has every measurement with its workload, and [Runs](#runs) says when each "
-    "benchmark ran. [Where time and memory go](../explanation/costs.md) explains the figures."
+    "benchmark ran. [Where time and memory go](../explanation/costs.md) explains the figures. Unless a row says "
+    "otherwise, the clusters have `--plain-networks`, as the peers do by default."
 )
 _REMAINING = (
     "Covey is also behind in these rows. The figures of an aged node are its CPU time, without the client's. The large "
@@ -199,7 +200,7 @@ def side_by_side(run: Run) -> list[Benchmark]:
 
 def readme(run: Run, text: str, note: str) -> str:
     """Return the README's `text` with a new section "Figures"."""
-    about = f"All nodes ran on one machine ({run.machine})."
+    about = f"All nodes ran on one machine ({run.machine}), with plain networks."
     if docker := run.versions.get("Docker Engine"):
         about += f" Docker Swarm is Debian 13's Docker Engine {docker}, measured side by side by the same API requests."
     if nomad := run.versions.get(NOMAD):

@@ -59,7 +59,7 @@ async def enter(paths: ClusterPaths, node: str) -> None:
     """Run `init` on the manager, and `join` on a worker. As with Docker, that includes asking for the token."""
     async with connect_daemon(Host(paths.socket(node))) as daemon:
         if node == "m1":
-            await daemon.init(advertise_address=address_of(node))
+            await daemon.init(advertise_address=address_of(node), plain_networks=True)  # as the peer
             return
         async with connect(Host(paths.socket("m1"))) as client:
             token = await client.join_token(NodeRole.WORKER)

@@ -18,7 +18,7 @@ BUILD = "pgrep -of deploy/deb/[b]uild.sh.dist$"
 
 @pytest.fixture(scope="module")
 def anna(hosts: Hosts) -> Iterator[Shell]:
-    hosts.cluster(build_package(released.V0_7), workers=1)
+    hosts.cluster(build_package(released.V0_7), workers=1, init="--plain-networks")
     hosts.outside.run(f"covey service create --name web --mode global --publish 8080:80 {WEB}")
     until_all_serve(hosts, 2, port)
     with workstation(hosts, *hosts.up(5)) as user:

@@ -35,7 +35,9 @@ def containers(hosts: Hosts) -> list[str]:
 
 
 def test_one_command_makes_the_first_host(hosts: Hosts) -> None:
-    told = hosts.outside.run(f"env -u COVEY_HOST {ADD} --init --autolock root@192.0.2.1 2>&1")
+    told = hosts.outside.run(
+        f"env -u COVEY_HOST {ADD} --init --plain-networks --autolock root@192.0.2.1 2>&1"
+    )
     assert "export COVEY_HOST=ssh://root@192.0.2.1" in told
     assert "To unlock a manager" in told
 

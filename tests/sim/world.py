@@ -196,6 +196,7 @@ class World:
 
         def content(draft: Draft) -> None:
             settings = ClusterSpec(
+                encrypt_networks=False,
                 rebalance_after_ns=AFTER_NS if self.profile == "automatic" else None,
                 data_wait=DataWait(others_ns=2 * 10**9) if self.profile == "data" else None,
             )

@@ -12,6 +12,7 @@ from operator import is_not
 from covey import limits
 from covey.errors import FailedPrecondition, Refused
 from covey.model import network_options
+from covey.model.encryption import TUNNEL
 from covey.model.objects import Network
 from covey.model.tables import NetworkTable
 
@@ -88,6 +89,19 @@ class NetworkFacts:
         network = self.networks.get(network_id)
         ingress = network is not None and network.spec.ingress
         return self.table_index(network_id, names.INGRESS_VXLAN if ingress else names.OVERLAY_VXLAN)
+
+    def vxlan_source(self, network: Network) -> str:
+        """The local address of the network's VXLAN device; "" if it must have none here.
+
+        An encrypted network has one only with tunnels: not on a host that cannot encrypt, nor without peers.
+        """
+        if is_encrypted(network) and not self.tables.get(network.id, _NO_TABLE).peers:
+            return ""
+        return local_vtep(network, self.host)
+
+    def is_cut_off(self, network: Network) -> bool:
+        """Tell whether the network has tunnels between nodes, and this host cannot encrypt."""
+        return not local_vtep(network, self.host) and bool(self.tables.get(network.id, _NO_TABLE).peers)
 
     def remote_vteps(self) -> frozenset[str]:
         """The VTEPs of all other nodes that the tables name; the same object while they are the same."""
@@ -203,8 +217,12 @@ def encapsulation_overhead(network: Network) -> int:
 
 
 def mtu(network: Network, host: NetworkHostInfo) -> int:
-    """The MTU of the network: its option `mtu`, or that of the host less the overhead."""
-    return network_options.mtu(network.spec.options) or host.mtu - encapsulation_overhead(network)
+    """The MTU of the network: its option `mtu`, or that of the host less the overhead.
+
+    Whoever chose an MTU did not allow for a tunnel that the cluster adds, so there it is only an upper bound.
+    """
+    asked, most = network_options.mtu(network.spec.options), host.mtu - encapsulation_overhead(network)
+    return min(asked, most) if asked and network.protection == TUNNEL else asked or most
 
 
 def check_on_host(sandbox: Sandbox, facts: NetworkFacts) -> None:
@@ -212,8 +230,14 @@ def check_on_host(sandbox: Sandbox, facts: NetworkFacts) -> None:
 
     The reason can be the MTU, encryption, IPv6, or a subnet that this node uses for its gateway bridge.
     """
-    check_mtu(sandbox, facts.host)
-    check_encryption(sandbox, facts.host)
+    for attachment in sandbox.attachments:
+        network = facts.latest(attachment.network)
+        check_mtu(network, facts.host)
+        if facts.is_cut_off(network):
+            raise FailedPrecondition(
+                f"network {network_name(network)} is encrypted, which this node cannot do; "
+                "`covey node inspect` shows why"
+            )
     check_families(sandbox, ipv6=facts.host.ipv6)
     for attachment in sandbox.attachments:
         for each in attachment.network.subnets:
@@ -232,42 +256,29 @@ def overlaps(one: str, other: str) -> bool:
     return first.version == second.version and first.overlaps(second)
 
 
-def check_encryption(sandbox: Sandbox, host: NetworkHostInfo) -> None:
-    """Raise `FailedPrecondition` if a network is encrypted, and this host cannot do that."""
-    for attachment in sandbox.attachments:
-        network = attachment.network
-        if not local_vtep(network, host):
-            raise FailedPrecondition(
-                f"network {network_name(network)} is encrypted, which this node cannot do; "
-                "`covey node inspect` shows why"
-            )
-
-
-def check_mtu(sandbox: Sandbox, host: NetworkHostInfo) -> None:
+def check_mtu(network: Network, host: NetworkHostInfo) -> None:
     """Raise `FailedPrecondition` if a network's MTU is too large for this host, or this host's too small for the
     network.
     """
-    for attachment in sandbox.attachments:
-        network = attachment.network
-        if is_lan(network):
-            continue
-        most, asked = host.mtu - encapsulation_overhead(network), mtu(network, host)
-        if asked > most:
-            raise FailedPrecondition(
-                f"network {network_name(network)}: its mtu {asked} plus {encapsulation_overhead(network)} "
-                f"bytes for VXLAN is more than the MTU {host.mtu} of this host's interface with {host.vtep}; create "
-                f"the network with mtu={most} or less, or raise the interface's MTU"
-            )
-        if asked < limits.network_mtu_bytes_min:
-            raise FailedPrecondition(
-                f"network {network_name(network)} would have an MTU of {asked}, and the minimum is "
-                f"{limits.network_mtu_bytes_min}; raise the MTU of this host's interface with {host.vtep}, which is "
-                f"{host.mtu}, or use another one (--data-path-addr)"
-            )
-        if asked < limits.ipv6_mtu_bytes_min and host.ipv6 and _of_ipv6(network):
-            raise FailedPrecondition(
-                f"network {network_name(network)} has IPv6, which needs an MTU of "
-                f"{limits.ipv6_mtu_bytes_min}, and would have one of {asked}; create it without IPv6, "
-                f"or raise the MTU of this host's interface with {host.vtep}, which is {host.mtu}, to "
-                f"{limits.ipv6_mtu_bytes_min + encapsulation_overhead(network)}"
-            )
+    if is_lan(network):
+        return
+    most, asked = host.mtu - encapsulation_overhead(network), mtu(network, host)
+    if asked > most:
+        raise FailedPrecondition(
+            f"network {network_name(network)}: its mtu {asked} plus {encapsulation_overhead(network)} "
+            f"bytes for VXLAN is more than the MTU {host.mtu} of this host's interface with {host.vtep}; create "
+            f"the network with mtu={most} or less, or raise the interface's MTU"
+        )
+    if asked < limits.network_mtu_bytes_min:
+        raise FailedPrecondition(
+            f"network {network_name(network)} would have an MTU of {asked}, and the minimum is "
+            f"{limits.network_mtu_bytes_min}; raise the MTU of this host's interface with {host.vtep}, which is "
+            f"{host.mtu}, or use another one (--data-path-addr)"
+        )
+    if asked < limits.ipv6_mtu_bytes_min and host.ipv6 and _of_ipv6(network):
+        raise FailedPrecondition(
+            f"network {network_name(network)} has IPv6, which needs an MTU of "
+            f"{limits.ipv6_mtu_bytes_min}, and would have one of {asked}; create it without IPv6, "
+            f"or raise the MTU of this host's interface with {host.vtep}, which is {host.mtu}, to "
+            f"{limits.ipv6_mtu_bytes_min + encapsulation_overhead(network)}"
+        )

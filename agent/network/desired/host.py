@@ -26,6 +26,8 @@ class NetworkHostInfo:
     interfaces: frozenset[str] = frozenset()
     # its VTEP on encrypted networks, "" if it cannot encrypt
     tunnel_address: str = ""
+    # its interfaces of WireGuard or Tailscale
+    vpn_links: tuple[str, ...] = ()
     # the families of which its firewall sees the frames that bridges forward (br_netfilter)
     bridge_filtered: frozenset[Family] = frozenset()
     # its firewall can tell whether a socket waits for a packet

@@ -47,7 +47,7 @@ from .allow_lists import before_translation, host_mode_limits
 from .blocked_subnets import blocked_subnets_table
 from .bridge_filter import bridge_table
 from .closed_ingress import gateway_closure
-from .facts import NetworkFacts, has_ipv6, ingress_attachment, local_vtep, mtu
+from .facts import NetworkFacts, has_ipv6, ingress_attachment, mtu
 from .forwarding_rules import (
     LOOPBACK,
     PORTS,
@@ -283,24 +283,18 @@ def ingress_network(facts: NetworkFacts) -> Network | None:
 
 def _ingress(facts: NetworkFacts) -> Netns | None:
     network = ingress_network(facts)
-    if network is None or not (local := local_vtep(network, facts.host)):
+    if network is None or facts.is_cut_off(network):
         return None
     index = facts.table_index(network.id, names.INGRESS_VXLAN)
     own_endpoint = index.own_endpoint  # None until the table has arrived
     bridge, size = names.INGRESS_BRIDGE, mtu(network, facts.host)
     ipv6 = has_ipv6(network, facts.host)
-    vxlan = Vxlan(network.vni, local, facts.host.vxlan_port)
-    links = [
-        Link(bridge, LinkKind.BRIDGE, size, mac(own_endpoint.number) if own_endpoint else ""),
-        Link(
-            names.INGRESS_VXLAN,
-            LinkKind.VXLAN,
-            size,
-            master=bridge,
-            port=vxlan_bridge_port(ipv6=ipv6),
-            vxlan=vxlan,
-        ),
-    ]
+    links = [Link(bridge, LinkKind.BRIDGE, size, mac(own_endpoint.number) if own_endpoint else "")]
+    sysctls = bridge_sysctls(facts, bridge, size, ipv6=ipv6)
+    if local := facts.vxlan_source(network):
+        vxlan, uplink = Vxlan(network.vni, local, facts.host.vxlan_port), vxlan_bridge_port(ipv6=ipv6)
+        links.append(Link(names.INGRESS_VXLAN, LinkKind.VXLAN, size, master=bridge, port=uplink, vxlan=vxlan))
+        sysctls = sysctls | _vxlan_settings(facts, size, ipv6=ipv6)
     bridge_fdb = []
     # only the table says whether the network is open
     task_port = task_bridge_port(ipv6=ipv6, isolated=own_endpoint is None)
@@ -321,11 +315,11 @@ def _ingress(facts: NetworkFacts) -> Netns | None:
         addresses=frozenset(addresses),
         routes=frozenset({loopback_route(bridge)} if ipv6 else ()),
         bridge_fdb=frozenset(bridge_fdb),
-        vxlan_fdb=index.vxlan_fdb,
-        neighbours=index.neighbours,
+        vxlan_fdb=index.vxlan_fdb if local else {},
+        neighbours=index.neighbours if local else {},
         nft_states={table.name: table.state() for table in tables},
         nft_tables={table.name: table for table in tables},
-        sysctls=bridge_sysctls(facts, bridge, size, ipv6=ipv6) | _vxlan_settings(facts, size, ipv6=ipv6),
+        sysctls=sysctls,
     )
 
 

@@ -10,7 +10,6 @@ from .facts import (
     NetworkFacts,
     NetworkHostInfo,
     has_ipv6,
-    local_vtep,
     mtu,
     overlay_attachments,
 )
@@ -49,8 +48,8 @@ def desired(facts: NetworkFacts, name: str) -> Netns:
         Link("lo", LinkKind.LOOPBACK),
         Link(names.OVERLAY_BRIDGE, LinkKind.BRIDGE, size),
     ]
-    vtep, bridge, uplink = local_vtep(network, facts.host), names.OVERLAY_BRIDGE, vxlan_bridge_port(ipv6=ipv6)
-    if vtep:  # else the network is encrypted and this host no longer can: better no connection than plaintext
+    vtep, bridge, uplink = facts.vxlan_source(network), names.OVERLAY_BRIDGE, vxlan_bridge_port(ipv6=ipv6)
+    if vtep:
         vxlan = Vxlan(network.vni, vtep, facts.host.vxlan_port)
         links.append(Link(names.OVERLAY_VXLAN, LinkKind.VXLAN, size, master=bridge, port=uplink, vxlan=vxlan))
     bridge_fdb = []

@@ -7,6 +7,9 @@ another program may have VXLAN devices on the same port.
 What arrives by the bridges that tasks are on is dropped whatever its sender address is: no node is there, and a task can
 forge addresses (CAP_NET_RAW, which containers have by default).
 
+In a cluster that relies on its nodes' VPN, VXLAN neither arrives nor leaves by any other link. So a lost route to a
+peer does not send it to the internet in the clear.
+
 The check is on the hook `input` and not earlier, since fragments are joined only there, and only the first has the port
 and VNI.
 
@@ -17,6 +20,7 @@ entry of the host in each direction that nobody uses.
 from collections.abc import Iterable
 
 from covey import limits
+from covey.model.encryption import VPN
 
 from .. import names
 from ..firewall import (
@@ -34,6 +38,7 @@ from ..firewall import (
     NftRule,
     NftTable,
     Notrack,
+    Oifname,
     SourceInSet,
     VerdictMap,
     VniInSet,
@@ -57,13 +62,15 @@ def underlay_table(facts: NetworkFacts) -> NftTable | None:
     # the sender is recorded by a rule of its own: if the set is full, the packet must be dropped all the same
     drop_rules = ((AddSourceToSet(UNKNOWN_SENDERS),), (Count(), Drop()))
     nodes = (each for each in facts.remote_vteps() if ":" not in each)
+    off_vpn_in, off_vpn_out = _off_vpn(facts, our_vxlan)
     return NftTable(
         names.UNDERLAY_TABLE,
         (
             Chain("arriving", (from_nodes,), BaseChain("filter", Hook.PREROUTING, RAW)),
             Chain("leaving", ((*our_vxlan, Notrack()),), BaseChain("filter", Hook.OUTPUT, RAW)),
-            Chain("input", (*from_tasks, from_unknown), BaseChain("filter", Hook.INPUT, RAW)),
+            Chain("input", (*from_tasks, *off_vpn_in, from_unknown), BaseChain("filter", Hook.INPUT, RAW)),
             Chain(UNKNOWN_SENDER_CHAIN, drop_rules),
+            *off_vpn_out,
         ),
         (
             VerdictMap(NODES, KeyKind.ADDRESS, _set(sorted(nodes)), verdicts=False),
@@ -76,6 +83,16 @@ def underlay_table(facts: NetworkFacts) -> NftTable | None:
         ),
         dynamic_sets=(UNKNOWN_SENDERS,),
     )
+
+
+def _off_vpn(facts: NetworkFacts, our_vxlan: NftRule) -> tuple[tuple[NftRule, ...], tuple[Chain, ...]]:
+    """The rule for arriving packets, and the chain for leaving ones, that keep VXLAN within the VPN."""
+    if not any(each.protection == VPN for each in facts.networks.values()):
+        return (), ()
+    links = facts.host.vpn_links
+    arriving = (*our_vxlan, *(Iifname(each, negated=True) for each in links), Count(), Drop())
+    leaving = (*our_vxlan, *(Oifname(each, negated=True) for each in links), Count(), Drop())
+    return (arriving,), (Chain("off-vpn", (leaving,), BaseChain("filter", Hook.POSTROUTING, RAW)),)
 
 
 def _vnis(facts: NetworkFacts) -> set[int]:

@@ -13,7 +13,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from subprocess import SubprocessError
 
@@ -281,6 +281,7 @@ class HostMonitor:
 
     def _find_problems(self, survey: HostSurvey) -> list[HostProblem]:
         needed = self._requirements()
+        survey = survey if needed.has_plain else replace(survey, vxlan_drops=())
         problems = find_problems(survey, needed.subnets, self._vxlan_port, needed.ingress)
         for interface, network in needed.parents.items():
             if interface not in self.interfaces:

@@ -12,6 +12,7 @@ from . import dump, sysctl
 from .netns_channels import NetnsChannels
 from .nftables import readback
 from .nftables.transactions import is_supported
+from .vpn_links import vpn_links
 
 _LINKS = "net/ipv6/conf"
 _FORWARDING = f"{_LINKS}/all/forwarding"
@@ -46,6 +47,7 @@ class HostConditions:
     links_with_ra: tuple[str, ...] = ()
     bridge_filtered: frozenset[Family] = frozenset()
     matches_sockets: bool = False
+    vpn_links: tuple[str, ...] = ()
 
 
 def observe_node(channels: NetnsChannels) -> ObservedNode:
@@ -102,6 +104,7 @@ def observe_host(channels: NetnsChannels, vtep: str) -> HostConditions:
         links_with_ra=tuple(_links_with_ra(channels)),
         bridge_filtered=bridge_filtered_families(),
         matches_sockets=is_supported(channels.netfilter(NODE), _WITH_SOCKETS),
+        vpn_links=vpn_links(channels.rtnetlink(NODE)),
     )
 
 

@@ -33,6 +33,7 @@ class TunnelledNetworks:
         self._networks[network.id] = network
         await self._prepare(network.id)
         await self._inner.learn(network)
+        await self._release(network.id)
 
     async def attach(self, sandbox: Sandbox) -> str:
         """See `Networks.attach`."""
@@ -66,6 +67,7 @@ class TunnelledNetworks:
         self._tables[table.network_id] = table
         await self._prepare(table.network_id)
         await self._inner.apply(table)
+        await self._release(table.network_id)
 
     async def forget(self, network_id: str) -> None:
         """See `Networks.forget`."""
@@ -131,12 +133,19 @@ class TunnelledNetworks:
         network = self._networks.get(network_id)
         if network is None or not network.vni or not is_encrypted(network) or not self._tunnels.address:
             return None  # if this node cannot encrypt, `agent.network` refuses the task
+        if network_id in self._tables and not self._tables[network_id].peers:
+            return None  # it is the only node, or the table is from before a switch
         table = self._tables.get(network_id, NetworkTable())
         return EncryptedNetwork(network_id, network.vni, table.version, table.peers)
 
     async def _prepare(self, network_id: str) -> None:
         if (found := self._encrypted(network_id)) is not None:
             await self._tunnels.use(found)
+
+    async def _release(self, network_id: str) -> None:
+        """Let go of the tunnels of a network that needs them no more. Its VXLAN device in them is gone by now."""
+        if self._encrypted(network_id) is None:
+            await self._tunnels.drop(network_id)
 
     async def _start(self, wanted: Iterable[EncryptedNetwork]) -> None:
         """Build the tunnels when the agent starts. Errors are logged, and tried again; but without the guard nothing

@@ -58,7 +58,7 @@ def find_wireguard(
         return (
             None,
             f"the interface to other nodes has an MTU of {mtu}, and encrypted networks need "
-            f"{least}; raise its MTU if you use them",
+            f"{least}; raise its MTU",
         )
     for port in range(limits.tunnel_port, limits.tunnel_port + names.GENERATIONS_MAX):
         if program := _taken(port):

@@ -10,13 +10,13 @@ from covey.errors import AlreadyExists, FailedPrecondition, NotFound, Refused
 from covey.feature_level import RESERVATIONS
 from covey.ids import new_id
 from covey.model import predefined
+from covey.model.encryption import protected
 from covey.model.names import listed, node_name
 from covey.model.network_options import IPVLAN, LAN_DRIVERS, mode, parent
 from covey.model.objects import Cluster, Endpoint, Network, Node
 from covey.model.quantity import counted
 from covey.model.specs import NetworkSpec
 from covey.validation.macvlan import assigns_address
-from covey.validation.networks import with_encryption
 from covey.version_gate import older_managers
 from manager.allocator.reservations import can_reserve, down_node
 from manager.allocator.subnets import InUse, allocate_network, node_addresses
@@ -37,8 +37,8 @@ def create_network(draft: Draft, spec: NetworkSpec, rng: Random) -> Network:
     """Store a new network. The allocator assigns its VNI and subnet; here it is checked that it can."""
     others = [network for network in draft.all(Network) if not network.pending_delete]
     _check_alone(draft, spec)
-    spec = with_encryption(with_settings(draft, spec), _cluster(draft).spec)
-    network = Network(id=new_id(rng), spec=spec)
+    spec = with_settings(draft, spec)
+    network = protected(Network(id=new_id(rng), spec=spec), _cluster(draft).spec)
     if spec.config_only:
         draft.put(network)
         return network

@@ -15,6 +15,7 @@ from covey.feature_level import PROJECT_DATA, cluster_level
 from covey.model.autoscaling import scales_itself
 from covey.model.compose_client import project_of
 from covey.model.difference import FieldChange, changes
+from covey.model.encryption import with_encryption
 from covey.model.file_template import InvalidFile
 from covey.model.names import listed
 from covey.model.objects import Cluster, FileContent, Network, Service, StoredFile, content_id
@@ -28,7 +29,6 @@ from covey.v1.control_pb2 import (
     STACK_ACTION_UPDATE,
     StackAction,
 )
-from covey.validation.networks import with_encryption
 from covey.wording.backups import first_backup_notes
 from manager.control.files.changes import create_file, mark_by_hand, roll_services, update_file
 from manager.control.files.revoked_data import is_revoked, may_be_revoked

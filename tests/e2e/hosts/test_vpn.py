@@ -11,6 +11,7 @@ from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import CHECKOUT, OUTSIDE, ClusterPaths, address_of
 from tests.support.clusters.dev_cluster import DevCluster, boot_hosts, remove_cluster
+from tests.support.networks.link_frames import frames
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
 
@@ -58,6 +59,8 @@ def dev() -> Iterator[DevCluster]:
         connect(made)
         made.covey("init", *ON_VPN, node="m1")
         token = made.covey("join-token", "--quiet", "worker").strip()
+        outside = ("--data-path-addr", "eth0", "--token", token, f"{ADDRESSES['m1']}:2377")
+        assert "is on no interface of WireGuard" in made.refused("join", *outside, node="w1")
         made.covey("join", *ON_VPN, "--token", token, f"{ADDRESSES['m1']}:2377", node="w1")
         made.until_agents_answer()
         yield made
@@ -95,3 +98,16 @@ def test_large_answers_cross_the_vpn_and_what_does_not_fit_says_why(dev: DevClus
     until_refused(dev, "large", "--opt=mtu=1400", "mtu=1230 or less")
     until_refused(dev, "six", "--ipv6", "which is 1280, to 1330")
     until_refused(dev, "secret", "--opt=encrypted", "an MTU of 1360")
+
+
+def test_vxlan_uses_no_other_link_than_the_vpn(dev: DevCluster) -> None:
+    assert "all, by the nodes' own VPN" in dev.covey("cluster", "update")
+    dev.create("web", "--constraint", "node.hostname==w1", "--publish", "8080:80", f"{dev.web}:1")
+    dev.until("an answer", lambda: dev.answers("m1", 8080))
+    for node, other in (("m1", "w1"), ("w1", "m1")):  # as after the loss of a peer's route
+        dev.exec(node, "ip", "route", "add", ADDRESSES[other], "via", address_of(other))
+    seen = frames(dev, "m1", lambda: dev.curl("m1", 8080))
+    assert not [each for each in seen if b"HTTP/1.1" in each and each[36:38] == (4789).to_bytes(2)]
+    assert not dev.answers("m1", 8080)
+    dev.covey("cluster", "update", "--plain-networks")
+    dev.until("an answer beside the VPN", lambda: dev.answers("m1", 8080))

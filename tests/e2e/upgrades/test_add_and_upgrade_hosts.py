@@ -100,7 +100,7 @@ def add_all(hosts: FakeHosts, dev: SeveralManagers) -> str:
     assert "use --init" in hosts.covey(*add, "m2", code=1)
     key = key_in(hosts.covey(*add, "--init", "--autolock", "--advertise-addr", address_of("m1"), "m1"))
     assert "Nothing was changed" in hosts.covey(*add, "--init", "m1")
-    assert "cannot be added later" in hosts.covey(*add, "--init", "--encrypt-networks", "m1", code=1)
+    assert "were not applied" in hosts.covey(*add, "--init", "--plain-networks", "m1")
     assert "were not applied" in hosts.covey(*add, "--init", "--advertise-addr", address_of("m2"), "m1")
     for name in ("m2", "m3"):
         assert "as a manager" in hosts.covey(*add, "--role", "manager", name)

@@ -89,7 +89,11 @@ class PlannerCluster:
         self.narrow = False  # the test limits the objects per pass
         self.commits = 0
         self.refusals = 0
-        cluster = Cluster(id=new_id(self.rng), spec=spec or ClusterSpec(), feature_level=feature_level)
+        spec = spec or ClusterSpec()
+        spec = replace(
+            spec, encrypt_networks=bool(spec.encrypt_networks)
+        )  # an open choice would be a problem
+        cluster = Cluster(id=new_id(self.rng), spec=spec, feature_level=feature_level)
         self.write(lambda draft: draft.put(cluster))
         if ingress:
             self.network("ingress", ingress=True)

@@ -162,8 +162,7 @@ def test_a_cluster_that_encrypts_does_so_for_every_overlay_network() -> None:
         assert encrypted(created(tables, spec).spec.options)
     lan = NetworkSpec("lan", driver="macvlan", ipam=(IpamConfig("192.0.2.0/24"),), options={"parent": "eth0"})
     assert created(tables, lan).spec == lan
-    with pytest.raises(InvalidArgument, match="--encrypt-networks; remove the option"):
-        created(tables, NetworkSpec("off", options={"encrypted": "false"}))
+    assert encrypted(created(tables, NetworkSpec("off", options={"encrypted": "false"})).spec.options)
 
 
 def test_no_update_of_the_cluster_ends_its_encryption() -> None:
@@ -172,5 +171,5 @@ def test_no_update_of_the_cluster_ends_its_encryption() -> None:
     assert update_cluster(Draft(tables), version, ClusterSpec()).spec.encrypt_networks, (
         "as from an older client"
     )
-    with pytest.raises(FailedPrecondition, match="fixed when a cluster is created"):
+    with pytest.raises(FailedPrecondition, match="covey cluster update --plain-networks"):
         update_cluster(Draft(tables), version, ClusterSpec(encrypt_networks=False))

@@ -19,6 +19,7 @@ from covey.model.tables import PeerRow
 from covey.model.tunnels import tunnel_address
 from manager.dispatcher.dirty_set import DirtySet
 from manager.dispatcher.network_table import network_table
+from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Change, Commit
 from tests.support.planners.cluster_objects import change, two_nodes_one_service
@@ -98,3 +99,15 @@ def test_a_new_key_of_a_node_is_sent_to_its_networks() -> None:
     dirt = DirtySet()
     dirt.add(tables, Commit(2, 0, (Change(Node, node, after),)))
     assert "net" in dirt.networks
+
+
+def test_a_single_node_has_no_peers_and_hears_when_that_changes() -> None:
+    tables = secret()
+    network, second = tables.get(Network, "net"), tables.get(Node, "n2")
+    draft = Draft(tables)
+    draft.delete(Node, "n2")
+    assert network_table(draft, network, ClusterVersion(1, 1)).peers == ()
+    for view, event in ((draft, Change(Node, second, None)), (tables, Change(Node, None, second))):
+        dirty = DirtySet()
+        dirty.add(view, Commit(index=9, at_ns=0, changes=(event,)))
+        assert dirty.networks["net"].whole

@@ -317,9 +317,8 @@ def test_a_mac_is_its_number() -> None:
 
 
 def test_an_mtu_too_large_for_the_underlay_is_refused() -> None:
-    def on(**options: str) -> Sandbox:
-        wide = replace(NET, spec=NetworkSpec(name="wide", options=options))
-        return Sandbox("t1", (at(wide, "10.1.0.2"),))
+    def on(**options: str) -> Network:
+        return replace(NET, spec=NetworkSpec(name="wide", options=options))
 
     check_mtu(on(mtu="1450"), HOST)
     check_mtu(on(), HOST)
@@ -329,6 +328,11 @@ def test_an_mtu_too_large_for_the_underlay_is_refused() -> None:
         check_mtu(on(mtu="1451"), HOST)
     with pytest.raises(FailedPrecondition, match="mtu 9000"):
         check_mtu(on(**{"com.docker.network.driver.mtu": "9000"}), HOST)
+    with pytest.raises(FailedPrecondition, match="mtu=1350 or less"):
+        check_mtu(on(mtu="1450", encrypted=""), HOST)
+    check_mtu(
+        replace(on(mtu="1450", encrypted=""), protection="tunnel"), HOST
+    )  # its creator knew of no tunnel
 
 
 def test_a_network_that_overlaps_the_gateway_is_refused() -> None:

@@ -224,8 +224,8 @@ def test_host_ports_are_reserved_in_the_families_of_the_task() -> None:
 def test_an_mtu_too_small_for_ipv6_is_refused() -> None:
     small = replace(BOTH, spec=replace(BOTH.spec, options={"mtu": "1200"}))
     with pytest.raises(FailedPrecondition, match="both has IPv6, which needs an MTU of 1280"):
-        check_mtu(Sandbox("t1", (at(small, 9),)), HOST)
-    check_mtu(Sandbox("t1", (at(small, 9),)), dataclasses.replace(HOST, ipv6=False))
+        check_mtu(small, HOST)
+    check_mtu(small, dataclasses.replace(HOST, ipv6=False))
     with pytest.raises(FailedPrecondition, match="fd09::1 is not in any subnet"):
         check_sandbox(Sandbox("t1", (Attachment(BOTH, Endpoint(addresses=("10.1.0.9", "fd09::1"))),)))
 

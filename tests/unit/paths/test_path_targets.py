@@ -9,7 +9,7 @@ from agent.network.networks import Attachment, Sandbox
 from agent.paths.targets import PathKey, Target, Targets
 from covey.model.objects import Endpoint, Network
 from covey.model.specs import NetworkSpec
-from covey.model.tables import EndpointRow, NetworkTable
+from covey.model.tables import EndpointRow, NetworkTable, PeerRow
 
 HOST = NetworkHostInfo("n1", "192.0.2.1", 1500, tunnel_address="fd00::1")
 
@@ -17,7 +17,8 @@ HOST = NetworkHostInfo("n1", "192.0.2.1", 1500, tunnel_address="fd00::1")
 def table(network_id: str, prefix: str, *nodes: int) -> NetworkTable:
     """Node 9 is down, or of an older release."""
     rows = (EndpointRow(node_id=f"n{each}", vtep=f"{prefix}{each}", probed=each != 9) for each in nodes)
-    return NetworkTable(network_id, endpoints=tuple(rows))
+    peers = tuple(PeerRow(f"n{each}") for each in nodes if ":" in prefix)
+    return NetworkTable(network_id, endpoints=tuple(rows), peers=peers)
 
 
 def facts() -> NetworkFacts:

@@ -113,3 +113,19 @@ def test_an_agent_does_not_start_if_plaintext_could_leave() -> None:
         assert not below.sandboxes
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("change", ["alone", "plain"])
+def test_tunnels_go_when_the_node_is_alone_or_the_network_becomes_plain(change: str) -> None:
+    async def main() -> None:
+        networks, _, tunnels = made()
+        await networks.learn(SECRET)
+        await networks.apply(TABLE)
+        assert tunnels.networks
+        if change == "alone":
+            await networks.apply(NetworkTable(network_id="s", version=ClusterVersion(1, 5)))
+        else:
+            await networks.learn(Network(id="s", spec=NetworkSpec(name="s"), vni=7, subnets=SUBNETS))
+        assert tunnels.networks == {}
+
+    asyncio.run(main())

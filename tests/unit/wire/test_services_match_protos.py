@@ -18,6 +18,7 @@ FILES = (
     "backups",
     "control",
     "dispatcher",
+    "encryption",
     "logs",
     "ca",
     "bootstrap",

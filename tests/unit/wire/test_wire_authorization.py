@@ -12,6 +12,7 @@ from covey.wire.services import (
     ControlService,
     DispatcherService,
     DnsRecordsService,
+    EncryptionService,
     LogsService,
     NodeCallsService,
     NodeDaemonService,
@@ -46,7 +47,12 @@ def test_operators_may_do_to_the_cluster_what_root_on_a_manager_may() -> None:
     allowed = {method.path for method in all_methods() if Role.OPERATOR in method.roles}
     services = (ControlService.name, LogsService.name, NodeCallsService.name, ClusterImagesService.name)
     wanted = {method.path for method in all_methods() if method.service in services}
-    others = (RouteCertificatesService.name, DnsRecordsService.name, BackupsService.name)
+    others = (
+        RouteCertificatesService.name,
+        DnsRecordsService.name,
+        EncryptionService.name,
+        BackupsService.name,
+    )
     wanted |= {method.path for method in all_methods() if method.service in others}
     wanted -= {ClusterImagesService.list_held_images.path, ClusterImagesService.report_blobs.path}
     assert allowed == wanted - {ControlService.issue_server_certificate.path}

@@ -12,6 +12,7 @@ from covey import limits
 from covey.cli import option_headings
 from covey.cli.app import OK, REFUSED, run
 from covey.cli.cluster_options import settings_in_fields, settings_options
+from covey.cli.encryption import encryption_text, switch_networks
 from covey.cli.help_layout import SectionedCommand
 from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.options import BoundedInt, ParsedType, example, given_options, output_format_of_one
@@ -179,6 +180,7 @@ def update(host: Host, /, **options: Any) -> None:
     chosen = settings_in_fields(given_options(options))
     of_routes = {name: value for name in _ROUTE_SETTINGS if (value := options[f"route_{name}"]) is not None}
     chosen = {name: value for name, value in chosen.items() if not name.startswith("route_")}
+    encrypts = chosen.pop("encrypt_networks", None)
     if ingress := chosen.pop("ingress", None):
         chosen["closed_ingress"] = ingress == "closed"
     if confinement := chosen.pop("confinement", None):
@@ -209,6 +211,8 @@ def update(host: Host, /, **options: Any) -> None:
                     await manager.wait_autolock_applied()
                 return replace(found, spec=spec)
 
+            if encrypts is not None:
+                await switch_networks(manager, encrypts=encrypts)
             return await retry_on_conflict(act)
 
     _print_settings(run(work))
@@ -261,6 +265,7 @@ def _print_settings(found: Cluster) -> None:
     echo(f"Task history limit: {'all' if history < 0 else history}")
     echo(f"Dispatcher heartbeat: {duration_text(spec.heartbeat_period_ms * 1_000_000)}")
     echo(f"Node certificates: valid for {duration_text(spec.node_certificate_ns)}")
+    echo(f"Encrypted networks: {encryption_text(spec)}")
     echo(f"Encryption keys: replaced every {duration_text(spec.tunnel_rotation_ns)}")
     echo(f"Data wait: {_data_wait_text(spec.data_wait)}")
     echo(f"Risky changes: {'refuse' if spec.refuse_risky_changes else 'warn'}")

@@ -9,13 +9,13 @@ from click import echo
 from covey import limits
 from covey.cli import option_headings
 from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
-from covey.cli.app import print_notes, print_warnings, run
+from covey.cli.app import print_notes, run
 from covey.cli.cluster_options import (
+    init_arguments,
     network_options,
-    plaintext_warnings,
-    settings_in_fields,
     settings_options,
 )
+from covey.cli.encryption import encryption_text
 from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import EnumChoice, ParsedType, example, given_options, output_format_of_host, stale
 from covey.cli.show.jsonable import json_array
@@ -79,7 +79,7 @@ def init(host: Host, /, force_new_cluster: bool, **options: Any) -> None:
         async with connect_daemon(host) as daemon:
             still = ["the manager on this host is still starting; waiting for it"]
             notice = asyncio.get_running_loop().call_later(limits.manager_ready_ms / 1000, print_notes, still)
-            made = await daemon.init(**settings_in_fields(given_options(options)))
+            made = await daemon.init(**init_arguments(given_options(options)))
             notice.cancel()
             info = await daemon.info()
         echo(f"Cluster initialized: this node ({made.node_id}) is now a manager.\n")
@@ -88,7 +88,6 @@ def init(host: Host, /, force_new_cluster: bool, **options: Any) -> None:
             echo(f"    covey join --token {made.worker_token} {join_address(info)}\n")
             echo("To add a manager, run `covey join-token manager` and follow the instructions.")
         print_notes(address_notes(info))
-        print_warnings(plaintext_warnings(info.data_address, encrypt_networks=options["encrypt_networks"]))
         if made.unlock_key:
             echo(f"\n{key_text(made.unlock_key)}")
         elif options["autolock"]:
@@ -235,7 +234,7 @@ def _info_lines(info: DaemonInfo, cluster: Cluster | None, nodes: list[Node], se
             f"Services: {services}",
             f"Address pools: {', '.join(cluster.spec.address_pools)} in /{cluster.spec.subnet_prefix_length}",
             f"IPv6 address pools: {', '.join(ipv6_pools(cluster))}",
-            f"Encrypted networks: {'all' if cluster.spec.encrypt_networks else 'those with --opt encrypted'}",
+            f"Encrypted networks: {encryption_text(cluster.spec)}",
             f"Autolock: {'on' if cluster.spec.autolock else 'off'}",
         ]
     for process in info.processes:

@@ -10,9 +10,8 @@ from covey.cli import option_headings
 from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
 from covey.cli.app import print_notes, print_warnings, run
 from covey.cli.cluster_options import (
+    init_arguments,
     network_options,
-    plaintext_warnings,
-    settings_in_fields,
     settings_options,
 )
 from covey.cli.hosts import volume_disk
@@ -26,11 +25,13 @@ from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import EnumChoice, ParsedType, example, given_options
 from covey.client.cluster import connect
 from covey.client.daemon import DaemonInfo, connect_daemon
+from covey.client.encryption import check_tunnels
 from covey.client.host import Host
 from covey.client.node_info import node_info
 from covey.client.remote_address import RemoteAddress
 from covey.client.ssh_logins import one_login_per_host
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
+from covey.model.encryption import ENCRYPT_COMMAND
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.states import Availability, NodeRole
@@ -46,7 +47,7 @@ _OF_ANY_NODE = {"advertise_address", "listen_address", "data_address", "availabi
     cls=PackageCommand,
     headings=option_headings.NODE_ADD,
     epilog=example(
-        "covey node add --init --encrypt-networks root@192.0.2.1",
+        "covey node add --init root@192.0.2.1",
         "covey -H ssh://root@192.0.2.1 node add admin@192.0.2.2",
         "covey node add --package dist/covey_*.deb root@192.0.2.3",
     ),
@@ -105,7 +106,7 @@ def add(
         )
     with one_login_per_host(), sigterm_interrupts(), package_supply(packages) as supply:
         if is_first:
-            run(lambda: _create(login, supply, btrfs_bytes, timeout_ns, settings_in_fields(given)))
+            run(lambda: _create(login, supply, btrfs_bytes, timeout_ns, init_arguments(given)))
         else:
             run(lambda: _join(context.obj, login, supply, role, btrfs_bytes, timeout_ns, given))
 
@@ -123,13 +124,12 @@ async def _create(
         await wait_until_back(remote.host, remote, info.version, timeout_ns)
         echo(f"{info.node_name} is a manager of cluster {info.cluster_id} already. Nothing was changed.")
         await _warn_of_unused(remote.host, remote, info, options)
-        await _check_encryption(remote.host, info.node_id, is_asked="encrypt_networks" in options)
         await _refuse_differences(remote, info, supply.version, btrfs_bytes)
         return
     _refuse_other_cluster(remote, info, "")
     info = await _install(remote, supply, [], btrfs_bytes, "")
     async with connect_daemon(remote.host) as daemon:
-        preferred = preferred_address(remote, encrypt_networks="encrypt_networks" in options)
+        preferred = preferred_address(remote, encrypt_networks=not options["plain_networks"])
         made = await daemon.init(preferred_address=preferred, **options)
         if made.unlock_key:  # at once, because nobody has it if a later step fails
             echo(f"\n{key_text(made.unlock_key)}\n")
@@ -137,14 +137,12 @@ async def _create(
     supply.use_cluster(remote.host, made.cluster_id)
     supply.keep(remote)
     print_notes([*address_notes(info), *nat_notes(remote, info)])
-    print_warnings(plaintext_warnings(info.data_address, encrypt_networks=options.get("encrypt_networks")))
     await wait_until_back(remote.host, remote, info.version, timeout_ns)
     echo(
         f"{info.node_name} is the first manager of cluster {made.cluster_id}, at {info.advertise_address}. "
         "To use it, and to add hosts:\n"
     )
     echo(f"    export COVEY_HOST={login}\n")
-    await _check_encryption(remote.host, made.node_id)
 
 
 async def _join(
@@ -178,7 +176,7 @@ async def _join(
             f"{info.node_name} is a {enum_text(info.role)} of this cluster already, with Covey {info.version}."
         )
         await _warn_of_unused(host, remote, info, options)
-        await _check_encryption(host, info.node_id)
+        await _check_tunnels(host, info)
         await _refuse_differences(remote, info, supply.version, btrfs_bytes)
         return
     _warn_of_namesake(nodes, info.node_name)
@@ -190,11 +188,11 @@ async def _join(
     print_notes([*address_notes(info), *nat_notes(remote, info)])
     await wait_until_back(host, remote, info.version, timeout_ns)
     echo(f"{info.node_name} joined the cluster as a {enum_text(joined.role)}, and is ready.")
-    await _check_encryption(host, joined.node_id)
+    await _check_tunnels(host, info)
 
 
 async def _manager_info(host: Host) -> DaemonInfo:
-    remedy = "for the first host of a new cluster, use --init, and on public addresses --encrypt-networks"
+    remedy = "for the first host of a new cluster, use --init"
     try:
         info = await node_info(host)
     except Unavailable as error:
@@ -239,15 +237,17 @@ def _warn_of_other_version(remote: RemoteHost, manager: DaemonInfo, version: str
 
 
 async def _warn_of_unused(host: Host, remote: RemoteHost, info: DaemonInfo, options: dict[str, Any]) -> None:
-    """Warn of options that would have changed a host, if it were not a node already."""
+    """Warn of options that would have changed a host, if it were not a node already. Missing encryption is an error."""
     async with connect(host) as cluster:
         spec = (await cluster.cluster()).spec
+    if options.get("encrypt_networks") and not spec.encrypt_networks:
+        raise FailedPrecondition(f"this cluster does not encrypt its networks; run `{ENCRYPT_COMMAND}`")
     harmless = {
         **{name: getattr(spec, name, None) for name in options},
         "advertise_address": info.advertise_address,
         "data_address": info.data_address,
         "availability": Availability.ACTIVE,
-        "encrypt_networks": True,  # `_check_encryption` compares it
+        "plain_networks": options.get("plain_networks"),  # `encrypt_networks` says the same
     }
     if any((harmless[name] or None) != (value or None) for name, value in options.items()):
         print_warnings(
@@ -258,21 +258,17 @@ async def _warn_of_unused(host: Host, remote: RemoteHost, info: DaemonInfo, opti
         )
 
 
-async def _check_encryption(host: Host, node_id: str, *, is_asked: bool = False) -> None:
-    """Raise an error if the cluster does not encrypt although that `is_asked`, or if it does and the node cannot."""
+async def _check_tunnels(host: Host, info: DaemonInfo) -> None:
+    """Raise an error if the cluster encrypts, and the tunnels of a node do not work."""
     async with connect(host) as cluster:
-        encrypts, node = (await cluster.cluster()).spec.encrypt_networks, await cluster.get_node(node_id)
-    if is_asked and not encrypts:
-        raise FailedPrecondition(
-            "this cluster was created without --encrypt-networks, which cannot be added later. If it is still empty, "
-            f"delete it with `covey -H {host.remote} leave --force`, and run this command again. Otherwise create its "
-            "networks, including the ingress network, with `--opt encrypted`"
-        )
-    if encrypts and not node.description.networking.encryption:
-        raise FailedPrecondition(
-            f"{node_name(node)} is in the cluster, but cannot encrypt, so it serves no routes and no overlay network. "
-            f"`covey node inspect --pretty {node.id}` shows why; correct that, and restart coveyd there"
-        )
+        try:
+            if (await cluster.cluster()).spec.encrypt_networks:
+                await check_tunnels(cluster.channel, info.node_id)
+        except FailedPrecondition as error:
+            raise FailedPrecondition(
+                f"{info.node_name} is in the cluster, but its tunnels do not work. {error}. Then run this command "
+                "again, which repeats the check"
+            ) from error
 
 
 async def _install(
