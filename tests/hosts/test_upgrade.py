@@ -77,6 +77,10 @@ def test_an_upgrade_repairs_it_and_restarts_no_task(hosts: Hosts, package: Path)
     version = read_package(str(package)).covey_version
     assert hosts.outside.run(NODES) == f"h1 Ready {version}\nh2 Ready {version}"
     assert hosts.outside.run(f"{UPGRADE} 2>&1").count("is up to date") == 2
+    # Kernels without WireGuard leave the choice to the user.
+    assert "is encrypted now" in told or "wireguard-go is slow" in told
+    with no_request_lost(hosts, port(hosts[1])):
+        assert "Encrypted networks: all" in hosts.outside.run("covey cluster update --encrypt-networks")
     assert containers(hosts) == before
     hosts.outside.run("! ls covey-backup-*")
     assert hosts[1].run("stat -c '%U %a' /var/lib/covey/upgrade.backup") == "root 600"

@@ -8,6 +8,7 @@
 * `node_return` waits until a node is ready, and unlocks it.
 * `upgrade_order` decides which host is next, and whether a manager may restart. Pure.
 * `upgrade_changes` lists what an upgrade changes in a cluster. Pure.
+* `upgrade_networks` is its last step, the switch to encrypted networks.
 * `manager_backup` keeps the backup from before an upgrade on the managers.
 * `options` has the flags that the commands share.
 * `system_updates` lists and installs a host's updates, and tells it to reboot.

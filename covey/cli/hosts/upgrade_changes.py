@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
+from covey import limits
 from covey.feature_level import CLOSED_INGRESS, STRICT_CONFINEMENT, Feature
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node
@@ -30,6 +31,7 @@ class BeforeUpgrade(NamedTuple):
     cluster: Cluster
     hosts: Sequence[tuple[Node, RemoteHost]]
     specs: Sequence[ServiceSpec]
+    stays_plain: bool = False
 
     @property
     def has_old_managers(self) -> bool:
@@ -63,6 +65,17 @@ def changes_text(changes: Sequence[UpgradeChange]) -> str:
 def _choose(before: BeforeUpgrade, setting: Feature, flag: str) -> str:
     when = "before" if before.cluster.feature_level >= setting.level else "after"
     return f"run this {when} the upgrade: covey cluster update {flag}"
+
+
+def _encryption(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
+    if before.cluster.spec.encrypt_networks is None and not before.stays_plain:
+        yield UpgradeChange(
+            "At the end, the traffic between nodes is encrypted, which pauses it for a moment, and costs throughput. "
+            f"Open {limits.tunnel_port}/udp and {limits.tunnel_port + 1}/udp between all nodes, and in a host's own "
+            f"firewall {before.cluster.spec.vxlan_port}/udp on the interfaces covey_t*. If all nodes are in a VPN, the "
+            "traffic is confined to that instead",
+            "add --plain-networks to this command",
+        )
 
 
 def _ingress(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
@@ -135,6 +148,7 @@ def _deploys(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
 
 
 _CHANGES: Sequence[Callable[[BeforeUpgrade], Iterator[UpgradeChange]]] = (
+    _encryption,
     _ingress,
     _confinement,
     _forwarding,

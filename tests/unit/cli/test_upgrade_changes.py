@@ -2,12 +2,13 @@
 
 from covey.cli.hosts.remote_host import RemoteHost, parse_login
 from covey.cli.hosts.upgrade_changes import BeforeUpgrade, changes_text, upgrade_changes
-from covey.model.objects import Cluster, Node, NodeDescription
+from covey.cli.hosts.upgrade_networks import why_not_encrypted
+from covey.model.objects import Cluster, Node, NodeDescription, NodeNetworking, NodeStatus
 from covey.model.specs import ClusterSpec, EndpointSpec, OneOff, PortConfig, ServiceSpec
 from covey.model.stacks import NAMESPACE_LABEL
-from covey.model.states import PublishMode
+from covey.model.states import NodeState, PublishMode
 
-CHOSEN = ClusterSpec(closed_ingress=False, strict_confinement=False)
+CHOSEN = ClusterSpec(encrypt_networks=False, closed_ingress=False, strict_confinement=False)
 SET = {"forwarding_setting": "net.ipv4.ip_forward = 1", "block_subnet_setting": "block-subnet = []"}
 
 
@@ -25,12 +26,15 @@ def container(name: str, mode: PublishMode, *, as_docker: bool = True) -> Servic
 def test_nothing_is_listed_that_was_chosen_or_has_changed_already() -> None:
     assert upgrade_changes(before(8, ServiceSpec("web"), **SET)) == []
     specs = container("a", PublishMode.INGRESS), ServiceSpec("b", labels={NAMESPACE_LABEL: "shop"})
-    assert upgrade_changes(before(9, *specs, spec=ClusterSpec(closed_ingress=True))) == []
+    assert (
+        upgrade_changes(before(9, *specs, spec=ClusterSpec(closed_ingress=True, encrypt_networks=True))) == []
+    )
 
 
 def test_the_advice_is_for_afterwards_if_the_release_does_not_know_the_setting() -> None:
     def times(level: int) -> list[bool]:
-        return ["before the upgrade" in e.to_keep for e in upgrade_changes(before(level, spec=ClusterSpec()))]
+        changes = upgrade_changes(before(level, spec=ClusterSpec(encrypt_networks=True)))
+        return ["before the upgrade" in each.to_keep for each in changes]
 
     assert (times(8), times(6), times(3)) == (
         [True] * 4,
@@ -55,3 +59,21 @@ def test_the_containers_and_stacks_concerned_are_named() -> None:
     )
     text = changes_text(upgrade_changes(before(8, *specs, **SET)))
     assert ("(everywhere)" in text, "(shop)" in text, text.count("To keep")) == (True, True, 2)
+
+
+def test_encryption_is_announced_unless_somebody_has_chosen() -> None:
+    plain = before(8, spec=ClusterSpec(closed_ingress=True, strict_confinement=True), **SET)
+    (change,) = upgrade_changes(plain)
+    assert ("4793/udp" in change.what, "--plain-networks" in change.to_keep) == (True, True)
+    assert upgrade_changes(plain._replace(stays_plain=True)) == []
+
+
+def test_an_upgrade_does_not_switch_with_a_node_that_is_down_or_slow() -> None:
+    def node(name: str, by: str = "kernel", state: NodeState = NodeState.READY) -> Node:
+        description = NodeDescription(hostname=name, networking=NodeNetworking(encryption=by))
+        return Node(description=description, status=NodeStatus(state=state))
+
+    assert why_not_encrypted([node("m1"), node("w1")]) == ""
+    assert why_not_encrypted([node("m1", "wireguard-go")]) == ""
+    assert "kernel of w1 lacks WireGuard" in why_not_encrypted([node("m1"), node("w1", "wireguard-go")])
+    assert "bring back or remove w1" in why_not_encrypted([node("m1"), node("w1", state=NodeState.DOWN)])

@@ -25,6 +25,7 @@ from covey.cli.hosts.package_file import PackageFile, PackageVersion, is_newer
 from covey.cli.hosts.package_supply import PackageSupply, package_supply
 from covey.cli.hosts.remote_host import RemoteHost
 from covey.cli.hosts.upgrade_changes import CHANGED_IN, BeforeUpgrade, changes_text, upgrade_changes
+from covey.cli.hosts.upgrade_networks import settle_networks
 from covey.cli.hosts.upgrade_order import (
     blocking_managers,
     in_order,
@@ -88,6 +89,7 @@ class _HostUpgrade:
 )
 @passphrase_option("Keep the backup in --backup-dir, encrypted with the passphrase in this file.")
 @unencrypted_option
+@click.option("--plain-networks", is_flag=True, help="If the cluster's networks are plain, keep them so.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 @return_timeout
 @click.pass_obj
@@ -99,6 +101,7 @@ def upgrade(
     backup_dir: Path,
     passphrase: str | None,
     unencrypted: bool,
+    plain_networks: bool,
     yes: bool,
     timeout_ns: int,
 ) -> int:
@@ -108,7 +111,7 @@ def upgrade(
     version of this command, and are never downgraded. First it lists what the upgrade changes in this cluster, which a
     terminal confirms. All hosts are checked, the packages are built, and a backup is kept on the managers. Then come the
     workers, the managers, and last the leader. No manager is restarted while another one is unreachable, and those with
-    autolock are unlocked.
+    autolock are unlocked. At the end, a cluster that has not chosen plain networks switches to encrypted ones.
 
     It stops at the first host that does not come back. Run it again to continue. Hosts that do not run from the
     package are left out, and the exit code is then 1, unless --skip names them.
@@ -119,8 +122,9 @@ def upgrade(
         packaged = [each for each in hosts if each[1].runs_from_package]
         left_out = [node_name(node) for node, remote in hosts if not remote.runs_from_package]
         print_warnings(f"{name} was not installed from the package, and is skipped" for name in left_out)
-        if not is_newer(CHANGED_IN, supply.version):
-            _confirm_changes(host, packaged, asks=not yes)
+        has_changes = not is_newer(CHANGED_IN, supply.version)
+        if has_changes:
+            _confirm_changes(host, packaged, asks=not yes, stays_plain=plain_networks)
 
         async def work() -> None:
             upgrades = await _prepare(host, packaged, supply)
@@ -133,6 +137,8 @@ def upgrade(
                     await _back_up_on_managers(host, hosts, status)
             await _upgrade_all(host, upgrades, timeout_ns)
             echo(f"Covey {supply.version} runs on {len(upgrades)} of {counted(len(nodes), 'node')}.")
+            if has_changes:
+                await settle_networks(host, stays_plain=plain_networks)
 
         run(work)
     if left_out:
@@ -149,11 +155,13 @@ def _local_backup(folder: Path, passphrase: str | None, *, unencrypted: bool) ->
     return file, choose_passphrase(passphrase, unencrypted=unencrypted)
 
 
-def _confirm_changes(host: Host, hosts: Sequence[tuple[Node, RemoteHost]], *, asks: bool) -> None:
+def _confirm_changes(
+    host: Host, hosts: Sequence[tuple[Node, RemoteHost]], *, asks: bool, stays_plain: bool
+) -> None:
     async def look() -> BeforeUpgrade:
         async with connect(host) as cluster:
             specs = [each.revision.spec for each in await cluster.services()]
-            return BeforeUpgrade(await cluster.cluster(), hosts, specs)
+            return BeforeUpgrade(await cluster.cluster(), hosts, specs, stays_plain)
 
     if changes := upgrade_changes(run(look)):
         echo(changes_text(changes))
