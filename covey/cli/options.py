@@ -14,7 +14,6 @@ from covey.errors import Refused
 from covey.model.quantity import age, plural
 from covey.wording.text import enum_text
 
-from .app import print_warnings
 from .show.templates import list_template
 
 Filters = tuple[tuple[str, str], ...]  # the keys and values of `--filter KEY=VALUE`, in order
@@ -22,6 +21,7 @@ Filters = tuple[tuple[str, str], ...]  # the keys and values of `--filter KEY=VA
 F = TypeVar("F", bound=Callable[..., Any])
 
 _NUMBER = re.compile(r"[+-]?[0-9]{1,18}")
+_ALL_MUST_MATCH = frozenset(("label", "label!", "node.label", "until"))
 
 
 class ParsedType(click.ParamType[Any]):
@@ -121,19 +121,16 @@ def several(*options: Callable[[Any], Any]) -> Callable[[F], F]:
     return add
 
 
-def filters(
-    known: str, *, short: bool = True, all_values: bool = False, **values: Iterable[str]
-) -> Callable[[F], F]:
+def filters(known: str, *, short: bool = True, **values: Iterable[str]) -> Callable[[F], F]:
     """Add `--filter`. `known` has the keys, separated by spaces, and `values` the possible values of some keys.
 
-    `short` is False where -f has another meaning, and `all_values` is True where all values of one key must match.
+    `short` is False where -f has another meaning.
     """
-    several = (
-        "Several values of one key must all match."
-        if all_values
-        else "Several values of one key are alternatives."
-    )
-    from_text = ParsedType("filter", lambda text: _filter(text, tuple(known.split()), values))
+    keys, several = known.split(), "Several values of one key are alternatives."
+    if not _ALL_MUST_MATCH.isdisjoint(keys):
+        is_all = _ALL_MUST_MATCH.issuperset(keys)
+        several = "All filters must match." if is_all else f"{several[:-1]}, but all labels must match."
+    from_text = ParsedType("filter", lambda text: _filter(text, tuple(keys), values))
     return click.option(
         *(("-f",) if short else ()),
         "--filter",
@@ -141,21 +138,8 @@ def filters(
         type=from_text,
         multiple=True,
         metavar="KEY=VALUE",
-        callback=None if all_values else _warn_of_several_labels,
         help=f"Select only what matches. Keys: {known.replace(' ', ', ')}. {several}",
     )
-
-
-def _warn_of_several_labels(context: click.Context, _option: click.Parameter, given: Filters) -> Filters:
-    """A script from Docker would get more than it means, and may remove it. Released scripts rely on getting that."""
-    for name in () if context.resilient_parsing else ("label", "node.label"):
-        if len(labels := sorted({value for key, value in given if key == name})) > 1:
-            print_warnings(
-                [
-                    f"--filter {name} matches objects with any of {', '.join(labels)}; Docker would require all of them"
-                ]
-            )
-    return given
 
 
 def _filter(text: str, known: tuple[str, ...], values: Mapping[str, Iterable[str]]) -> tuple[str, str]:
@@ -171,11 +155,13 @@ def _filter(text: str, known: tuple[str, ...], values: Mapping[str, Iterable[str
 def matches_filters(
     filters: tuple[tuple[str, str], ...], values: Mapping[str, Callable[[str], bool]]
 ) -> bool:
-    """Return whether an object matches: for each key, one of the values must match."""
+    """Return whether an object matches: it has all labels, and one of the values of each other key, as in Docker."""
     wanted: dict[str, list[str]] = {}
     for key, value in filters:
         wanted.setdefault(key, []).append(value)
-    return all(any(values[key](value) for value in choices) for key, choices in wanted.items())
+    return all(
+        (all if key in _ALL_MUST_MATCH else any)(map(values[key], choices)) for key, choices in wanted.items()
+    )
 
 
 def has_label(labels: Mapping[str, str]) -> Callable[[str], bool]:

@@ -354,17 +354,17 @@ def prune(host: Host, force: bool, filters: Filters) -> None:
 
     async def work() -> None:
         async with connect(host) as cluster:
-            await remove_unused_networks(cluster, [filters])
+            await remove_unused_networks(cluster, filters)
 
     run(work)
 
 
 async def remove_unused_networks(
-    cluster: ClusterClient, all_of: Sequence[Filters], before_ns: int | None = None, title: str = ""
+    cluster: ClusterClient, filters: Filters, before_ns: int | None = None, title: str = ""
 ) -> None:
     """Remove the networks that no service uses, and print their names, below a `title` if there are any.
 
-    They must match each of `all_of`, and with `before_ns` have been created before then.
+    With `before_ns`, they must have been created before then.
     """
     listed = await cluster.networks()
     used = await _used(cluster, listed)
@@ -373,7 +373,7 @@ async def remove_unused_networks(
         for item in listed
         if item.id not in used
         and not item.pending_delete
-        and all(_wanted(item, filters, used) for filters in all_of)
+        and _wanted(item, filters, used)
         and (before_ns is None or item.meta.created_at_ns < before_ns)
     }
 

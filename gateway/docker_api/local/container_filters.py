@@ -40,7 +40,7 @@ def select(
     before = min((_find(newest, each).created_ns for each in filters.get("before", ())), default=None)
     found = [
         each
-        for each in newest
+        for each in (_with_ids(newest, filters["id"]) if "id" in filters else newest)
         if (stopped or each.phase is ContainerStage.RUNNING or each.restarting)
         and (after is None or each.created_ns > after)
         and (before is None or each.created_ns < before)
@@ -49,15 +49,20 @@ def select(
     return found[:limit] if limit > 0 else found
 
 
+def _with_ids(containers: Sequence[NodeContainer], prefixes: Sequence[str]) -> list[NodeContainer]:
+    """As in Docker, a prefix that is empty or ambiguous selects nothing."""
+    ids = [container_id(each) for each in containers]
+    matches = ([id for id in ids if id.startswith(prefix)] for prefix in prefixes if prefix)
+    wanted = {found[0] for found in matches if len(found) == 1}
+    return [each for each, id in zip(containers, ids, strict=True) if id in wanted]
+
+
 def _matches(container: NodeContainer, filters: DockerFilters) -> bool:
     name, health = container_name(container), container.health
     state = container_state(container)
     code = str(container.exit_code) if state == "exited" else ""
     return (
-        contains(filters, "id", container_id(container))
-        and (
-            "name" not in filters or contains(filters, "name", name) or contains(filters, "name", f"/{name}")
-        )
+        ("name" not in filters or contains(filters, "name", name) or contains(filters, "name", f"/{name}"))
         and one_of(filters, "status", state)
         and one_of(filters, "exited", code)
         and one_of(filters, "health", health.state.name.lower() if health is not None else "none")

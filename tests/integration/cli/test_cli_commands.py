@@ -144,6 +144,7 @@ def test_networks_are_inspected_and_pruned(fake_cluster: FakeCluster) -> None:
     out, err = covey(fake_cluster, "system", "prune", "-f", *both, code=1)
     assert "spare" not in out
     assert "does not support this request" in err, "only images failed: these nodes take no calls"
+    assert covey(fake_cluster, "network", "prune", "-f", *both) == ("", "")
     assert covey(fake_cluster, "network", "prune", "-f", "--filter", "label=ci")[0] == "spare\n"
     _, err = covey(fake_cluster, "network", "rm", "host", "spare", code=1)
     assert "because it is predefined" in err

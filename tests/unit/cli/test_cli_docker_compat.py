@@ -9,7 +9,7 @@ import pytest
 from covey.cli.app import OK, REFUSED, USAGE, covey, run_command
 from covey.cli.docker_compat import misplaced_option, normalized, with_own_names
 from covey.cli.docker_words import COMMANDS_HERE, INSTEAD
-from covey.cli.options import enum_texts, matches_filters
+from covey.cli.options import enum_texts, has_label, matches_filters
 from covey.model.states import ServiceModeKind
 
 
@@ -158,17 +158,17 @@ def test_filter_values_with_a_fixed_choice_ignore_case(capsys: pytest.CaptureFix
 
 
 @pytest.mark.parametrize(
-    ("path", "warns"),
-    [("service ls", True), ("network prune", True), ("image prune", False), ("system prune", False)],
+    ("path", "key"), [("service ls", "label"), ("network prune", "label"), ("node ls", "node.label")]
 )
-def test_labels_that_are_alternatives_unlike_in_docker_get_a_warning(
-    path: str, warns: bool, capsys: pytest.CaptureFixture[str]
-) -> None:
-    found = command(*path.split())
-    found.make_context(path, ["--filter=label=env=test"])
-    assert not capsys.readouterr().err
-    found.make_context(path, ["--filter=label=env=test", "--filter=label=team"])
-    assert ("matches objects with any of env=test, team" in capsys.readouterr().err) is warns
+def test_all_labels_must_match_as_in_docker(path: str, key: str) -> None:
+    words = [f"--filter={key}=app=shop", f"--filter={key}=stage=staging"]
+    filters = command(*path.split()).make_context(path, words).params["filters"]
+    assert matches_filters(filters, {key: has_label({"app": "shop", "stage": "staging"})})
+    assert not matches_filters(filters, {key: has_label({"app": "shop", "stage": "production"})})
+
+
+def test_the_values_of_other_filters_are_alternatives() -> None:
+    assert matches_filters((("name", "db"), ("name", "web")), {"name": "web".startswith})
 
 
 class Full:

@@ -263,7 +263,7 @@ async def _remove_from_cluster(host: Host, reference: str, force: bool) -> bool:
     help="Remove all images that no task needs, not only those without a tag.",
 )
 @click.option("-f", "--force", is_flag=True, help="Do not ask for confirmation.")
-@filters("until label", short=False, all_values=True)
+@filters("until label", short=False)
 @of_nodes
 @click.pass_obj
 def prune(host: Host, every: bool, force: bool, filters: Filters, nodes: Sequence[str]) -> None:

@@ -62,7 +62,7 @@ def df(host: Host, form: str | ListTemplate, nodes: Sequence[str]) -> None:
 )
 @click.option("--volumes", is_flag=True, help="Remove anonymous volumes that no container uses, too.")
 @click.option("-f", "--force", is_flag=True, help="Do not ask for confirmation.")
-@filters("until label", short=False, all_values=True)
+@filters("until label", short=False)
 @click.pass_obj
 def prune(host: Host, every: bool, volumes: bool, force: bool, filters: Filters) -> None:
     """Remove unused networks, and unused images from all nodes.
@@ -81,9 +81,7 @@ def prune(host: Host, every: bool, volumes: bool, force: bool, filters: Filters)
     async def remove_networks() -> None:
         async with connect(host) as cluster:
             before_ns = time.time_ns() - until_ns[0] if until_ns else None
-            await remove_unused_networks(
-                cluster, [(each,) for each in labels], before_ns, "Deleted Networks:"
-            )
+            await remove_unused_networks(cluster, labels, before_ns, "Deleted Networks:")
 
     failed = False
     try:

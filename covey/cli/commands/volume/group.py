@@ -340,7 +340,7 @@ def _sure(copies: Sequence[NodeVolume]) -> bool:
     help="Also remove volumes that have names, and the files that restores have set aside.",
 )
 @click.option("-f", "--force", is_flag=True, help="Do not ask for confirmation.")
-@filters("label label!", short=False, all_values=True)
+@filters("label label!", short=False)
 @of_nodes
 @click.pass_obj
 def prune(host: Host, named: bool, force: bool, filters: Filters, nodes: Sequence[str]) -> None:
