@@ -6,11 +6,13 @@ python-dotenv reads many lines differently: it knows neither `$NAME` nor `\\$`, 
 import re
 from collections.abc import Iterator, Mapping
 
+from msgspec import Struct
+
 from covey.errors import InvalidArgument
 
 from .problems import LimitExceeded, Place, Problems, StackError
 from .tree import is_in_typographic_quotes
-from .variables import BRACES_DIFFER, VariableLookup, bounded, substitute
+from .variables import NamedValue, VariableLookup, bounded, substitute
 
 _BLANK = re.compile(r"(?:\s++|#.*+)*+")
 _NAME = re.compile(
@@ -21,17 +23,35 @@ _QUOTED = {quote: re.compile(rf"{quote}((?:[^{quote}\\]++|\\.)*+){quote}", re.DO
 _ESCAPED = re.compile(r"\\(0[0-9]{0,3}|.)", re.DOTALL)
 _OCTAL = re.compile("0[0-3][0-7]{2}")
 _MEANINGS = {"$": "$$", **dict(zip('abfnrtv"\\', '\a\b\f\n\r\t\v"\\', strict=True))}
+_UNSET = (
+    "a $ begins a variable that is not set; set it, or put the value in single quotes to keep it as it is"
+)
+"""The variable is not named: it can be a part of a password."""
+
+
+class VariableLine(Struct, frozen=True):
+    """Where a variable got its value, and from which others. `fault` says why the value is incomplete or missing."""
+
+    place: Place
+    used: tuple[NamedValue, ...] = ()
+    unset: tuple[str, ...] = ()
+    fault: str = ""
 
 
 def parse_dotenv(
-    text: str, name: str, outer: VariableLookup, problems: Problems, earlier: Mapping[str, str] = {}
+    text: str,
+    name: str,
+    outer: VariableLookup,
+    problems: Problems,
+    earlier: Mapping[str, str] = {},
+    lines: dict[NamedValue, VariableLine] | None = None,
 ) -> dict[str, str]:
     """Add the variables of a `.env` file to `earlier` ones. Values can use `outer` variables, and then those before them.
 
     Lines that are no variables are left out with a warning: the file may be meant for something else. Wrong quotes raise
-    `StackError`, because it is not known where the value ends.
+    `StackError`, because it is not known where the value ends. `lines` gets what a deploy checks if it uses a variable.
     """
-    found = dict(earlier)
+    found, lines = dict(earlier), {} if lines is None else lines
     lookup = bounded(lambda key: found.get(key) if (known := outer(key)) is None else known)
     for place, key, template in _statements(text, name, problems):
         if template is None:
@@ -39,19 +59,19 @@ def parse_dotenv(
                 found[key] = inherited
             continue
         try:
-            filled = substitute(template, lookup)
+            filled = substitute(template, lookup, as_compose=True)
         except LimitExceeded as error:
             raise StackError.at(place, (key,), str(error)) from None
         except InvalidArgument as error:
             problems.warn(place, (), f"{key} is ignored: {error}")
+            lines[key, None] = VariableLine(place, fault=str(error))
             continue
         found[key] = filled.text
-        if filled.unset:  # not named: it can be a part of a password
-            problems.warn(
-                place, (key,), "a $ begins a variable that is not set; single quotes keep a value as it is"
-            )
-        if filled.braces_differ:
-            problems.warn(place, (key,), BRACES_DIFFER)
+        lines[key, filled.text] = VariableLine(
+            place, filled.used, filled.unset, _UNSET if filled.unset else ""
+        )
+        if filled.unset:
+            problems.warn(place, (key,), _UNSET)
     return found
 
 

@@ -10,11 +10,11 @@ from covey.io.text_files import decode_text
 from covey.model.names import listed
 from covey.parse import environment
 
-from .dotenv import parse_dotenv
+from .dotenv import VariableLine, parse_dotenv
 from .earlier_dotenv import earlier_values
 from .files import ReadFile
 from .problems import Place, Problems, StackError
-from .variables import bounded
+from .variables import NamedValue, bounded
 
 PROJECT_NAME = "COMPOSE_PROJECT_NAME"
 
@@ -32,7 +32,7 @@ def read_text(read: ReadFile, path: str, *, required: bool) -> str:
 class VariableSources:
     """The variables of the files in `home`. The shell wins over `.env`, and that over the `.env` of an included folder.
 
-    `from_dotenv` and `corrected` cover the variables that were looked up so far, also in included files.
+    `used`, `from_dotenv` and `corrected` cover the variables that were looked up so far, also in included files.
 
     With `as_compose`, the files are read for `covey compose`, and `shell` has the variables of `.env` already.
     """
@@ -48,6 +48,10 @@ class VariableSources:
     ) -> None:
         self.shell = shell
         self.as_compose = as_compose
+        self.lines = dict[NamedValue, VariableLine]()
+        self.other_readings = dict[NamedValue, tuple[Place, str]]()
+        """For a variable of a stack's env file: the file, and the other value that Compose reads there."""
+        self.used = set[tuple[str, str]]()
         self.from_dotenv = set[str]()
         self.corrected = set[tuple[str, str]]()
         """Names and values of the variables to which earlier releases gave another value, or none."""
@@ -56,7 +60,7 @@ class VariableSources:
         self._problems = problems
         path = join(home, ".env")
         text = "" if as_compose else read_text(read, path, required=False)
-        self._dotenv = parse_dotenv(text, path, shell.get, problems)
+        self._dotenv = parse_dotenv(text, path, shell.get, problems, lines=self.lines)
         self._earlier = earlier_values(text, shell.get)
         self._project = dict[str, str]()
         self._included = dict[tuple[object, ...], VariableSources]()
@@ -82,9 +86,8 @@ class VariableSources:
             return own.get(name) if (known := self._value(name)) is None else known
 
         for path in paths:
-            own.update(
-                parse_dotenv(read_text(self._read, path, required=required), path, outer, self._problems)
-            )
+            text = read_text(self._read, path, required=required)
+            own.update(parse_dotenv(text, path, outer, self._problems, lines=self.lines))
         new = {name: value for name, value in own.items() if self._value(name) is None}
         if not new:
             return self
@@ -112,9 +115,13 @@ class VariableSources:
         def outer(name: str) -> str | None:
             return own.get(name) if (known := self._value(name)) is None else known
 
-        return parse_dotenv(
-            read_text(self._read, path, required=required), path, outer, self._problems, earlier
-        )
+        text, lines = read_text(self._read, path, required=required), dict[NamedValue, VariableLine]()
+        found = parse_dotenv(text, path, outer, self._problems, earlier, lines)
+        for (name, value), line in lines.items():
+            if value is None:  # the service would start without it
+                self._problems.error(line.place, (name,), line.fault)
+        self.lines.update(lines)
+        return found
 
     def _compare_with_compose(self, text: str, path: str, ours: Mapping[str, str]) -> None:
         try:
@@ -123,6 +130,9 @@ class VariableSources:
             outcome = f"refuses line {error.problems[0].place.line}"
         else:
             names = [name for name, value in ours.items() if theirs.get(name) != value]
+            self.other_readings.update(
+                {(name, ours[name]): (Place(path), theirs[name]) for name in names if name in theirs}
+            )
             names += (name for name in theirs if name not in ours)
             if not names:
                 return
@@ -134,6 +144,7 @@ class VariableSources:
             (),
             "in an env_file, quotes, comments and $ are a part of the value, as in Docker's stacks, but Compose "
             f"{outcome}; write values as the program should get them, or confirm that they are with format: raw",
+            is_risk=True,
         )
 
     def _value(self, name: str) -> str | None:
@@ -141,6 +152,8 @@ class VariableSources:
 
     def _use(self, name: str) -> str | None:
         value = self._value(name)
+        if value:
+            self.used.add((name, value))
         if name not in self.shell:
             if name in self._dotenv:
                 self.from_dotenv.add(name)

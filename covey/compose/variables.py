@@ -7,18 +7,23 @@ there. Errors do not quote the text, which can hold a password.
 
 import re
 from collections.abc import Callable
+from contextlib import suppress
 
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.model.credentials import names_credential
 
 from .problems import LimitExceeded, Path, Problems
 from .tree import YamlNode
 
 VariableLookup = Callable[[str], str | None]
 """Returns the value of a variable, or None if it is not set."""
+
+NamedValue = tuple[str, str | None]
+"""A name with its value, or with None."""
 
 BRACES_DIFFER = (
     "the first } ends the default of a variable, as in Docker's stacks, so Compose gets another value here; "
@@ -29,6 +34,7 @@ _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _OPERATOR = re.compile(r":?[-?+]")
 _DOCKER_BRACES, _COMPOSE_BRACES = re.compile(r"\$\{|\}"), re.compile(r"\{|\}")
 _BARE_BRACE = re.compile(r"(?<!\$)\{")
+_COMMANDS = ("command", "entrypoint")
 _ESCAPE = "write $$ for a dollar sign"
 
 
@@ -37,7 +43,14 @@ class FilledText(Struct, frozen=True):
 
     text: str
     unset: tuple[str, ...]
+    used: tuple[NamedValue, ...]
     braces_differ: bool
+
+
+class FilledNode(YamlNode, kw_only=True):
+    """A value of a file in which variables were filled in."""
+
+    filled: FilledText
 
 
 def bounded(lookup: VariableLookup) -> VariableLookup:
@@ -58,51 +71,54 @@ def bounded(lookup: VariableLookup) -> VariableLookup:
     return counting
 
 
-_CREDENTIAL = re.compile("PASS|PWD|SECRET|TOKEN|KEY", re.IGNORECASE)  # an empty one may admit everybody
+def unset_warning(name: str) -> str:
+    """Say that a variable is not set, and what to do."""
+    return f"the variable {name} is not set; set it in the shell or in .env, or write ${{{name}:-}} if it may be empty"
 
 
-def fill_in(node: YamlNode, path: Path, lookup: VariableLookup, problems: Problems) -> YamlNode:
+def fill_in(
+    node: YamlNode, path: Path, lookup: VariableLookup, problems: Problems, *, as_compose: bool
+) -> YamlNode:
     """Return the node with all its variables filled in. Nodes without variables stay the same ones."""
+
+    def inner(key: str, value: YamlNode) -> YamlNode:
+        return fill_in(value, (*path, key), lookup, problems, as_compose=as_compose)
+
     match node.value:
         case str() if "$" in node.value:
             with problems.collect(node.place, path):
-                filled = substitute(node.value, lookup)
+                filled = substitute(node.value, lookup, as_compose=as_compose)
                 problems.variables[path] = node.value
+                if any(key in _COMMANDS for key in path) or any(names_credential(n) for n, _ in filled.used):
+                    problems.unquotable[path] = filled.text
                 for name in filled.unset:
-                    problems.warn_once(
-                        node.place,
-                        path,
-                        f"the variable {name} is not set, so it is empty; set it in the shell or in .env, "
-                        f"or write ${{{name}:-}}",
-                        is_risk=bool(_CREDENTIAL.search(name)) or "volumes" in path,
-                    )
-                if filled.braces_differ:
-                    problems.warn(node.place, path, BRACES_DIFFER)
-                return replace(node, value=filled.text)
+                    problems.warn_once(node.place, path, unset_warning(name))
+                return FilledNode(**asdict(replace(node, value=filled.text)), filled=filled)
             return node
         case list() as items:
-            new = [fill_in(item, (*path, str(number)), lookup, problems) for number, item in enumerate(items)]
+            new = [inner(str(number), item) for number, item in enumerate(items)]
             changed = any(after is not before for after, before in zip(new, items, strict=True))
             return replace(node, value=new) if changed else node
         case dict() as entries:
-            inner = {key: fill_in(value, (*path, key), lookup, problems) for key, value in entries.items()}
-            changed = any(inner[key] is not value for key, value in entries.items())
-            return replace(node, value=inner) if changed else node
+            values = {key: inner(key, value) for key, value in entries.items()}
+            changed = any(values[key] is not value for key, value in entries.items())
+            return replace(node, value=values) if changed else node
         case _:
             return node
 
 
-def substitute(text: str, lookup: VariableLookup) -> FilledText:
+def substitute(text: str, lookup: VariableLookup, *, as_compose: bool = False) -> FilledText:
     """Fill in the variables of a text. Raises `InvalidArgument` for a missing required one, and for a wrong `${`."""
     docker = _Substitution(lookup, _DOCKER_BRACES)
-    filled = docker.fill(text)
-    differs = False
+    filled, differs = docker.fill(text), False
     if _BARE_BRACE.search(text):
-        try:
-            differs = _Substitution(lookup, _COMPOSE_BRACES).fill(text) != filled
-        except InvalidArgument:  # the braces are not in pairs, so there is no second way to read them
-            differs = False
-    return FilledText(filled, tuple(docker.unset), differs)
+        compose = _Substitution(lookup, _COMPOSE_BRACES)
+        with suppress(InvalidArgument):  # the braces are not in pairs, so there is no second way to read them
+            other = compose.fill(text)
+            if as_compose:
+                return FilledText(other, tuple(compose.unset), tuple(compose.used), braces_differ=False)
+            differs = other != filled
+    return FilledText(filled, tuple(docker.unset), tuple(docker.used), differs)
 
 
 class _Substitution:
@@ -110,6 +126,7 @@ class _Substitution:
 
     def __init__(self, lookup: VariableLookup, braces: re.Pattern[str]) -> None:
         self.unset = dict[str, None]()
+        self.used = dict[NamedValue, None]()
         self._lookup = lookup
         self._braces = braces
 
@@ -137,6 +154,7 @@ class _Substitution:
 
     def _value(self, name: str) -> str:
         value = self._lookup(name)
+        self.used[name, value] = None
         if value is None:
             self.unset[name] = None
         return value or ""
@@ -164,6 +182,8 @@ class _Substitution:
             )
         value, other = self._lookup(name[0]), inside[operator.end() :]
         missing = not value if operator[0].startswith(":") else value is None
+        if value != "":  # the text says what an empty one means
+            self.used[name[0], value] = None
         match operator[0][-1]:
             case "-":
                 return self.fill(other, depth + 1) if missing else value or ""

@@ -22,7 +22,7 @@ Begin with the first row. The other modules are pure functions and small types t
 | jobs | `jobs`, `schedules`, `cron`, `one_offs` |
 | placement | `constraint`, `placement_rules`, `generic`, `rebalancing`, `sidecars` |
 | containers | `capability`, `seccomp`, `signals`, `node_access`, `swarm_labels`, `timeline` |
-| templates and secrets | `template`, `expansion`, `file_template`, `secret_variables` |
+| templates and secrets | `template`, `expansion`, `file_template`, `secret_variables`, `credentials` |
 | logs | `log_drivers`, `log_limits`, `log_origin` |
 | images | `reference`, `registries`, `platforms`, `cluster_images`, `image_copies` |
 | volumes | `volumes`, `missing_data`, `volume_moves`, `volume_doubts`, `standbys` |

@@ -76,7 +76,7 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
         (web("container_name: db"), "'db' has no effect: another service has this name as well"),
         (web("container_name: _web"), "'_web' has no effect: it is not a DNS name"),
         (web("deploy: {placement: {preferences: [{spread: node.id}]}}"), "'node.id' has no effect"),
-        (web("user: $A$A, hostname: '${A}${B:-}'"), "user: the variable A is not set, so it is empty"),
+        (web("working_dir: $A$A, hostname: '${A}${B:-}'"), "working_dir: the variable A is not set;"),
         (
             web("scale: 2, deploy: {replicas: 0}"),
             "scale: this has no effect; deploy.replicas takes precedence",

@@ -101,7 +101,7 @@ def test_wrong_quotes_are_refused_without_the_value(text: str, said: str) -> Non
 
 def test_a_password_that_is_taken_for_a_variable_is_not_shown() -> None:
     (warning,) = load(USES_P, env="P=ab$secret").warnings
-    assert str(warning).startswith(f"{FOLDER}/.env:1:1: P: a $ begins a variable that is not set")
+    assert str(warning).startswith(f"{FOLDER}/.env:1:1: P: a deploy would fail: a $ begins a variable that")
     assert "secret" not in str(warning)
 
 
@@ -148,7 +148,8 @@ b"
 def test_the_first_brace_ends_a_default_as_in_docker(text: str, filled: str, differs: bool) -> None:
     loaded = load(f"services: {{web: {{image: web, user: '{text}'}}}}", shell=SHELL)
     assert loaded.stack.services["web"].user == filled
-    assert ["Compose gets another value" in each.message for each in loaded.warnings] == [True] * differs
+    said = [each.message for each in loaded.warnings]
+    assert [each.startswith("a deploy would fail: the first }") for each in said] == [True] * differs
 
 
 def test_env_files_are_read_as_by_docker_and_a_warning_says_where_compose_differs() -> None:

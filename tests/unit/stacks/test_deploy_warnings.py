@@ -224,8 +224,6 @@ def test_a_matter_is_the_same_in_another_folder_and_line() -> None:
         ([DATA, "x-backup: '@daily'"], False),
         (["volumes: [data:/data, other:/other:ro]", "x-backup: '@daily keep-last=1'"], False),
         (["labels: {covey.linger: 5s}"], False),
-        (["environment: {A: $DB_PASSWORD}"], True),
-        (["volumes: ['/srv/$NAME:/data']"], True),
         (["volumes: [data:/data, /srv:/files]", "x-backup: '@daily keep-last=1'"], True),
         (["volumes: [data:/data, /srv:/files]", "x-standby: 5s"], True),
         (["volumes: ['/var/run/docker.sock:/docker.sock']"], True),
