@@ -15,6 +15,7 @@ files) → `read_service` and its neighbours (`stack`, the typed form) → `merg
 `docker stack deploy` would create them), or `write` (a stack file again).
 
 `manager_checks` runs the managers' validation early, and finds the key for what it refuses.
+`guesses` refuses a deploy that would guess a value that matters.
 `stray_limits` warns of allow lists, logins and backups in places where they have no effect.
 For `covey compose`, `project` finds the files, and `load_project` reads them by Compose's rules where these differ;
 `links` and `literal_variables` are only for projects.
@@ -37,6 +38,7 @@ labels, numbers in quotes, keys without a value, and `x-` everywhere.
 from .convert import check_convertible, convert
 from .files import read_file
 from .grants import needed_grants
+from .guesses import DeployScope
 from .load import LoadedStack, load_project, load_stack, project_name
 from .problems import Place, Problem, StackError
 from .project import Project, ProjectOptions, find_project
@@ -55,6 +57,7 @@ __all__ = [
     "needed_grants",
     "write_stack",
     "read_file",
+    "DeployScope",
     "LoadedStack",
     "Stack",
     "StackError",

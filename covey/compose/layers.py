@@ -100,7 +100,7 @@ class Layers:
         """Return the `name` that a file has. It is needed before the other variables can be filled in."""
         if node := self._parse(source).get("name"):
             with self._problems.collect(node.place, ("name",)):
-                node = fill_in(node, ("name",), source.variables.lookup, self._problems)
+                node = self._fill_in(node, ("name",), source)
                 return "" if node.value is None else text(StackItem(node, ("name",), self._scope(source)))
         return ""
 
@@ -183,8 +183,12 @@ class Layers:
         """Return the tree of a file with its variables filled in."""
         key = (source.path, source.shown, source.variables)
         if key not in self._filled:
-            self._filled[key] = fill_in(self._parse(source), (), source.variables.lookup, self._problems)
+            self._filled[key] = self._fill_in(self._parse(source), (), source)
         return self._filled[key]
+
+    def _fill_in(self, node: YamlNode, path: Path, source: StackSource) -> YamlNode:
+        variables = source.variables
+        return fill_in(node, path, variables.lookup, self._problems, as_compose=variables.as_compose)
 
     # --- extends -----------------------------------------------------------------------------------
 

@@ -16,6 +16,7 @@ from covey.model.specs import ContainerSpec
 
 from .check import check_stack, with_usable_settings
 from .files import STANDARD_INPUT, ReadFile
+from .guesses import DeployScope, Guesses
 from .items import StackItem, texts
 from .layers import Layer, Layers, StackSource, with_one_autoscale
 from .links import with_links
@@ -53,6 +54,8 @@ class LoadedStack(Struct, frozen=True):
     """Those of `left_out` that have NET_ADMIN, or are privileged."""
     unchosen: Mapping[str, ComposeService] = {}
     """Those of `left_out` that were read, but that a command is not about. Others may need their images."""
+    variables: tuple[tuple[str, str], ...] = ()
+    """The names and values of the variables that were filled in."""
 
     @property
     def warnings(self) -> tuple[Problem, ...]:
@@ -71,13 +74,18 @@ class LoadedStack(Struct, frozen=True):
 
 
 def load_stack(
-    files: Sequence[str], environment: Mapping[str, str], read: ReadFile, directory: str, name: str = ""
+    files: Sequence[str],
+    environment: Mapping[str, str],
+    read: ReadFile,
+    directory: str,
+    name: str = "",
+    deploy: DeployScope | None = None,
 ) -> LoadedStack:
     """Load the stack of one or more files; later ones are laid over earlier ones. `-` is standard input.
 
     `environment` is the shell's, and `directory` the absolute path of the working directory. `name` is what the command
     calls the stack. Raises `StackError` with all problems, or another `InvalidArgument` if a file cannot be read as YAML
-    at all.
+    at all. With `deploy`, values that it would have to guess are problems too.
     """
     if not files:
         raise InvalidArgument("no stack file is given; name one with --compose-file")
@@ -90,7 +98,7 @@ def load_stack(
         variables.name_project(name or own_name)
     layers.add_files(sources)
     profiles = {each.strip() for each in (variables.lookup("COMPOSE_PROFILES") or "").split(",")}
-    return _loaded(own_name, layers, profiles, variables, problems)
+    return _loaded(own_name, layers, profiles, variables, problems, (), deploy)
 
 
 def project_name(project: Project, read: ReadFile) -> str:
@@ -104,7 +112,9 @@ def project_name(project: Project, read: ReadFile) -> str:
     return project.named(name)
 
 
-def load_project(project: Project, read: ReadFile, named: Collection[str] = ()) -> LoadedStack:
+def load_project(
+    project: Project, read: ReadFile, named: Collection[str] = (), deploy: DeployScope | None = None
+) -> LoadedStack:
     """Load the files of a project as Compose reads them. The profiles of the `named` services count as chosen."""
     problems = Problems()
     problems.warnings |= dict.fromkeys(project.warnings)
@@ -114,7 +124,7 @@ def load_project(project: Project, read: ReadFile, named: Collection[str] = ()) 
     layers.add_files(sources)
     of_named = (layer for key in named for layer in layers.sections["services"].get(key, ()))
     profiles = {*project.profiles, *(profile for layer in of_named for profile in _profiles(layer.item))}
-    loaded = _loaded(name, layers, profiles, variables, problems)
+    loaded = _loaded(name, layers, profiles, variables, problems, named, deploy)
     # Earlier releases had no projects.
     return replace(loaded, corrected=(), is_project=True, named=tuple(named))
 
@@ -128,6 +138,7 @@ def _project_sources(
             "go to the folder of the project, or name its file: covey compose -f FILE ..."
         )
     variables = VariableSources(project.variables, project.home, read, problems, as_compose=True)
+    variables.lines.update(project.lines)
     return variables, _sources(project.files, project.working_directory, project.home, variables)
 
 
@@ -143,7 +154,13 @@ def _name_in(sources: Sequence[StackSource], layers: Layers) -> str:
 
 
 def _loaded(
-    name: str, layers: Layers, profiles: set[str], variables: VariableSources, problems: Problems
+    name: str,
+    layers: Layers,
+    profiles: set[str],
+    variables: VariableSources,
+    problems: Problems,
+    named: Collection[str],
+    deploy: DeployScope | None,
 ) -> LoadedStack:
     """Read and check the definitions of all files."""
     sections = layers.sections
@@ -158,12 +175,22 @@ def _loaded(
     )
     stack = with_links(with_usable_settings(with_owners_by_service(stack, problems), problems), problems)
     check_stack(stack, left_out, problems)
+    Guesses(stack, layers, variables, problems).check(
+        named, deploy
+    )  # first: other errors may follow from these
     problems.check()
     data = _file_data(stack, layers)
     used, corrected = sorted(variables.from_dotenv), sorted(variables.corrected)
     vpns = tuple(key for key in left_out if any(map(_manages_network, sections["services"][key])))
     return LoadedStack(
-        stack, problems, tuple(used), tuple(corrected), data, tuple(left_out), absent_vpns=vpns
+        stack,
+        problems,
+        tuple(used),
+        tuple(corrected),
+        data,
+        tuple(left_out),
+        absent_vpns=vpns,
+        variables=tuple(variables.used),
     )
 
 

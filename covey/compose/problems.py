@@ -89,11 +89,13 @@ class Problems:
         self.places = dict[Path, Place]()
         self.variables = dict[Path, str]()
         """What the file has at each path where variables were filled in."""
+        self.unquotable = dict[Path, str]()
+        """The filled-in texts that may hold a password."""
         self.relative_binds = set[str]()
         """The sources of bind mounts that were written as relative paths."""
         self.made_binds = set[str]()
         """The sources of bind mounts that Compose makes if they are missing."""
-        self._warned_once = dict[str, bool]()
+        self._warned_once = set[str]()
         self._wrong = set[Path]()
         self._around_wrong = set[Path]()
 
@@ -109,6 +111,8 @@ class Problems:
 
     def error(self, place: Place, path: Path, message: str) -> None:
         """Note an error at a known place."""
+        if text := self.unquotable.get(path):
+            message = message.replace(repr(text), "the value")
         if path in self.variables:
             message += f" (in the file it is {self.variables[path]})"
         most = limits.stack_problem_chars_max
@@ -122,11 +126,11 @@ class Problems:
         """Note something that has no effect, or not the expected one."""
         self.warnings[Problem(place, ".".join(path), message, is_risk)] = None
 
-    def warn_once(self, place: Place, path: Path, message: str, *, is_risk: bool = False) -> None:
-        """Warn, unless the same was said of another place, and was as much of a risk there."""
-        if message not in self._warned_once or (is_risk and not self._warned_once[message]):
-            self._warned_once[message] = is_risk
-            self.warn(place, path, message, is_risk=is_risk)
+    def warn_once(self, place: Place, path: Path, message: str) -> None:
+        """Warn, unless the same was said of another place."""
+        if message not in self._warned_once:
+            self._warned_once.add(message)
+            self.warn(place, path, message)
 
     def place_of(self, path: Path) -> Place:
         """Find where the value at a path stands, or the nearest value around it."""

@@ -9,10 +9,11 @@ from msgspec import Struct
 from covey.errors import InvalidArgument
 from covey.model.names import name_fault
 
-from .dotenv import parse_dotenv
+from .dotenv import VariableLine, parse_dotenv
 from .files import STANDARD_INPUT, ReadFile
 from .problems import Place, Problem, Problems
 from .variable_sources import PROJECT_NAME, read_text
+from .variables import NamedValue
 
 FILE_NAMES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 _OVERRIDE_NAMES = tuple(
@@ -44,6 +45,7 @@ class Project(Struct, frozen=True):
     name: str = ""
     profiles: tuple[str, ...] = ()
     warnings: tuple[Problem, ...] = ()
+    lines: Mapping[NamedValue, VariableLine] = {}
 
     def named(self, name_in_files: str) -> str:
         """Return the name of the project. Without any other, it is that of its folder."""
@@ -59,7 +61,7 @@ def find_project(
     options: ProjectOptions, shell: Mapping[str, str], read: ReadFile, directory: str
 ) -> Project:
     """Find the project that a command in `directory` means. Raises `InvalidArgument` for wrong names and env files."""
-    problems, files = Problems(), tuple(options.files)
+    problems, files, lines = Problems(), tuple(options.files), dict[NamedValue, VariableLine]()
 
     def home() -> str:
         first = next((dirname(file) for file in files if file != STANDARD_INPUT), "")
@@ -71,7 +73,7 @@ def find_project(
         found = dict[str, str]()
         for path in named or ([] if disabled else [join(home(), ".env")]):
             text = read_text(read, join(directory, path), required=bool(named))
-            found = parse_dotenv(text, path, known.get, problems, found)
+            found = parse_dotenv(text, path, known.get, problems, found, lines)
         return {**found, **known}
 
     variables, start = with_env_files(shell), home()  # they can name the files
@@ -86,7 +88,7 @@ def find_project(
             "letters, digits, - and _, and begin with a letter or digit"
         )
     profiles = tuple(options.profiles) or _split(variables.get("COMPOSE_PROFILES", ""), ",")
-    return Project(files, directory, home(), variables, name, profiles, tuple(problems.warnings))
+    return Project(files, directory, home(), variables, name, profiles, tuple(problems.warnings), lines)
 
 
 def _split(text: str, separator: str) -> tuple[str, ...]:

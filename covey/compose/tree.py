@@ -193,7 +193,7 @@ class _Builder:
         is_text = tag in ("str", "!") or (bool(event.style) and tag in ("", "binary", _OVERRIDE))
         if not event.style and is_in_typographic_quotes(text):
             self._problems.warn(
-                place, (), f"the typographic quotes are a part of the value {text}; write \" or ' around it"
+                place, (), "the typographic quotes are a part of the value; write \" or ' around it"
             )
         return YamlNode(place, text if is_text else resolve(text), source=text, quoted=is_text)
 
