@@ -102,9 +102,9 @@ def check_container(spec: ServiceSpec) -> None:
             _check(spec, "hostname", container.hostname, hostname_fault, hostname_fault)
     with checking("env"):
         for variable in container.env:
+            name, equals, value = variable.partition("=")
             if fault := variable_fault(variable):
-                raise InvalidArgument(f"env: {variable!r} {fault}")
-            name, _, value = variable.partition("=")
+                raise InvalidArgument(f"env: {name + (equals and '=...')!r} {fault}")
             _check(spec, f"env {name}", value, _text_fault, _text_fault)
     with checking("mount"):
         for mount in container.mounts:

@@ -22,6 +22,7 @@ from msgspec import Struct
 from covey.errors import InvalidArgument
 from covey.gotemplate.syntax import GoTemplateFault
 from covey.gotemplate.tokens import LexerFault, LexerFaultKind, Token, tokens, unquote
+from covey.model.credentials import names_credential
 from covey.model.names import place_name, task_name
 from covey.model.objects import Node, Task
 from covey.model.specs import ServiceSpec
@@ -105,9 +106,10 @@ def parts(field: str, text: str) -> tuple[Part, ...]:
         return _parsed(text)
     except TemplateFault as fault:
         shown = text if len(text) <= _SHOWN_CHARS_MAX else text[:_SHOWN_CHARS_MAX] + "..."
-        raise InvalidArgument(
-            f"{field}: {shown!r} {fault}. For the text {{{{ itself, write {_BRACES}"
-        ) from None
+        said = f"{shown!r} {fault}"
+        if field.startswith("env "):  # it can be a password, of which the fault quotes a part
+            said = f"the value {'is not a valid template' if names_credential(field) else fault}"
+        raise InvalidArgument(f"{field}: {said}. For the text {{{{ itself, write {_BRACES}") from None
 
 
 def expand(field: str, text: str, facts: Facts) -> str:

@@ -170,9 +170,10 @@ def _check_health(health: HealthCheck) -> None:
             pass
         case ("NONE" | "CMD" | "CMD-SHELL", *_):
             problem = (
-                "is not a check; use NONE alone, CMD and a program with arguments, or CMD-SHELL and a command"
+                "has the wrong number of words; use NONE alone, CMD and a program with arguments, "
+                "or CMD-SHELL and a command"
             )
-            raise invalid("health-cmd", list(health.test), problem)
+            raise invalid("health-cmd", health.test[0], problem)
         case (kind, *_):
             raise invalid(
                 "health-cmd", kind, "is not a type of health check; start with NONE, CMD or CMD-SHELL"

@@ -167,13 +167,13 @@ UNSOUND = {
     "health-cmd: 'curl' is not a type of health check; start with NONE, CMD or CMD-SHELL": health(
         "curl", "-f"
     ),
-    "health-cmd: ['CMD'] is not a check; use NONE alone, CMD and a program with arguments, or CMD-SHELL and": health(
+    "health-cmd: 'CMD' has the wrong number of words; use NONE alone, CMD and a program with arguments, or": health(
         "CMD"
     ),
-    "health-cmd: ['CMD-SHELL', 'a', 'b'] is not a check; use NONE alone, CMD and a program with arguments, or": health(
+    "health-cmd: 'CMD-SHELL' has the wrong number of words; use NONE alone, CMD and a program with arguments, or": health(
         "CMD-SHELL", "a", "b"
     ),
-    "health-cmd: ['NONE', 'x'] is not a check; use NONE alone, CMD and a program with arguments, or": health(
+    "health-cmd: 'NONE' has the wrong number of words; use NONE alone, CMD and a program with arguments, or": health(
         "NONE", "x"
     ),
     "health-cmd: ' ' is an empty command; give a command, or use --no-healthcheck": health("CMD-SHELL", " "),
@@ -220,7 +220,7 @@ UNSOUND = {
     "hostname: 'web-{{.Task.Slt}}' names .Task.Slt, which does not exist; valid fields: .Service.ID": container(
         hostname="web-{{.Task.Slt}}"
     ),
-    "env A: '{{.Task.Slot' has an unclosed": container(env=("A={{.Task.Slot",)),
+    "env A: the value has an unclosed": container(env=("A={{.Task.Slot",)),
     "mount source: '{{env \"HOME\"}}' calls 'env', which is not a function here": container(
         mounts=(Mount(kind=MountKind.VOLUME, source='{{env "HOME"}}', target="/d"),)
     ),

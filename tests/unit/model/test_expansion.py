@@ -66,7 +66,7 @@ def test_text_without_templates_does_not_change() -> None:
             "hostname: 'web-{{.Node.Labels.none}}' becomes 'web-', which is not a host name",
         ),
         (ContainerSpec(hostname="h{{.Task.ID}}{{.Task.ID}}{{.Task.ID}}"), "which is not a host name; use up to 64"),
-        (ContainerSpec(env=("A=b={{.X}}",)), "env A: 'b={{.X}}' names .X, which does not exist"),
+        (ContainerSpec(env=("A=b={{.X}}",)), "env A: the value names .X, which does not exist"),
         (ContainerSpec(env=('A={{"\\x00"}}',)), "becomes '\\x00', which contains a zero byte"),
         (
             ContainerSpec(mounts=(volume("{{.Node.Labels.none}}"),)),
@@ -127,9 +127,9 @@ def test_hostnames_have_underscores_as_the_services_of_stacks_do() -> None:
         (spec(hostname="{{.Node.Labels}}"), "names all of .Node.Labels; name one of them"),
         (spec(hostname="_ab"), "hostname: '_ab' is not a host name"),
         (spec(hostname="a b"), "letters, digits, -, _ and ., starting and ending with a letter or digit"),
-        (spec(env=("A={{secret}}",)), "env A: '{{secret}}' calls 'secret', which is not a function here"),
+        (spec(env=("A={{secret}}",)), "env A: the value calls 'secret', which is not a function here"),
         (spec(env=('A={{"\\x00"}}',)), "becomes '\\x00', which contains a zero byte"),
-        (spec(env=("={{.Service.Name}}",)), "env: '={{.Service.Name}}' is not NAME=value"),
+        (spec(env=("={{.Service.Name}}",)), "env: '=...' is not NAME=value"),
         (spec(mounts=(volume("{{.Service.Labels.none}}"),)), "becomes '', which is empty"),
         (
             spec(mounts=(volume("x", "{{.Task.Slot}}"),)),
