@@ -30,7 +30,7 @@ _CONTAINER: Headings = {
 SERVICE: Headings = {
     COMMON: "name image replicas env publish route network mount secret force rollback plan detach",
     **_CONTAINER,
-    OTHER_OPTIONS: "quiet accept-risk",
+    OTHER_OPTIONS: "quiet show-values accept-risk",
 }
 RUN: Headings = {COMMON: "rm interactive tty detach name like env publish volume network", **_CONTAINER}
 
@@ -78,10 +78,10 @@ STACK_DEPLOY: Headings = {
     COMMON: "compose-file build prune rollback-on-failure plan detach",
     "Images": "resolve-image with-registry-auth",
     **_PERMISSIONS,
-    OTHER_OPTIONS: "quiet accept-risk",
+    OTHER_OPTIONS: "quiet show-values accept-risk",
 }
 COMPOSE_UP: Headings = {
-    COMMON: "detach build watch scale dry-run",
+    COMMON: "detach build watch scale dry-run show-values",
     "What is replaced or removed": "pull force-recreate renew-anon-volumes no-deps remove-orphans yes accept-risk",
     "Logs": "timestamps no-log-prefix",
     **_PERMISSIONS,

@@ -1,17 +1,19 @@
 """`--plan`: shows what a change would do, without making it."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
 import click
 from click import echo
+from msgspec.structs import replace
 
 from covey.client.actions import plan_node_update
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
-from covey.client.views import NodePlan, Plan, ServiceDetail
+from covey.client.views import NodePlan, Plan, ServiceDetail, StackStep
 from covey.model.specs import NodeSpec, ServiceSpec
+from covey.wording.hidden_values import HiddenValues
 from covey.wording.plan import describe_node_plan, only_a_plan, plan_text
 
 from .app import print_warnings, run
@@ -25,6 +27,37 @@ plan_option = click.option(
     is_flag=True,
     help="Show what would happen, and on which nodes, without changing anything.",
 )
+
+_SHOWS_VALUES = "covey.show-values"
+
+
+def _show_values(ctx: click.Context, _param: click.Parameter, is_given: bool) -> None:
+    ctx.meta[_SHOWS_VALUES] = is_given
+
+
+show_values_option = click.option(
+    "--show-values",
+    is_flag=True,
+    expose_value=False,
+    callback=_show_values,
+    help="Show the values of variables in the plan or history. They may be passwords.",
+)
+
+
+def shows_values() -> bool:
+    """Return whether the running command was given `--show-values`."""
+    ctx = click.get_current_context(silent=True)
+    return ctx is not None and bool(ctx.meta.get(_SHOWS_VALUES))
+
+
+def shown_steps(
+    steps: Sequence[StackStep], specs: Iterable[ServiceSpec], variables: Iterable[tuple[str, str]] = ()
+) -> tuple[StackStep, ...]:
+    """Return the steps of a stack's plan without values, unless asked. One service's value is hidden in all."""
+    if shows_values():
+        return tuple(steps)
+    hidden = HiddenValues(specs, (change for step in steps for change in step.changes), variables)
+    return tuple(replace(step, changes=hidden.in_changes(step.changes)) for step in steps)
 
 
 async def request_and_print_plan(
@@ -44,6 +77,8 @@ async def request_and_print_plan(
 def print_plan(plan: Plan, spec: ServiceSpec) -> None:
     """Print the plan for a service."""
     print_warnings(plan.warnings)
+    if not shows_values():
+        plan = replace(plan, changes=HiddenValues([spec], plan.changes).in_changes(plan.changes))
     echo(plan_text(plan, spec.name, spec.mode.kind))
 
 

@@ -42,7 +42,7 @@ from .specs import (
 )
 from .states import MeshMode, PublishMode, ServiceModeKind
 
-_HIDDEN: Final = "(hidden)"
+HIDDEN: Final = "(hidden)"
 _IMAGE, _DIGEST = "image", "image-digest"
 
 
@@ -73,7 +73,7 @@ def changes(
     hidden = _hidden(after)
     for path, value in _hidden(before).items():
         if path not in changed and path in hidden and value != hidden[path]:
-            found.append(FieldChange(path, _HIDDEN, f"{_HIDDEN}, others"))
+            found.append(FieldChange(path, HIDDEN, f"{HIDDEN}, others"))
     # A new image has a new digest, which matters only if the tag is the same.
     return [change for change in found if change.path != _DIGEST or _IMAGE not in changed]
 
@@ -273,7 +273,7 @@ def _whole() -> dict[type, Callable[[Any], str]]:
     from .schedules import schedule_text
 
     return {
-        RegistryAuth: lambda _: _HIDDEN,
+        RegistryAuth: lambda _: HIDDEN,
         Autoscale: autoscale_text,
         Schedule: schedule_text,
         BackupPolicy: policy_text,

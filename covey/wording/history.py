@@ -1,7 +1,7 @@
 """Formats the revisions of a service: when it was changed, by whom, and what. Pure."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from covey.client.views import ServiceDetail
 from covey.model.autoscaling import scaling_text
@@ -9,6 +9,7 @@ from covey.model.difference import FieldChange, changes
 from covey.model.history import rollback_target
 from covey.model.objects import Revision
 
+from .hidden_values import HiddenValues
 from .plan import changes_text
 from .text import ago, date, table
 
@@ -29,9 +30,13 @@ class HistoryEntry:
 
 
 def entries(
-    detail: ServiceDetail, revisions: Sequence[Revision], networks: Mapping[str, str]
+    detail: ServiceDetail,
+    revisions: Sequence[Revision],
+    networks: Mapping[str, str],
+    *,
+    shows_values: bool = False,
 ) -> list[HistoryEntry]:
-    """Return the history, newest first. `networks` maps ids to names."""
+    """Return the history, newest first. `networks` maps ids to names. Values of variables are hidden unless asked for."""
     ordered = sorted(revisions, key=lambda revision: revision.number)
     by_number = {revision.number: revision for revision in ordered}
     current = next((r for r in ordered if r.id == detail.service.revision_id), None)
@@ -45,7 +50,10 @@ def entries(
         )
         changed = changes(before.spec, revision.spec, networks) if before is not None else []
         found.append(HistoryEntry(revision, mark, tuple(changed), before is None and revision.number > 1))
-    return found
+    if shows_values:
+        return found
+    hidden = HiddenValues((each.spec for each in ordered), (each for e in found for each in e.changed))
+    return [replace(entry, changed=hidden.in_changes(entry.changed)) for entry in found]
 
 
 def history_table(found: Sequence[HistoryEntry], now_ns: int) -> str:

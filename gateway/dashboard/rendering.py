@@ -9,6 +9,7 @@ from covey.derived.paused_releases import without_remedies
 from covey.model.names import node_name
 from covey.model.quantity import age, cpus_text, data_size, memory_size, memory_text, plural
 from covey.wording import tasks, text
+from covey.wording.hidden_values import may_hold_values
 
 from .log_lines import visible
 from .page import stack_url, url
@@ -69,6 +70,7 @@ _ENVIRONMENT.filters.update(
     replicas=tasks.replicas,
     short=text.short,
     has_logs=has_logs,
+    may_hold_values=may_hold_values,
     is_private=lambda path: path.startswith("env "),
     useful_advice=useful_advice,
     without_digest=lambda image: image.partition("@")[0],

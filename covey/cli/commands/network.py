@@ -1,6 +1,5 @@
 """`covey network`: the networks of the cluster, and the predefined ones that every node has."""
 
-from collections.abc import Sequence
 from typing import Any
 
 import click

@@ -2,12 +2,9 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from msgspec.structs import replace
-
 from covey.client.views import ServiceDetail, StackAction, StackDeployment, StackStep
 from covey.derived.paused_releases import is_kept_for_data, paused_stack, without_remedies
 from covey.model.dependencies import run_once
-from covey.model.difference import FieldChange
 from covey.model.history import AUTOMATIC
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import IMAGE_LABEL, StackSpecs, stack_of
@@ -17,7 +14,6 @@ from covey.wording.text import first_few, table
 
 _DONE = {StackAction.CREATE: "Created", StackAction.UPDATE: "Updated", StackAction.REMOVE: "Removed"}
 _PLANNED = {StackAction.CREATE: "create", StackAction.UPDATE: "update", StackAction.REMOVE: "remove"}
-_FREE_TEXTS = ("env", "entrypoint", "args", "health-cmd", "label", "container-label", "mount")
 
 
 def left_over(deployment: StackDeployment, specs: StackSpecs) -> list[StackStep]:
@@ -34,21 +30,6 @@ def done_lines(name: str, deployment: StackDeployment) -> list[str]:
         if step.action is not StackAction.KEEP
     ]
     return lines or [f"No changes: stack {name} is up to date."]
-
-
-def without_values(deployment: StackDeployment, values: Sequence[str]) -> StackDeployment:
-    """Hide both sides of the changes that bring in one of these values, where it can be a password."""
-
-    def shown(change: FieldChange) -> FieldChange:
-        after = change.after.replace("'\"'\"'", "'")  # commands are quoted for a shell
-        if change.path.partition(" ")[0] not in _FREE_TEXTS or not any(
-            value and value in after for value in values
-        ):
-            return change
-        return replace(change, before=change.before and "(hidden)", after="(hidden, corrected)")
-
-    steps = (replace(step, changes=tuple(map(shown, step.changes))) for step in deployment.steps)
-    return replace(deployment, steps=tuple(steps))
 
 
 def stack_plan_text(name: str, deployment: StackDeployment, specs: StackSpecs) -> str:

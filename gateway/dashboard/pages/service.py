@@ -153,7 +153,9 @@ async def task(visit: Visit) -> Html:
 def service_history(visit: Visit) -> Html:
     """Show the revisions of a service with their differences."""
     view = visited_service(visit)
-    entries = history.entries(view.detail, view.revisions, network_names(visit))
+    entries = history.entries(
+        view.detail, view.revisions, network_names(visit), shows_values=True
+    )  # behind a click
     return Html(
         "service/history.html",
         view=view,

@@ -170,6 +170,27 @@ def test_some_services_and_one_off_tasks(shop: Folder) -> None:
 
 
 @pytest.mark.campaign
+def test_a_password_is_neither_guessed_nor_shown(shop: Folder) -> None:
+    login = (
+        "login: {{image: '{tools}', command: [$SHOP_PW], environment: {{PW: $SHOP_PW}}, restart: 'no', "
+        + _QUICK
+        + "}}"
+    )
+    shop.write(login, SEED)
+    for words in (("up", "-d"), ("watch",)):
+        assert "the variable SHOP_PW is not set\n" in shop.compose(*words, code=1)
+    assert "the variable SHOP_PW is not set\n" in shop.compose("run", "--rm", "login", code=125)
+    assert shop.services() == []
+    assert shop.covey("compose", "run", "--rm", "-ePW=x", "login", "echo", "ran").stdout == "ran\n"
+
+    shop.variables["SHOP_PW"] = "open-sesame"  # the runtime's error quotes it, as there is no such program
+    shop.compose("up", "-d", "login", code=1)
+    shop.dev.until("the reason", lambda: "open-sesame" in shop.compose("history", "--show-values"))
+    for form in ("table", "json"):
+        assert "sesame" not in shop.compose("history", "--format", form)
+
+
+@pytest.mark.campaign
 def test_up_and_run_build_what_is_missing(shop: Folder, tmp_path: Path) -> None:
     def change(word: str) -> None:
         (shop.path / "word").write_text(word)

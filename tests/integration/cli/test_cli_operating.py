@@ -70,7 +70,7 @@ def test_the_history_shows_changes_and_a_rollback_undoes_them(fake_cluster: Fake
     assert found[1]["author"] == "root on m1 (alice)"
     assert {change["path"]: change["after"] for change in found[1]["changes"]} == {
         "image": "img:2",
-        "env LEVEL": "debug",
+        "env LEVEL": "(hidden)",
     }
     out, _ = covey(fake_cluster, "service", "update", "--rollback", "hist")
     assert "hist rolls back to revision 1" in out

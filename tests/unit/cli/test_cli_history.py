@@ -57,7 +57,7 @@ def test_a_history_is_shown_newest_first_with_one_line_per_field() -> None:
         "REVISION     WHEN            WHO                  WHAT",
         "3 current    1 second ago    root on m1           replicas: 1 → 5",
         "2            2 seconds ago   root on m1 (alice)   image: web:1 → web:2",
-        "                                                  env TAG: web:1 → web:2",
+        "                                                  env TAG: (hidden) → (hidden)",
         "1 previous   3 seconds ago   root on m1           created: web:1",
     ]
 

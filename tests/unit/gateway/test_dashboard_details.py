@@ -90,6 +90,18 @@ def test_values_of_variables_are_hidden_until_a_click() -> None:
     assert "-pass" not in html(overview.overview, tables)
 
 
+def test_changed_commands_are_hidden_until_a_click() -> None:
+    tables = with_revisions(1, 2)
+    for id, value in (("r1", "first-pass"), ("r2", "second-pass")):
+        spec = replace(WEB, task=specs.TaskSpec(specs.ContainerSpec("a", args=("--password", value))))
+        tables.revision[id] = replace(tables.revision[id], spec=spec)
+    outside, within = html(service.service_history, tables, OF_WEB).split('<details class="masked"')
+    hidden, _, after = within.partition("</details>")
+    assert "second-pass" in hidden
+    assert "-pass" not in outside + after
+    assert "second-pass" not in html(overview.overview, tables)
+
+
 def test_nothing_leads_to_the_log_of_a_rejected_task() -> None:
     tables = tables_with([task(S.REJECTED, err="no such device")])
     for handler in (

@@ -12,6 +12,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import ServiceDetail
 from covey.compose import (
+    DeployScope,
     LoadedStack,
     Project,
     ProjectOptions,
@@ -74,10 +75,10 @@ class ComposeProject:
             *(f"--profile={each}" for each in options.profiles),
         ], self._files.get(STANDARD_INPUT) or b""
 
-    def load(self, keys: Collection[str] = ()) -> LoadedStack:
+    def load(self, keys: Collection[str] = (), deploy: DeployScope | None = None) -> LoadedStack:
         """Read the files, with these services whatever their profiles. Raises `NotFound` if one is not in them."""
         with warnings_before_errors():
-            loaded = load_project(self.project, self._read, keys)
+            loaded = load_project(self.project, self._read, keys, deploy)
         known = [*loaded.stack.services, *loaded.left_out]
         if missing := [key for key in keys if key not in known]:
             raise NotFound(

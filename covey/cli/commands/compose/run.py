@@ -19,6 +19,7 @@ from covey.cli.spec.apply_options import create_spec
 from covey.cli.terminal import is_terminal
 from covey.client.cluster import connect
 from covey.client.host import Host
+from covey.compose import DeployScope
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.model.names import listed
 from covey.model.one_offs import NOT_RUN, generated_name, like, on_node
@@ -107,7 +108,7 @@ def run(ctx: click.Context, /, key: str, no_tty: bool, interactive: bool, **opti
 def _with_dependencies_up(project: ComposeProject, key: str, options: dict[str, Any]) -> ServiceSpec:
     """Deploy all that a service needs, but not itself. Returns the spec of its one-off task."""
     grants = GrantChanges(options["allow"], (), False)
-    read = read_project(project, [key], grants, take_over=options["take_over"])
+    read = read_project(project, [key], grants, _scope(key, options), take_over=options["take_over"])
     read = with_only(read, [key] if options["no_deps"] else read.loaded.stack.with_dependencies([key]))
     name = f"{read.name}_{key}"
     app.as_usage_error(
@@ -123,6 +124,21 @@ def _with_dependencies_up(project: ComposeProject, key: str, options: dict[str, 
     service = next(each for each in specs.services if each.name == name)
     folders = folders_label(written_folders(read.loaded, service))  # it goes to the node that has them
     return with_label(_spec(service, options), FOLDERS_LABEL, folders)
+
+
+def _scope(key: str, options: dict[str, Any]) -> DeployScope:
+    has_entrypoint = options["entrypoint"] is not None
+    is_unused = {
+        "command": has_entrypoint or options["words"],
+        "entrypoint": has_entrypoint,
+        "ports": not options["service_ports"],
+    }
+    given = flattened(given_options(options)).get("env", ())
+    unused = (
+        *(("services", key, each) for each in is_unused if is_unused[each]),
+        *(("services", key, "environment", each.partition("=")[0]) for each in given),
+    )
+    return DeployScope(not options["no_deps"], unused)
 
 
 def _spec(service: ServiceSpec, options: dict[str, Any]) -> ServiceSpec:

@@ -17,6 +17,7 @@ from covey.cli.app import INTERRUPTED, SomeFailedError, as_usage_error, print_wa
 from covey.cli.help_layout import SectionedCommand
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
+from covey.cli.plan_option import show_values_option
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.service_urls import print_routes, print_urls
 from covey.cli.show.stacks import done_lines, left_over
@@ -32,6 +33,7 @@ from covey.client.views import (
     StackDeployment,
     StackStep,
 )
+from covey.compose import DeployScope
 from covey.errors import InvalidArgument, NotFound
 from covey.feature_level import COMPOSE
 from covey.model.objects import Task
@@ -105,6 +107,7 @@ ENDED_POLL_S = 1.0  # while the logs are followed
     "-w", "--watch", is_flag=True, help="Also sync, restart or rebuild when files change, as `watch` does."
 )
 @click.option("--dry-run", is_flag=True, help="Show what would change, without changing anything.")
+@show_values_option
 @click.option("--timestamps", is_flag=True, help="Print the time of each line of the logs.")
 @click.option("--no-log-prefix", "raw", is_flag=True, help="Print the logs without the names of their tasks.")
 @click.option(
@@ -144,10 +147,10 @@ def up(
     """
     replicas = as_usage_error(lambda: dict(map(parse_scale_argument, scales)))
     project = ComposeProject.of(ctx)
-    read = read_project(project, keys, GrantChanges(allow, revoke, remove_orphans), take_over=take_over)
-    read = _scaled(
-        with_only(read, keys if no_deps and keys else read.loaded.stack.with_dependencies(keys)), replicas
-    )
+    grants = GrantChanges(allow, revoke, remove_orphans)
+    read = read_project(project, keys, grants, DeployScope(not no_deps), take_over=take_over)
+    chosen = keys if no_deps and keys else read.loaded.stack.with_dependencies(keys)
+    read = _scaled(with_only(read, chosen), replicas)
     read = dataclasses.replace(read, loaded=with_pull_flag(read.loaded, pull))
     session = _watch_session(project, read, detach=detach) if watch else None
     read = session.with_builds(read) if session and build is None else read
@@ -197,10 +200,15 @@ def _watch_session(project: ComposeProject, read: ReadStack, *, detach: bool) ->
 
 
 def read_project(
-    project: ComposeProject, keys: Sequence[str], grants: GrantChanges, *, take_over: bool
+    project: ComposeProject,
+    keys: Sequence[str],
+    grants: GrantChanges,
+    deploy: DeployScope,
+    *,
+    take_over: bool,
 ) -> ReadStack:
     """Read the files of a project. Refuses at once, before anything is built, a stack that is not its own."""
-    loaded = project.load(keys)
+    loaded = project.load(keys, deploy)
 
     async def check() -> int:
         async with connect(project.host) as cluster:

@@ -15,7 +15,7 @@ from covey.cli.docker_compat import misplaced_option
 from covey.cli.find_registry_login import registry_login_option
 from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import EnumChoice, ParsedType, detach, example, given_options
-from covey.cli.plan_option import plan_option, request_and_print_plan
+from covey.cli.plan_option import plan_option, request_and_print_plan, show_values_option
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.service_options import create_options, env_file_option, flattened, update_options, variables_of
 from covey.cli.service_urls import print_routes
@@ -159,6 +159,7 @@ def create(host: Host, /, **options: Any) -> None:
 )
 @update_options
 @plan_option
+@show_values_option
 @detach
 @accept_risk_option
 @click.pass_obj

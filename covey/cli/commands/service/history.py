@@ -8,7 +8,7 @@ from click import echo
 from covey.cli.app import for_each, print_warnings, run
 from covey.cli.last_output import LastOutput
 from covey.cli.options import BoundedInt, detach, example, output_format_of_one, stale
-from covey.cli.plan_option import plan_option, print_plan
+from covey.cli.plan_option import plan_option, print_plan, show_values_option, shows_values
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.jsonable import formatted
 from covey.cli.show.service_convergence import ConvergeGoal
@@ -26,6 +26,7 @@ from covey.wording.why import why_text
 @click.command(epilog=example("covey service history web", "covey service history --format json web"))
 @click.argument("service", metavar="SERVICE")
 @output_format_of_one
+@show_values_option
 @stale
 @click.pass_obj
 def history(host: Host, service: str, form: str | ListTemplate) -> None:
@@ -40,7 +41,7 @@ def history(host: Host, service: str, form: str | ListTemplate) -> None:
             detail = await cluster.get_service(service)
             revisions = await cluster.revisions(detail.service.id)
             networks = {network.id: network.spec.name for network in await cluster.networks()}
-        found = entries(detail, revisions, networks)
+        found = entries(detail, revisions, networks, shows_values=shows_values())
         echo(formatted(form, list(history_json(found)), lambda: history_table(found, time.time_ns())))
 
     run(work)
@@ -57,6 +58,7 @@ def history(host: Host, service: str, form: str | ListTemplate) -> None:
     help="Number of the revision to go back to, as shown by `service history`. [default: the previous one]",
 )
 @plan_option
+@show_values_option
 @click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
 @detach
 @accept_risk_option

@@ -15,16 +15,16 @@ from covey.cli.cluster_warnings import warn_of_cluster
 from covey.cli.find_registry_login import find_registry_login
 from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import EnumChoice, detach, example
-from covey.cli.plan_option import plan_option
+from covey.cli.plan_option import plan_option, show_values_option, shown_steps
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.service_urls import print_routes, print_urls
-from covey.cli.show.stacks import done_lines, left_over, stack_plan_text, without_values
+from covey.cli.show.stacks import done_lines, left_over, stack_plan_text
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.localhost import is_dev_cluster
 from covey.client.older_managers import has_feature
 from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment, StackStep
-from covey.compose import LoadedStack, convert, load_stack, read_file
+from covey.compose import DeployScope, LoadedStack, convert, load_stack, read_file
 from covey.feature_level import FOLLOW_UPS
 from covey.model import reference
 from covey.model.names import name_fault
@@ -97,6 +97,7 @@ class ReadStack:
 @_resolve_image
 @_with_registry_auth
 @plan_option
+@show_values_option
 @detach
 @click.option(
     "--rollback-on-failure",
@@ -329,7 +330,7 @@ def _leaving(name: str, specs: StackSpecs, present: Sequence[ServiceDetail]) -> 
 
 def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImages, *, prune: bool) -> None:
     """Print what a deploy would build and change."""
-    name, hidden = read.name, [value for _, value in read.loaded.corrected]
+    name = read.name
     _warn_of_files(read, warnings := FileWarnings())
     specs = with_planned_images(host, name, read.loaded, read.specs, builds, warnings)
 
@@ -348,7 +349,8 @@ def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImag
 
     plan = run(work)
     print_messages(plan, read, prunes=prune)
-    echo(stack_plan_text(name, without_values(plan, hidden), specs))
+    steps = shown_steps(plan.steps, specs.services, read.loaded.variables)
+    echo(stack_plan_text(name, replace(plan, steps=steps), specs))
 
 
 @click.command(epilog=example("covey stack diff -c stack.yml shop"))
@@ -358,6 +360,7 @@ def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImag
 @grant_options
 @take_over_option
 @_resolve_image
+@show_values_option
 @click.pass_obj
 def diff(
     host: Host,
@@ -379,7 +382,7 @@ def read_stack(
 ) -> ReadStack:
     """Read stack files. Their warnings come with the deploy or the plan."""
     with warnings_before_errors():
-        loaded = load_stack(files, os.environ, read_file, os.getcwd(), name or "")
+        loaded = load_stack(files, os.environ, read_file, os.getcwd(), name or "", DeployScope())
     read = converted_stack(host, loaded, name or loaded.stack.name, grants)
     return dataclasses.replace(read, specs=replace(read.specs, takes_over=takes_over))
 

@@ -4,10 +4,11 @@ import time
 
 import click
 from click import echo
+from msgspec.structs import replace
 
 from covey.cli.app import SomeFailedError, print_warnings, run
 from covey.cli.options import BoundedInt, detach, example
-from covey.cli.plan_option import plan_option
+from covey.cli.plan_option import plan_option, show_values_option, shown_steps
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.stack_rollbacks import (
     is_left_to_others,
@@ -23,6 +24,7 @@ from covey.derived.releases import numbered
 from covey.errors import NotFound
 from covey.feature_level import RELEASES
 from covey.model.objects import Release
+from covey.model.stacks import stack_of
 from covey.wording.releases import target_text
 
 from .wait import wait_for_stack
@@ -38,6 +40,7 @@ from .wait import wait_for_stack
     help="Number of the release to return to, as shown by `stack history`.",
 )
 @plan_option
+@show_values_option
 @detach
 @click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
 @accept_risk_option
@@ -62,7 +65,9 @@ def rollback(host: Host, name: str, to: int | None, planned: bool, detach: bool,
             done = await cluster.roll_back_stack(name, plan=planned, to=to or 0, last_release=last)
             print_warnings(done.warnings)
             if planned:
-                echo(rollback_plan_text(name, done, await cluster.services()))
+                services = await cluster.services()
+                specs = (e.revision.spec for e in services if stack_of(e.revision.spec.labels) == name)
+                echo(rollback_plan_text(name, replace(done, steps=shown_steps(done.steps, specs)), services))
             elif lines := done.notes if quiet else rollback_lines(name, done):
                 echo("\n".join(lines), err=quiet)
             return done, last

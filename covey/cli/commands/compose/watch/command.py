@@ -11,6 +11,7 @@ from covey.cli.options import example
 from covey.cli.risk_option import accept_risk_option
 from covey.client.cluster import connect
 from covey.client.views import StackDeployment
+from covey.compose import DeployScope
 
 from ...stack.builds import Builds
 from ...stack.grants import GrantChanges, allow_option
@@ -34,7 +35,7 @@ def watch(ctx: click.Context, no_up: bool, allow: Sequence[str], take_over: bool
     The rules are in `develop.watch` of the services. Ctrl-C leaves them running; `up --watch` also shows their logs.
     """
     project = ComposeProject.of(ctx)
-    read = read_project(project, keys, GrantChanges(allow, (), False), take_over=take_over)
+    read = read_project(project, keys, GrantChanges(allow, (), False), DeployScope(), take_over=take_over)
     read = with_only(read, read.loaded.stack.with_dependencies(keys))
     session, done = WatchSession(project, read.loaded, keys), StackDeployment()
     if no_up:
