@@ -3,7 +3,7 @@
 ```python
 loaded = load_stack(["stack.yml"], os.environ, read_file, os.getcwd())
 for warning in loaded.warnings:
-    print(warning)  # stack.yml:12:5: services.web.links: this has no effect; ...
+    print(warning)  # stack.yml:12:5: services.web.links: this has no effect
 specs = convert(loaded, "shop", read_file)  # networks, secrets and configs with their data, services
 ```
 
@@ -15,18 +15,22 @@ files) → `read_service` and its neighbours (`stack`, the typed form) → `merg
 `docker stack deploy` would create them), or `write` (a stack file again).
 
 `manager_checks` runs the managers' validation early, and finds the key for what it refuses.
-`stray_limits` warns of allow lists, logins and backups in places where they have no effect.
+`stray_limits` finds allow lists, logins, backups and the like in places where they have no effect.
+`bridge_options` honours or refuses the options of bridge networks that protect.
 For `covey compose`, `project` finds the files, and `load_project` reads them by Compose's rules where these differ;
-`links` and `literal_variables` are only for projects.
+`literal_variables` is only for projects.
 
 Nothing here talks to a cluster, and only `files` reads files.
 
 What Docker accepts gives the same services, networks, secrets and configs, except that Covey honours what it has:
 
 * the address of a published port (Docker publishes on all), `tmpfs`, `shm_size`, `security_opt`, `group_add`, `dns_opt`,
-  `depends_on`, `container_name`, subnets with gateways, and with a grant `network_mode: host`;
+  `depends_on`, `container_name`, subnets with gateways, `restart: "no"`, an empty `entrypoint`, the aliases of
+  `links`, `network_mode: none`, and with a grant `network_mode: host`;
 * variables from the file `.env` beside the stack, and defaults in defaults: `${A:-${B}}`;
 * of several files, `!reset`, `!override`, and what `merge` says.
+
+A key that Covey cannot honour is refused if ignoring it would leak something or give a wrong result.
 
 Accepted as well: `name`, `build`, `include`, `extends`, `profiles`, `depends_on` with conditions, `env_file` with
 `required`, secrets and configs from `content` and `environment`, reserved `devices` and `gpus` as generic resources,

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from difflib import get_close_matches
 from graphlib import CycleError, TopologicalSorter
+from itertools import pairwise
 
 from msgspec.structs import replace
 
@@ -19,11 +20,11 @@ from covey.model.specs import LogConfig, NetworkSpec, PortConfig, ServiceSpec
 from covey.model.states import Protocol, PublishMode
 from covey.model.volumes import options_fault
 from covey.parse import build_options
-from covey.parse.labelled_options import PROTECTING_OPTIONS, ROUTE, LabelledOption, misspelled_labels
+from covey.parse.labelled_options import ROUTE, LabelledOption, misspelled_labels
 
 from .manager_checks import blaming
 from .problems import Path, Problems
-from .stack import DEFAULT_NETWORK, ComposeLogging, ComposeService, Stack
+from .stack import DEFAULT_NETWORK, STARTED, ComposeDependency, ComposeLogging, ComposeService, Stack
 
 _LOG_OPTIONS = ("max-size", "max-file")
 
@@ -61,19 +62,13 @@ def _usable_platform(service: ComposeService, path: Path, problems: Problems) ->
 
 
 def _usable_isolation(service: ComposeService, path: Path, problems: Problems) -> ComposeService:
-    """Check `network_mode: none`. Earlier releases ignored it, so a service that also needs a network keeps that."""
+    """Check `network_mode: none`, and leave out the ports beside it."""
     if service.network_mode != predefined.NONE:
         return service
     with suppress(InvalidArgument):  # `_check_label` notes it
         if service.networks or ROUTE.parse(service.route or service.deploy.labels.get(ROUTE.label, "")):
             at, other = (*path, "network_mode"), "networks" if service.networks else "routes"
-            problems.warn(
-                problems.place_of(at),
-                at,
-                f"the value none has no effect, as the service has {other}; leave one out",
-                is_risk=True,
-            )
-            return replace(service, network_mode="")
+            problems.refuse(problems.place_of(at), at, f"none and {other} conflict; leave one out")
     if service.ports:
         at = (*path, "ports")
         problems.warn(problems.place_of(at), at, "this has no effect with network_mode: none; leave one out")
@@ -90,7 +85,10 @@ def _usable_logging(logging: ComposeLogging, path: Path, problems: Problems) -> 
     """Check how logs are kept. Options that only decorate Docker's log files are left out."""
     if logging.driver in ("", "json-file", "local"):
         for at in ((*path, "options", option) for option in logging.options if option not in _LOG_OPTIONS):
-            problems.warn(problems.place_of(at), at, "this has no effect; use max-size and max-file")
+            if get_close_matches(at[-1], _LOG_OPTIONS, 1, 0.7):
+                problems.warn(problems.place_of(at), at, "this has no effect; use max-size and max-file")
+            else:
+                problems.ignore(problems.place_of(at), at)
         kept = {key: value for key, value in logging.options.items() if key in _LOG_OPTIONS}
         logging = replace(logging, options=kept)
     with problems.collect(problems.place_of(path), path):
@@ -166,34 +164,22 @@ def _check_drivers(stack: Stack, problems: Problems) -> None:
 
 
 def _check_restart(service: ComposeService, path: Path, problems: Problems) -> None:
-    """Warn if tasks are not restarted as `restart` says. Docker's stacks ignore `no`, and any value beside a policy."""
-    if not service.restart:
+    """Warn if `deploy.restart_policy` asks for something else than `restart`."""
+    policy, (condition, attempts) = service.deploy.restart_policy, service.asked_restarts
+    if not service.restart or policy is None or not policy.condition:
         return
-    word, _, times = service.restart.partition(":")
-    condition = {"no": "none", "on-failure": "on-failure"}.get(word, "any")
-    policy = service.deploy.restart_policy
-    if policy is None:
-        if word != "no":
-            return
-        outcome = "tasks are restarted; write deploy.restart_policy: {condition: none}"
-    elif (policy.condition or "any") == condition and int(times or 0) in (0, policy.max_attempts):
-        return
-    else:
-        outcome = "deploy.restart_policy takes precedence; set it there"
-    problems.warn(
-        problems.place_of(path), path, f"{service.restart!r} has no effect, as in Docker's stacks: {outcome}"
-    )
+    if policy.condition != condition or attempts not in (0, policy.max_attempts):
+        said = f"{service.restart!r} has no effect: deploy.restart_policy takes precedence; set it there"
+        problems.warn(problems.place_of(path), path, said)
 
 
 def _check_label(option: LabelledOption, service: ComposeService, path: Path, problems: Problems) -> None:
     """Check the label that sets an option. It must agree with the key, which Docker does not read."""
-    if option.label in service.labels:
+    counting = (service.deploy.labels.get(option.label), service.labelled_options()[option])
+    if option.label in service.labels and service.labels[option.label] not in counting:
         own = (*path, "labels", option.label)
-        problems.warn(
-            problems.place_of(own),
-            own,
-            "this has no effect on containers; write it in deploy.labels",
-            is_risk=option in PROTECTING_OPTIONS,
+        problems.refuse(
+            problems.place_of(own), own, "this has no effect on containers; write it in deploy.labels"
         )
     if (text := service.deploy.labels.get(option.label)) is None:
         return
@@ -204,16 +190,22 @@ def _check_label(option: LabelledOption, service: ComposeService, path: Path, pr
 
 
 def _check_order(stack: Stack, problems: Problems) -> None:
-    """Warn of services that wait for each other. Managers ignore such a dependency, and Docker ignores all."""
+    """Note services that wait for each other. Managers ignore such a dependency, and Docker ignores all."""
     try:
         TopologicalSorter({name: service.depends_on for name, service in stack.services.items()}).prepare()
     except CycleError as error:
         circle: list[str] = error.args[1]
         path = ("services", circle[0], "depends_on")
         names = " -> ".join(reversed(circle))
-        problems.warn(
-            problems.place_of(path), path, f"these services depend on each other, so none waits: {names}"
-        )
+        asked = (stack.services[later].depends_on[earlier] for earlier, later in pairwise(circle))
+        note = problems.refuse if any(map(_is_strict, asked)) else problems.warn
+        said = f"these services depend on each other, so none waits: {names}; remove one dependency"
+        note(problems.place_of(path), path, said)
+
+
+def _is_strict(dependency: ComposeDependency) -> bool:
+    """Tell whether a service must not start without a dependency, such as a migration. Docker's stacks have none."""
+    return dependency.required and dependency.condition not in ("", STARTED.condition)
 
 
 def check_spec_names(
@@ -300,7 +292,8 @@ def _check_dependencies(
             remedy = f"did you mean {close[0]}?" if close else "leave it out"
             said = f"the stack has no service {other!r}, so nothing waits for it; {remedy}"
         if said:
-            problems.warn(problems.place_of((*at, other)), at, said)
+            note = problems.refuse if _is_strict(dependency) else problems.warn
+            note(problems.place_of((*at, other)), at, said)
 
 
 def _check_label_names(service: ComposeService, path: Path, problems: Problems) -> None:
@@ -310,9 +303,7 @@ def _check_label_names(service: ComposeService, path: Path, problems: Problems) 
     ):
         for label, meant in misspelled_labels(labels):
             at = (*path, *key, label)
-            said = f"this has no effect; did you mean {meant}{where}?"
-            is_risk = any(each.label == meant for each in PROTECTING_OPTIONS)
-            problems.warn(problems.place_of(at), at, said, is_risk=is_risk)
+            problems.refuse(problems.place_of(at), at, f"this has no effect; did you mean {meant}{where}?")
 
 
 def _missing(problems: Problems, path: Path, noun: str, name: str, known: Iterable[str]) -> None:

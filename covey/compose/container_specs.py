@@ -125,7 +125,7 @@ def _mount(stack: Stack, mount: ComposeServiceVolume, name: str) -> model.Mount:
             size, mode = (mount.tmpfs.size, mount.tmpfs.mode) if mount.tmpfs else (0, None)
             return replace(found, tmpfs=model.TmpfsOptions(size, number_or(mode, model.TmpfsOptions().mode)))
         case _ if not mount.source:
-            return found
+            return replace(found, no_copy=bool(mount.volume and mount.volume.nocopy))
         case _:
             volume, own = (
                 stack.volumes.get(mount.source, ComposeVolume()),

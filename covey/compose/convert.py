@@ -34,14 +34,14 @@ from covey.parse.labelled_options import DRAIN_TIME, ROUTE_LOGIN
 from .check import check_services, check_spec_names
 from .container_specs import container_spec, full_name, number_or
 from .files import ReadFile
-from .fixed_addresses import keeping_free, without_shared_addresses
+from .fixed_addresses import keeping_free
 from .grants import needed_grants, with_grants
 from .literal_variables import with_literal_variables
 from .load import LoadedStack
 from .manager_checks import check_as_managers
 from .problems import Path, Problems
 from .read_build import built_image_name
-from .sidecars import with_possible_sidecars
+from .sidecars import check_sidecars
 from .stack import (
     DEFAULT_NETWORK,
     ComposeDeploy,
@@ -49,6 +49,7 @@ from .stack import (
     ComposeNetwork,
     ComposePort,
     ComposeResources,
+    ComposeRestartPolicy,
     ComposeService,
     ComposeServiceNetwork,
     ComposeUpdateConfig,
@@ -66,7 +67,7 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[s
     """
     if fault := name_fault(name):
         raise InvalidArgument(f"the stack's name {name!r} {fault}")
-    stack, problems = _in_effect(loaded, name, grants), loaded.problems
+    stack, problems = _in_effect(loaded, grants), loaded.problems
     needed = _needed_files(loaded)
     files = tuple(
         NewFile(_file_spec(kind, file, key, name), _data(loaded, (section, key), kind, file, read))
@@ -75,6 +76,7 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[s
     )
     services, networks = _specs(stack, name)
     services = _as_meant(services, loaded)
+    check_sidecars(stack, services, problems)
     check_spec_names(services, networks, problems, is_project=loaded.is_project)
     check_services(services, problems)
     services = {key: _with_security(spec, stack, key, read, problems) for key, spec in services.items()}
@@ -101,8 +103,10 @@ def check_convertible(loaded: LoadedStack, *, whole: bool = False) -> None:
     warns, as those may be mere bases, unless the files are known to be the `whole` stack.
     """
     name, problems = "STACK" if name_fault(loaded.stack.name) else loaded.stack.name, loaded.problems
-    services, networks = _specs(_in_effect(loaded, name, ()), name)
+    stack = _in_effect(loaded, ())
+    services, networks = _specs(stack, name)
     services = _as_meant(services, loaded)
+    check_sidecars(stack, services, problems)
     check_spec_names(services, networks, problems, is_project=loaded.is_project)
     problems.check()
     check_services(services, problems)
@@ -112,17 +116,10 @@ def check_convertible(loaded: LoadedStack, *, whole: bool = False) -> None:
     problems.check()
 
 
-def _in_effect(loaded: LoadedStack, name: str, grants: Collection[str]) -> Stack:
-    """Return the stack without the keys that are not granted, or that name an owner in vain."""
-    stack = with_grants(loaded.stack, grants, loaded.problems)
-    if not any(each.owner for each in stack.services.values()):
-        return stack
-    asked = {
-        key: replace(each, privileged=loaded.stack.services[key].privileged)
-        for key, each in stack.services.items()
-    }
-    specs, _ = _specs(replace(stack, services=asked), name)
-    return with_possible_sidecars(stack, specs, loaded.absent_vpns, loaded.problems)
+def _in_effect(loaded: LoadedStack, grants: Collection[str]) -> Stack:
+    """Return the stack without the keys that are not granted. From now on, its refusals are errors."""
+    loaded.problems.enforce_refusals()
+    return with_grants(loaded.stack, grants, loaded.problems)
 
 
 def with_image_names(stack: Stack, name: str) -> Stack:
@@ -157,10 +154,6 @@ def _external_volumes(stack: Stack, name: str) -> tuple[str, ...]:
 
 def _as_meant(services: dict[str, model.ServiceSpec], loaded: LoadedStack) -> dict[str, model.ServiceSpec]:
     services = {key: _with_secret_label(spec, key, loaded.problems) for key, spec in services.items()}
-    services = {
-        key: without_shared_addresses(spec, loaded.stack.services[key], key, loaded.problems)
-        for key, spec in services.items()
-    }
     if not loaded.is_project:
         return services
     return {key: with_literal_variables(spec, key, loaded.problems) for key, spec in services.items()}
@@ -340,19 +333,15 @@ def _resources(resources: ComposeResources) -> model.ResourceRequirements:
 
 
 def _restart(service: ComposeService) -> model.RestartPolicy:
-    """Return the restart policy. `restart`, the key of plain Compose files, counts where `deploy` has none."""
-    unset, policy = model.RestartPolicy(), service.deploy.restart_policy
-    if policy is not None:
-        return model.RestartPolicy(
-            condition=_word(RestartCondition, policy.condition),
-            delay_ns=number_or(policy.delay, unset.delay_ns),
-            max_attempts=policy.max_attempts or 0,
-            window_ns=number_or(policy.window, 0),
-        )
-    condition, _, attempts = service.restart.partition(":")
-    if condition != "on-failure":
-        return unset  # as in Docker, also for `no`
-    return model.RestartPolicy(RestartCondition.ON_FAILURE, max_attempts=int(attempts or 0))
+    """Return the restart policy. `restart`, the key of plain Compose files, counts where `deploy` says nothing."""
+    condition, attempts = service.asked_restarts
+    policy = service.deploy.restart_policy or ComposeRestartPolicy()
+    return model.RestartPolicy(
+        condition=_word(RestartCondition, policy.condition or condition),
+        delay_ns=number_or(policy.delay, model.RestartPolicy().delay_ns),
+        max_attempts=number_or(policy.max_attempts, 0 if policy.condition else attempts),
+        window_ns=number_or(policy.window, 0),
+    )
 
 
 def _mode(deploy: ComposeDeploy) -> model.ServiceMode:

@@ -1,8 +1,4 @@
-"""The keys `ipv4_address`, `ipv6_address` and `gw_priority`.
-
-Release 0.4.0 took any value of them. So one that cannot be honoured has no effect, and a warning says why.
-Managers do the same with what only they can know (`manager.control.stacks.fixed_addresses`).
-"""
+"""The keys `ipv4_address`, `ipv6_address` and `gw_priority`."""
 
 from collections.abc import Iterable, Mapping
 from functools import partial
@@ -12,22 +8,21 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.fixed_addresses import KEPT_FREE_LABEL, without_address
-from covey.model.specs import NetworkSpec, ServiceSpec
+from covey.model.fixed_addresses import KEPT_FREE_LABEL
+from covey.model.specs import NetworkSpec
 from covey.parse.addresses import gateway_priority
-from covey.validation.fixed_addresses import address_fault, overlap_fault
+from covey.validation.fixed_addresses import address_fault
 
 from .items import Reader, StackItem, number
-from .problems import Problems
 from .stack import ComposeService
-
-_NO_EFFECT = "this has no effect, so the cluster chooses the address"
 
 
 def _address(version: int, item: StackItem) -> str:
     text = item.node.value if isinstance(item.node.value, str) else item.node.source
+    if item.node.value == "":
+        return ""
     if fault := address_fault(text, version):
-        item.warn(f"{_NO_EFFECT}: {text!r} {fault}")
+        item.refuse(f"{text!r} {fault}")
         return ""
     return str(ip_address(text))
 
@@ -36,7 +31,7 @@ def _priority(item: StackItem) -> int:
     try:
         return gateway_priority(str(number(item)))
     except InvalidArgument as error:
-        item.warn(f"this has no effect, so the priority is 0: {error}")
+        item.refuse(str(error))
         return 0
 
 
@@ -45,20 +40,6 @@ ADDRESS_KEYS: Mapping[str, Reader] = {
     "ipv6_address": partial(_address, 6),
     "gw_priority": _priority,
 }
-
-
-def without_shared_addresses(
-    spec: ServiceSpec, service: ComposeService, key: str, problems: Problems
-) -> ServiceSpec:
-    """Return a spec without its fixed addresses if several of its tasks would need them at once."""
-    if not (fault := overlap_fault(spec)):
-        return spec
-    for name, network in service.networks.items():
-        for field, text in (("ipv4_address", network.ipv4_address), ("ipv6_address", network.ipv6_address)):
-            if text:
-                at = ("services", key, "networks", name, field)
-                problems.warn(problems.place_of(at), at, f"{_NO_EFFECT}: {text!r} {fault}")
-    return replace(spec, task=replace(spec.task, networks=tuple(map(without_address, spec.task.networks))))
 
 
 def keeping_free(network: NetworkSpec, key: str, services: Iterable[ComposeService]) -> NetworkSpec:

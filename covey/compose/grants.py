@@ -69,7 +69,14 @@ def _on_host_network(service: ComposeService, path: Path, problems: Problems) ->
     mode, ports = (*path, "network_mode"), (*path, "ports")
     if service.networks:
         problems.error(problems.place_of(mode), mode, "this and networks conflict; leave one out")
-    if service.ports:
+    if address := next((port.host_ip for port in service.ports if port.host_ip), ""):
+        problems.error(
+            problems.place_of(ports),
+            ports,
+            f"with network_mode: host, nothing limits a port to {address}; let the program listen only there, "
+            "and leave out ports",
+        )
+    elif service.ports:
         problems.warn(
             problems.place_of(ports),
             ports,

@@ -20,7 +20,6 @@ from covey.parse.labelled_options import ALLOW_FROM, PROTECTING_OPTIONS, ROUTE_L
 from .problems import Path, Place, Problems
 from .scalars import as_text
 from .stack import Bytes, FileMode, Nanoseconds
-from .stray_limits import CHECKED_EVERYWHERE
 from .tree import YamlNode
 from .variable_sources import VariableSources
 
@@ -71,6 +70,14 @@ class StackItem:
         """Warn of this value."""
         self.problems.warn(self.place, self.path, message, is_risk=is_risk)
 
+    def refuse(self, message: str) -> None:
+        """Refuse this value, which can be neither honoured nor ignored."""
+        self.problems.refuse(self.place, self.path, message)
+
+    def ignore(self) -> None:
+        """Name this key among those that have no effect."""
+        self.problems.ignore(self.problems.place_of(self.path), self.path)
+
     def items(self) -> "Iterator[StackItem]":
         """Return the entries of a list."""
         value = self.node.value
@@ -106,10 +113,24 @@ def _shown(item: StackItem) -> str:
             return item.node.source or as_text(value)
 
 
-_KEYS_OF_DATA = (
-    "volume_driver",
-    "volumes_from",
-)  # if they are ignored, files are not where they are meant to be
+def needless(item: StackItem) -> None:
+    """Read a key whose outcome is the same without it."""
+
+
+def ignored(item: StackItem) -> None:
+    """Read a key that has no effect, and needs no remedy."""
+    item.ignore()
+
+
+def refused(remedy: str, *harmless: str) -> Reader:
+    """Return the reader of a key that Covey lacks and must not ignore, unless it is empty or has a `harmless` value."""
+
+    def reader(item: StackItem) -> None:
+        if item.node.value and item.node.value not in harmless:
+            what = _shown(item) if isinstance(item.node.value, str) else "this"
+            item.refuse(f"{what} is not supported; {remedy}")
+
+    return reader
 
 
 def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str, str] = {}) -> dict[str, Any]:
@@ -124,24 +145,20 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
             elif key in (ALLOW_FROM.key, ROUTE_LOGIN.key):
                 problem = "there is no value; write one, or leave the key out to admit everybody"
                 item.problems.error(place, entry.path, problem)
+            else:
+                item.problems.valueless.add(place)
         elif key in no_effect:
-            item.problems.warn(
-                place, entry.path, f"this has no effect; {no_effect[key]}", is_risk=key in _KEYS_OF_DATA
-            )
+            item.problems.warn(place, entry.path, f"this has no effect; {no_effect[key]}")
         elif not key.startswith("x-"):
             longer = ["userns_mode"] if key == "userns" and "userns_mode" in known else []  # not `user`
             close = longer or get_close_matches(key, [*known, *no_effect], 1)
             remedy = f"did you mean {close[0]}?" if close else "check its name and its indentation"
             item.problems.error(place, entry.path, f"unknown key; {remedy}")
         elif item.path[:1] == ("services",) and (option := option_like(key.removeprefix("x-"))):
-            if option in CHECKED_EVERYWHERE:
+            if option in PROTECTING_OPTIONS:
                 continue  # `stray_limits` looks for these everywhere
-            item.problems.warn(
-                place,
-                entry.path,
-                f"this has no effect; {_own_key_remedy(key, option.key, known)}",
-                is_risk=option in PROTECTING_OPTIONS,
-            )
+            note = item.problems.refuse if key == option.key else item.problems.warn
+            note(place, entry.path, f"this has no effect; {_own_key_remedy(key, option.key, known)}")
     return found
 
 
@@ -207,16 +224,20 @@ def text(item: StackItem) -> str:
 
 
 def stored_text(item: StackItem) -> str:
-    """Read the value of a label or variable. Docker stores numbers as Go writes them, which can surprise people.
+    """Read the value of a label or variable. Docker stores numbers as Go writes them: `022` as 18, and `3.10` as 3.1.
 
-    The warning does not show the number: it can be a password.
+    The message does not show the number: it can be a password.
     """
     value = item.node.value
     if isinstance(value, list | dict):
         raise InvalidArgument(f"{_shown(item)} is not a string")
     stored = as_text(value)
-    if value is not None and not isinstance(value, str) and stored != item.node.source:
-        item.warn("this number is stored in another form, as in Docker; put it in quotes to keep it")
+    if value is None or isinstance(value, str) or stored == item.node.source:
+        return stored
+    if item.node.source.lower() in (stored, f"{stored}.0"):
+        item.warn("this is stored in another form, as in Docker; put it in quotes to keep it")
+    else:
+        item.refuse("YAML reads this as a number or a date, which would change it; put it in quotes")
     return stored
 
 
@@ -276,10 +297,7 @@ def mode(item: StackItem) -> FileMode:
     digits = item.node.source
     is_decimal = isinstance(value, int) and re.fullmatch("[1-7][0-7]{2,3}", digits)
     if is_decimal and (_is_usual_mode(int(digits, 8)) or not _is_usual_mode(found)):
-        item.warn(
-            f"{digits} is a decimal number, and gives the mode {found:04o}; you may mean 0{digits}",
-            is_risk=True,
-        )
+        item.refuse(f"{digits} is a decimal number, and gives the mode {found:04o}; write 0{digits}")
     return FileMode(found)
 
 

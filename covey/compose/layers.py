@@ -21,7 +21,7 @@ from covey.parse.labelled_options import AUTOSCALE
 from .files import ReadFile
 from .items import Reader, Scope, StackItem, fields, text, texts
 from .problems import LimitExceeded, Path, Problems
-from .stray_limits import warn_of_stray_limits
+from .stray_limits import StrayKey, find_stray_keys
 from .tree import YamlNode, parse_yaml
 from .variable_sources import VariableSources
 from .variables import fill_in
@@ -90,6 +90,7 @@ class Layers:
 
     def __init__(self, read: ReadFile, problems: Problems) -> None:
         self.sections = {section: dict[str, list[Layer]]() for section in SECTIONS}
+        self.stray_keys = list[StrayKey]()
         self._read = read
         self._problems = problems
         self._parsed = dict[tuple[str, str], YamlNode]()
@@ -173,7 +174,7 @@ class Layers:
             assert data is not None
             tree = parse_yaml(decode_text(data, source.shown), source.shown, self._problems)
             if isinstance(tree.value, dict):
-                warn_of_stray_limits(tree, self._problems)
+                self.stray_keys += find_stray_keys(tree)
                 used = {name: node for name, node in tree.value.items() if not name.startswith("x-")}
                 tree = replace(tree, value=used)  # extensions count where aliases use them
             self._parsed[key] = tree

@@ -1,4 +1,4 @@
-"""`links`, for `covey compose`: a service depends on those that it links to, and may know them by other names.
+"""`links`: a service depends on those that it links to, and may know them by other names.
 
 Compose gives such a name only to the linking service. Here it is an alias on the networks that both have.
 """
@@ -26,7 +26,7 @@ def with_links(stack: Stack, problems: Problems) -> Stack:
     services = dict(stack.services)
     for key, target, alias in links:
         if target not in services:
-            fault = f"the project has no service {target!r}, or its profile is not chosen; leave it out"
+            fault = f"the files have no service {target!r}, or its profile is not chosen; leave it out"
         else:
             if target != key:
                 services[key] = replace(
@@ -38,7 +38,8 @@ def with_links(stack: Stack, problems: Problems) -> Stack:
                 services[target] = _with_alias(services[target], alias, shared)
         if fault:
             path = ("services", key, "links")
-            problems.warn(problems.place_of(path), path, f"the name {alias!r} has no effect: {fault}")
+            note = problems.refuse if len(meanings[alias.lower()]) > 1 else problems.warn
+            note(problems.place_of(path), path, f"the name {alias!r} has no effect: {fault}")
     return replace(stack, services=services)
 
 

@@ -11,9 +11,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument, Refused
-from covey.model.sidecars import manages_network
-from covey.model.specs import ContainerSpec
 
+from .bridge_options import with_bridge_options
 from .check import check_stack, with_usable_settings
 from .files import STANDARD_INPUT, ReadFile
 from .items import StackItem, texts
@@ -25,7 +24,8 @@ from .project import FILE_NAMES, Project
 from .read_objects import network, stack_file, volume
 from .read_service import service
 from .sidecars import with_owners_by_service
-from .stack import ComposeBuild, ComposeRestartPolicy, ComposeService, Stack
+from .stack import ComposeBuild, ComposeService, Stack
+from .stray_limits import report_stray_keys
 from .tree import YamlNode
 from .variable_sources import VariableSources
 
@@ -49,8 +49,6 @@ class LoadedStack(Struct, frozen=True):
     is_project: bool = False
     named: tuple[str, ...] = ()
     """The services of a project that the command names. It is about these and their dependencies, or else all."""
-    absent_vpns: tuple[str, ...] = ()
-    """Those of `left_out` that have NET_ADMIN, or are privileged."""
     unchosen: Mapping[str, ComposeService] = {}
     """Those of `left_out` that were read, but that a command is not about. Others may need their images."""
 
@@ -157,23 +155,13 @@ def _loaded(
         configs=_objects(sections["configs"], stack_file),
     )
     stack = with_links(with_usable_settings(with_owners_by_service(stack, problems), problems), problems)
+    stack = with_bridge_options(stack, problems)
+    report_stray_keys(layers.stray_keys, problems)
     check_stack(stack, left_out, problems)
     problems.check()
     data = _file_data(stack, layers)
     used, corrected = sorted(variables.from_dotenv), sorted(variables.corrected)
-    vpns = tuple(key for key in left_out if any(map(_manages_network, sections["services"][key])))
-    return LoadedStack(
-        stack, problems, tuple(used), tuple(corrected), data, tuple(left_out), absent_vpns=vpns
-    )
-
-
-def _manages_network(layer: Layer) -> bool:
-    """Judge a service that is left out. It is not read as a whole, since its faults must not count."""
-    added, privileged = layer.item.node.get("cap_add"), layer.item.node.get("privileged")
-    names = tuple(str(each.value) for each in added.value) if added and isinstance(added.value, list) else ()
-    return manages_network(
-        ContainerSpec(capability_add=names, privileged=bool(privileged and privileged.value))
-    )
+    return LoadedStack(stack, problems, tuple(used), tuple(corrected), data, tuple(left_out))
 
 
 def _objects(section: Mapping[str, Sequence[Layer]], read: Callable[[StackItem], T]) -> dict[str, T]:
@@ -218,9 +206,10 @@ def _services(
             for _, of_file in groupby(
                 with_one_autoscale(layers), lambda layer: 0 if as_compose else layer.file_number
             ):
-                new = _service_of_file(list(of_file), name, problems)
+                new = _service_of_file(own_layers := list(of_file), name, problems)
                 new = _with_compose_restart(new) if as_compose else new
-                merged = merge_services(merged, new, MergeRules.DOCKER, name, problems)
+                file = own_layers[-1].item.place.file
+                merged = merge_services(merged, new, MergeRules.DOCKER, name, problems, file)
             assert merged is not None, "a service has a definition"
             found[name] = replace(merged, profiles=(), build=_with_context(merged.build, layers))
     return found, left_out
@@ -247,8 +236,6 @@ def _with_compose_restart(service: ComposeService) -> ComposeService:
     """Let a command that succeeds run once, as in Compose. One that fails is restarted, unless the file says `no`."""
     if service.deploy.restart_policy is not None:
         return service
-    if service.restart == "no":
-        return replace(service, deploy=replace(service.deploy, restart_policy=ComposeRestartPolicy("none")))
     return replace(service, restart=service.restart or "on-failure")
 
 

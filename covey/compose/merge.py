@@ -73,12 +73,17 @@ def replacing_paths(node: YamlNode, path: Path = ()) -> Iterator[Path]:
 
 
 def merge_services(
-    first: ComposeService | None, second: ComposeService, rules: MergeRules, name: str, problems: Problems
+    first: ComposeService | None,
+    second: ComposeService,
+    rules: MergeRules,
+    name: str,
+    problems: Problems,
+    file: str = "",
 ) -> ComposeService:
-    """Return the first service, if there is one, with the second one laid over it."""
+    """Return the first service, if there is one, with the second one laid over it, which is from `file`."""
     if first is None:
         return second
-    merged: ComposeService = _Merge(rules, problems).values(first, second, ("services", name))
+    merged: ComposeService = _Merge(rules, problems, file).values(first, second, ("services", name))
     return replace(  # in Docker's order, in which it stores mounts as well
         merged,
         ports=tuple(sorted(merged.ports, key=lambda port: port.published)),
@@ -89,10 +94,11 @@ def merge_services(
 
 
 class _Merge:
-    def __init__(self, rules: MergeRules, problems: Problems) -> None:
+    def __init__(self, rules: MergeRules, problems: Problems, file: str) -> None:
         self._is_docker = rules is MergeRules.DOCKER
         self._whole = _WHOLE[rules]
         self._problems = problems
+        self._file = file
 
     def values(self, first: Any, second: Any, path: Path) -> Any:
         match first, second:
@@ -116,7 +122,7 @@ class _Merge:
             if new != empty or isinstance(new, dict | msgspec.Struct):
                 said[name] = self.values(old, new, (*path, name))
             elif old != empty and self._is_docker:
-                self._warn_of_empty((*path, name))
+                self._note_empty((*path, name), is_joined=isinstance(new, tuple) and name != "ports")
         return replace(first, **said)
 
     def _maps(self, first: dict[str, Any], second: dict[str, Any], path: Path) -> dict[str, Any]:
@@ -124,7 +130,8 @@ class _Merge:
         for key, value in second.items():
             at = (*path, key)
             if self._is_docker and found.get(key) and not value:
-                self._warn_of_empty(at)
+                if value is not None:
+                    self._note_empty(at)
             else:
                 found[key] = self.values(found[key], value, at) if key in found else value
         return found
@@ -157,11 +164,16 @@ class _Merge:
             case _:
                 return bool(new.target == old.target)
 
-    def _warn_of_empty(self, path: Path) -> None:
-        """Warn if the later file has a value at this path, and it is empty."""
-        place, service = self._problems.places.get(path), self._problems.places.get(path[:2])
-        if place and service and place.file == service.file:
-            remedy = "write !override or !reset before it"
-            self._problems.warn(
-                place, path, f"this is empty, so the earlier value is kept, as in Docker; {remedy}"
-            )
+    def _note_empty(self, path: Path, *, is_joined: bool = False) -> None:
+        """Refuse an empty value that the later file has at this path, as it does not take back the earlier one.
+
+        One that a variable gives only gets a warning. So does a list, which Compose joins too, unless ports stay open.
+        """
+        problems, place = self._problems, self._problems.places.get(path)
+        if place is None or place.file != self._file or place in problems.valueless:
+            return
+        siblings = (text for at, text in problems.variables.items() if at[:-1] == path[:-1])
+        is_variable = path in problems.variables or any(text.startswith(f"{path[-1]}=") for text in siblings)
+        note = problems.warn if is_joined or is_variable else problems.refuse
+        remedy = f"to replace it, write `{path[-1]}: !override VALUE`, or else leave this out"
+        note(place, path, f"this leaves the earlier value in effect, as in Docker's stacks; {remedy}")

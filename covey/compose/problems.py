@@ -1,7 +1,8 @@
 """What is wrong with a stack file, with the place of each problem.
 
 All problems of a file are collected, so that people do not mend them one by one. Errors end in a `StackError`; warnings
-name what has no effect, and come with the stack.
+name what does no harm, and come with the stack. What would leak or give a wrong result if it were ignored is a
+*refusal*: an error of every command that makes specs, but not of one that only takes a project down or builds.
 """
 
 import posixpath
@@ -83,7 +84,7 @@ class StackError(InvalidArgument):
 class Problems:
     """Collects errors and warnings, and remembers where the value at each path stands."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, defers_refusals: bool = True) -> None:
         self.errors = dict[Problem, None]()  # in order, and each once
         self.warnings = dict[Problem, None]()
         self.places = dict[Path, Place]()
@@ -93,6 +94,12 @@ class Problems:
         """The sources of bind mounts that were written as relative paths."""
         self.made_binds = set[str]()
         """The sources of bind mounts that Compose makes if they are missing."""
+        self.valueless = set[Place]()
+        """The places of keys without a value."""
+        self._defers_refusals = defers_refusals
+        self._refusals = list[tuple[Place, Path, str]]()
+        self._ignored = dict[Path, Place]()
+        self._of_ignored: Problem | None = None
         self._warned_once = dict[str, bool]()
         self._wrong = set[Path]()
         self._around_wrong = set[Path]()
@@ -100,12 +107,12 @@ class Problems:
     @cached_property
     def of_builds(self) -> "Problems":
         """The problems of the key `build`, which count only when something is built."""
-        return Problems()
+        return Problems(defers_refusals=False)
 
     @cached_property
     def of_watch(self) -> "Problems":
         """The problems of the key `develop`, which count only when files are watched."""
-        return Problems()
+        return Problems(defers_refusals=False)
 
     def error(self, place: Place, path: Path, message: str) -> None:
         """Note an error at a known place."""
@@ -117,6 +124,31 @@ class Problems:
         self.errors[Problem(place, ".".join(path), message)] = None
         self._wrong.add(path)
         self._around_wrong.update(path[:length] for length in range(len(path)))
+
+    def refuse(self, place: Place, path: Path, message: str) -> None:
+        """Note something that can be neither honoured nor ignored. It is an error once refusals are enforced."""
+        self._refusals.append((place, path, message))
+        if not self._defers_refusals:
+            self.enforce_refusals()
+
+    def enforce_refusals(self) -> None:
+        """Let the refusals so far be errors."""
+        for refusal in self._refusals:
+            self.error(*refusal)
+        self._refusals.clear()
+
+    def ignore(self, place: Place, path: Path) -> None:
+        """Note a key that has no effect, and needs no remedy. One warning names all of them."""
+        self._ignored.setdefault(path, place)
+        first, at = next(iter(self._ignored.items()))
+        names = ", ".join(sorted({each[-1] for each in self._ignored}))
+        if self._of_ignored is not None:
+            del self.warnings[self._of_ignored]
+        if len(self._ignored) == 1:
+            self._of_ignored = Problem(at, ".".join(first), "this has no effect")
+        else:
+            self._of_ignored = Problem(at, "", f"these keys have no effect: {names}")
+        self.warnings[self._of_ignored] = None
 
     def warn(self, place: Place, path: Path, message: str, *, is_risk: bool = False) -> None:
         """Note something that has no effect, or not the expected one."""
@@ -153,6 +185,7 @@ class Problems:
     def check(self) -> None:
         """Raise `StackError` if there are errors."""
         if self.errors:
+            self.enforce_refusals()
             raise StackError(in_order(self.errors), in_order(self.warnings))
 
 

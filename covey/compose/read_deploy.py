@@ -113,7 +113,7 @@ def device(item: StackItem, capabilities: tuple[str, ...] = ()) -> ComposeGeneri
             case "driver":
                 pass
             case "options":
-                entry.warn("this has no effect; leave it out")
+                entry.ignore()
             case _ if not key.startswith("x-"):
                 raise InvalidArgument(f"unknown key {key!r}; valid keys: capabilities, count and device_ids")
     if not capabilities:

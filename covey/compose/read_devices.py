@@ -1,7 +1,7 @@
 """Reads the keys of a service for devices, privileges and disks.
 
-Those that need a grant have no effect without it, so their values must not keep a stack from being deployed. What is
-wrong with one is a warning here; `grants` refuses a wrong device once devices are granted.
+`devices` and `privileged` have no effect without a grant, so their values must not keep a stack from being deployed.
+What is wrong with one is a warning here; `grants` refuses a wrong device once devices are granted.
 """
 
 from collections.abc import Callable, Mapping
@@ -26,12 +26,17 @@ def _or_warning(read: Reader, unset: Any) -> Reader:
     return reader
 
 
-def _user_namespace(item: StackItem) -> str:
-    try:
-        return userns_mode(text(item))
-    except InvalidArgument as error:
-        item.warn(f"the service runs without a user namespace: {error}", is_risk=True)
-        return ""
+def _mode(parse: Callable[[str], str]) -> Reader:
+    """Return the reader of a namespace's mode."""
+
+    def reader(item: StackItem) -> str:
+        try:
+            return parse(text(item))
+        except InvalidArgument as error:
+            item.refuse(str(error))
+            return ""
+
+    return reader
 
 
 def _device(item: StackItem) -> str:
@@ -53,14 +58,12 @@ def _rates(rate: Callable[[StackItem], int]) -> Reader:
     return each(part(ComposeDeviceRate, {"path": text, "rate": lambda item: int(rate(item))}))
 
 
-_NAMESPACE = _or_warning(lambda item: namespace_mode(text(item)), "")
-
 DEVICE_KEYS: Mapping[str, Reader] = {
     "devices": _or_warning(_devices, ()),
     "privileged": _or_warning(truth, False),
-    "pid": _NAMESPACE,
-    "ipc": _NAMESPACE,
-    "userns_mode": _user_namespace,
+    "pid": _mode(namespace_mode),
+    "ipc": _mode(namespace_mode),
+    "userns_mode": _mode(userns_mode),
     "blkio_config": part(
         ComposeBlkio,
         {

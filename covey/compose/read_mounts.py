@@ -8,7 +8,7 @@ from covey.model.secret_variables import name_fault
 from covey.model.specs import PortConfig
 from covey.parse import ports
 
-from .items import Reader, StackItem, fields, mode, part, size, text, texts, truth, word
+from .items import Reader, StackItem, fields, mode, needless, part, size, text, texts, truth, word
 from .stack import (
     ComposeBindOptions,
     ComposePort,
@@ -22,7 +22,8 @@ from .stack import (
 _PROPAGATIONS = ("private", "rprivate", "shared", "rshared", "slave", "rslave")
 _OPTIONS = "ro, rw, nocopy and " + ", ".join(_PROPAGATIONS)
 _WINDOWS = re.compile(r"[A-Za-z]:[\\/]|\\\\")
-_SELINUX = "Covey sets no SELinux labels; leave it out"
+_NEEDLESS = ("", "z", "Z", "cached", "delegated", "consistent")  # for SELinux, and for Docker Desktop
+_OF_EVERY_TMPFS = ("rw", "noexec", "nosuid", "nodev")
 
 
 def volume(item: StackItem) -> ComposeServiceVolume:
@@ -33,11 +34,8 @@ def volume(item: StackItem) -> ComposeServiceVolume:
             f"the target {found.target!r} is not an absolute path; write it like data:/var/lib/data"
         )
     item.problems.places[(*item.path[:-1], found.target)] = item.place
-    if found.type == "volume" and not found.source and found.volume not in (None, ComposeVolumeOptions()):
-        item.warn(
-            "the options of a volume without a source have no effect, as in Docker's stacks; name a volume",
-            is_risk=True,
-        )
+    if not found.source and found.volume and found.volume.subpath:
+        item.refuse("a volume without a source has no subpath; name a volume, or leave out subpath")
     if found.type != "bind":
         return found
     if not found.source:
@@ -71,10 +69,10 @@ def _short_volume(item: StackItem) -> ComposeServiceVolume:
     is_path = source[0] in "./~"
     read_only, bind, options_of_volume = False, None, None
     for option in ",".join(options).split(",") if options else ():
-        if option in (("nocopy",) if is_path else _PROPAGATIONS):
-            item.warn(
-                f"the option {option!r} has no effect on a {'path' if is_path else 'volume'}; leave it out"
-            )
+        if option in _NEEDLESS or (is_path and option == "nocopy"):
+            continue
+        if option in _PROPAGATIONS and not is_path:
+            item.warn(f"the option {option!r} has no effect on a volume; leave it out")
         elif option in _PROPAGATIONS:
             bind = ComposeBindOptions(propagation=option)
         elif option in ("ro", "rw"):
@@ -82,19 +80,24 @@ def _short_volume(item: StackItem) -> ComposeServiceVolume:
         elif option == "nocopy":
             options_of_volume = ComposeVolumeOptions(nocopy=True)
         else:
-            reason = _SELINUX if option in ("z", "Z") else f"there are {_OPTIONS}"
-            item.warn(f"the option {option!r} has no effect; {reason}")
+            item.refuse(f"{option!r} is not an option of mounts; use one of {_OPTIONS}")
     if is_path:
         return ComposeServiceVolume("bind", source, target, read_only, bind)
     return ComposeServiceVolume("volume", source, target, read_only, volume=options_of_volume)
 
 
+def _create_host_path(item: StackItem) -> None:
+    if item.node.value is not False:
+        item.warn("this has no effect; the path must exist on the node, unless that is of a dev cluster")
+
+
 _BIND = part(
     ComposeBindOptions,
-    {"propagation": word(*_PROPAGATIONS), "recursive": word("enabled", "disabled")},
     {
-        "create_host_path": "the path must exist on the node; only `covey compose up` on a dev cluster makes it",
-        "selinux": _SELINUX,
+        "propagation": word(*_PROPAGATIONS),
+        "recursive": word("enabled", "disabled"),
+        "create_host_path": _create_host_path,
+        "selinux": needless,
     },
 )
 _VOLUME = part(
@@ -113,8 +116,8 @@ _LONG_VOLUME = part(
         "bind": _BIND,
         "volume": _VOLUME,
         "tmpfs": _TMPFS,
+        "consistency": needless,
     },
-    {"consistency": "it is for Docker Desktop; leave it out"},
 )
 
 
@@ -142,10 +145,12 @@ def tmpfs(item: StackItem) -> tuple[ComposeServiceVolume, ...]:
                 size_of = size_bytes(value)
             elif key == "mode" and re.fullmatch("[0-7]{1,5}", value):
                 mode_of = FileMode(int(value, 8))
-            else:
-                item.warn(f"the option {option!r} of a tmpfs has no effect; supported options: size and mode")
+            elif key == "mode":
+                item.refuse(f"{value!r} is not a file mode; write it like mode=0700")
+            elif option not in ("ro", *_OF_EVERY_TMPFS):
+                item.warn(f"the option {option!r} of a tmpfs has no effect; use size, mode and ro")
         limits = ComposeTmpfsOptions(size_of, mode_of) if options else None
-        found.append(ComposeServiceVolume("tmpfs", target=target, tmpfs=limits))
+        found.append(ComposeServiceVolume("tmpfs", "", target, "ro" in options.split(","), tmpfs=limits))
     return tuple(found)
 
 
@@ -184,9 +189,7 @@ def _long_port(item: StackItem) -> tuple[ComposePort, ...]:
     for key, entry in item.entries():
         if key in _PORT_KEYS:
             fields.append((_PORT_KEYS[key], text(entry)))
-        elif key == "app_protocol":
-            entry.warn("this has no effect; leave it out")
-        elif not key.startswith("x-"):
+        elif key != "app_protocol" and not key.startswith("x-"):
             raise InvalidArgument(f"unknown key {key!r}; valid keys: {', '.join(_PORT_KEYS)}")
     said = ",".join(f"{key}={value}" for key, value in fields)
     return tuple(_port(each) for each in ports.publish_fields([each for each in fields if each[1]], said))

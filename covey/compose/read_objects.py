@@ -9,7 +9,7 @@ from covey.errors import InvalidArgument
 from covey.model import predefined
 from covey.parse import addresses
 
-from .items import Reader, StackItem, each, pairs, part, text, truth, word
+from .items import Reader, StackItem, each, ignored, pairs, part, text, truth, word
 from .stack import ComposeFile, ComposeIpam, ComposeNetwork, ComposeSubnet, ComposeVolume
 
 E = TypeVar("E", ComposeNetwork, ComposeVolume, ComposeFile)
@@ -63,42 +63,15 @@ _IPAM = part(
     {
         "config": each(_SUBNET),
         "driver": word("default"),
+        "options": ignored,
     },
-    {"options": "leave it out"},
 )
 
 
 def _network_driver(item: StackItem) -> str:
     """Read the driver of a network. In plain Compose files it is often `bridge`, on which no two nodes could meet."""
     found = text(item)
-    if found == predefined.BRIDGE:
-        item.warn("this network is an overlay network, which spans the cluster; leave the driver out")
-        return ""
-    return found
-
-
-_OF_BRIDGES = "com.docker.network.bridge."
-_INSTEAD_OF_BRIDGE_OPTIONS = {
-    "enable_icc": "services on a network always reach each other; give them networks of their own",
-    "enable_ip_masquerade": "tasks reach the outside, unless the network has internal: true",
-    "host_binding_ipv4": "ports are published on all addresses, unless they name one: 127.0.0.1:8080:80",
-}
-
-
-def _network_options(item: StackItem) -> dict[str, str]:
-    """Read the options of a network's driver, without those that only a bridge has."""
-    found = pairs(item)
-    for key in [key for key in found if key.startswith(_OF_BRIDGES)]:
-        del found[key]
-        path = (*item.path, key)
-        remedy = _INSTEAD_OF_BRIDGE_OPTIONS.get(key.removeprefix(_OF_BRIDGES), "leave it out")
-        item.problems.warn(
-            item.problems.place_of(path),
-            path,
-            f"this has no effect, as the network is not a bridge; {remedy}",
-            is_risk=key.removeprefix(_OF_BRIDGES) in _INSTEAD_OF_BRIDGE_OPTIONS,
-        )
-    return found
+    return "" if found == predefined.BRIDGE else found
 
 
 _NETWORK = part(
@@ -106,7 +79,7 @@ _NETWORK = part(
     {
         "name": text,
         "driver": _network_driver,
-        "driver_opts": _network_options,
+        "driver_opts": pairs,
         "ipam": _IPAM,
         "external": _external,
         "internal": truth,

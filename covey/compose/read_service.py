@@ -41,11 +41,14 @@ from .items import (
     duration,
     each,
     fields,
+    ignored,
     named,
+    needless,
     number,
     optional_pairs,
     pairs,
     part,
+    refused,
     settings,
     size,
     text,
@@ -73,15 +76,10 @@ from .stack import (
     ComposeUlimit,
 )
 
-_NO_SUCH_NETWORK = "services reach each other by name on their networks"
 _LIMITS = "write it in deploy.resources"
 
 NO_EFFECT: Mapping[str, str] = {
     "annotations": "use labels",
-    "attach": "leave it out",
-    "cgroup": "leave it out",
-    "cgroup_parent": "leave it out",
-    "cgroupns_mode": "leave it out",
     "cpu_count": _LIMITS,
     "cpu_percent": _LIMITS,
     "cpu_period": _LIMITS,
@@ -90,30 +88,39 @@ NO_EFFECT: Mapping[str, str] = {
     "cpu_rt_runtime": _LIMITS,
     "cpu_shares": _LIMITS,
     "cpuset": _LIMITS,
-    "credential_spec": "it is for Windows; leave it out",
     "device_cgroup_rules": "name the devices themselves, in devices",
     "domainname": "write the whole name in hostname",
     "driver_opts": "write them in the networks of the stack",
-    "expose": "services on the same network reach all ports of each other; leave it out",
-    "external_links": _NO_SUCH_NETWORK,
-    "isolation": "it is for Windows; leave it out",
-    "label_file": "write the labels in labels",
-    "mac_address": "leave it out",
+    "external_links": "services reach each other by name on their networks",
     "mem_swappiness": _LIMITS,
     "memswap_limit": _LIMITS,
     "models": "run the model as a service",
     "oom_kill_disable": "use oom_score_adj",
-    "post_start": "write it in command",
-    "pre_stop": "use stop_signal and stop_grace_period",
-    "provider": "leave it out",
-    "runtime": "leave it out",
-    "storage_opt": "leave it out",
     "use_api_socket": "mount /var/run/docker.sock",
-    "uts": "leave it out",
-    "volumes_from": "name the same volumes in both services",
-    "volume_driver": "write it in the volumes of the stack",
 }
-"""Keys that people write and that do nothing here, with what to use instead."""
+"""Keys that do nothing here, and do no harm by that, with what to use instead."""
+
+
+def _runtime(item: StackItem) -> None:
+    if item.node.value == "nvidia":
+        item.warn("this has no effect; tasks get the GPUs that they reserve, as with gpus: 1")
+    else:
+        remedy = "the service would run in an ordinary container; leave it out to accept that"
+        refused(remedy, "runc", "crun", "io.containerd.runc.v2")(item)
+
+
+UNSUPPORTED: Mapping[str, Reader] = {
+    "expose": needless,
+    **dict.fromkeys(("attach", "cgroup", "cgroup_parent", "cgroupns_mode", "credential_spec"), ignored),
+    **dict.fromkeys(("isolation", "mac_address", "provider", "storage_opt", "uts"), ignored),
+    "label_file": refused("write the labels in labels"),
+    "post_start": refused("run these commands in command, or in a service of their own"),
+    "pre_stop": refused("let the program do this when it gets its stop_signal"),
+    "runtime": _runtime,
+    "volume_driver": refused("name a volume of the stack, whose driver_opts can mount NFS", "local"),
+    "volumes_from": refused("name the same volumes in both services"),
+}
+"""The other keys that Covey does not have."""
 
 
 def _command(item: StackItem) -> tuple[str, ...]:
@@ -121,26 +128,24 @@ def _command(item: StackItem) -> tuple[str, ...]:
 
 
 def _entrypoint(item: StackItem) -> tuple[str, ...]:
-    found = _command(item)
-    if not found and item.scope.variables.as_compose:
-        return ("",)
+    return _command(item) or ("",)
+
+
+def _links(item: StackItem) -> tuple[str, ...]:
+    """Stacks take only the links that give another name: without it, that name might lead to another service."""
+    if item.scope.variables.as_compose:
+        return texts(item)
+    found = tuple(each for each in texts(item) if len(set(each.split(":"))) > 1)
     if not found:
-        item.warn(
-            "this is empty, so the image's entrypoint is kept, as in Docker's stacks; write the program here"
-        )
+        item.ignore()
     return found
 
 
-def _only_in_projects(read: Reader, unset: object, remedy: str) -> Reader:
-    """Return the reader of a key that Docker's stacks ignore, and that counts for `covey compose`."""
-
-    def reader(item: StackItem) -> object:
-        if item.scope.variables.as_compose:
-            return read(item)
-        item.problems.warn(item.problems.place_of(item.path), item.path, f"this has no effect; {remedy}")
-        return unset
-
-    return reader
+def _stdin_open(item: StackItem) -> bool:
+    if item.scope.variables.as_compose:
+        return truth(item)
+    item.ignore()
+    return False
 
 
 def _health_test(item: StackItem) -> tuple[str, ...]:
@@ -188,14 +193,12 @@ def _depends_on(item: StackItem) -> dict[str, ComposeDependency]:
 
 _NETWORK = part(
     ComposeServiceNetwork,
-    {"aliases": texts, **ADDRESS_KEYS},
     {
-        "link_local_ips": "leave it out",
-        "mac_address": "leave it out",
-        "interface_name": "leave it out",
-        "priority": "leave it out",
-        "driver_opts": "write them in the networks of the stack",
+        "aliases": texts,
+        **ADDRESS_KEYS,
+        **dict.fromkeys(("link_local_ips", "mac_address", "interface_name", "priority"), ignored),
     },
+    {"driver_opts": "write them in the networks of the stack"},
 )
 
 
@@ -205,17 +208,15 @@ def _networks(item: StackItem) -> dict[str, ComposeServiceNetwork]:
 
 
 def _network_mode(item: StackItem) -> str:
-    said = item.node.value
-    as_compose = item.scope.variables.as_compose
-    if said in (predefined.HOST, "") or (said == predefined.NONE and as_compose):
-        return str(said)
-    if isinstance(said, str) and said.startswith((SERVICE_MODE, CONTAINER)) and said != SERVICE_MODE:
+    said = text(item)
+    if said in (predefined.HOST, predefined.NONE, ""):
         return said
-    counting = "service:NAME, none and host" if as_compose else "service:NAME and host"
-    item.warn(
-        f"this has no effect, so the service has a network of its own; only {counting} are supported",
-        is_risk=said == predefined.NONE,
-    )
+    if said.startswith((SERVICE_MODE, CONTAINER)) and said != SERVICE_MODE:
+        return said
+    if said in (predefined.BRIDGE, "default"):
+        item.ignore()
+    else:
+        item.refuse(f"{said!r} is not none, host or service:NAME; to join a network, write it in networks")
     return ""
 
 
@@ -239,7 +240,9 @@ def _extra_hosts(item: StackItem) -> tuple[str, ...]:
     for said in texts(item):
         if ":" in said or "=" in said:
             found.append(addresses.host_entry(said))
-        else:
+        elif len(said.split()) > 1:
+            item.refuse(f"{said!r} is not NAME:ADDRESS; write it like db:192.0.2.1")
+        elif said:
             item.warn(f"{said!r} has no effect, as in Docker; write NAME:ADDRESS")
     return tuple(found)
 
@@ -261,7 +264,7 @@ _RESTART = re.compile("(no|always|unless-stopped|on-failure(:[0-9]{1,9})?)?")
 
 
 def _security(item: StackItem) -> tuple[str, ...]:
-    """Read the options that Covey has. Docker ignores all of them, so others do no harm."""
+    """Read the options that Covey has. Of the others, those pass that loosen something, or are for SELinux."""
     found = list[str]()
     for said in texts(item):
         name, value = [*re.split("[=:]", said, maxsplit=1), ""][:2]
@@ -269,8 +272,10 @@ def _security(item: StackItem) -> tuple[str, ...]:
             found.append(f"seccomp={item.scope.absolute(value)}")
         elif name in ("seccomp", "apparmor", "no-new-privileges"):
             found.append(said)
-        else:
-            item.warn(f"{said!r} has no effect; use no-new-privileges, seccomp= or apparmor=", is_risk=True)
+        elif name in ("systempaths", "writable-cgroups") or (name == "label" and value != "disable"):
+            item.warn(f"{said!r} has no effect; leave it out")
+        elif name not in ("label", ""):
+            item.refuse(f"{said!r} is not supported; use no-new-privileges, seccomp= or apparmor=")
     return tuple(found)
 
 
@@ -382,10 +387,8 @@ _OWN: Mapping[str, Reader] = {
     "dns_opt": texts,
     "extra_hosts": _extra_hosts,
     "profiles": texts,
-    "links": _only_in_projects(texts, (), _NO_SUCH_NETWORK),
-    "stdin_open": _only_in_projects(
-        truth, False, "services have no stdin; use tty if the program needs a terminal"
-    ),
+    "links": _links,
+    "stdin_open": _stdin_open,
     **DEVICE_KEYS,
 }
 
@@ -424,7 +427,7 @@ _ELSEWHERE: Mapping[str, Reader] = {
 
 def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
     """Read one definition of a service, and apart from it the variables of its env files."""
-    found = fields(item, {**_OWN, **_ELSEWHERE}, NO_EFFECT)
+    found = fields(item, {**_OWN, **_ELSEWHERE, **UNSUPPORTED}, NO_EFFECT)
     own = ComposeService(**{key: value for key, value in found.items() if key in _OWN})
     security = ("no-new-privileges",) if found.get("no_new_privileges") else ()
     _warn_of_short_keys(item, own.deploy, found)

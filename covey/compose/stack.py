@@ -401,6 +401,12 @@ class ComposeService(ComposePart, frozen=True):
         """Its `depends_on`, and its owner."""
         return ({self.owner: STARTED} if self.owner else {}) | self.depends_on
 
+    @property
+    def asked_restarts(self) -> tuple[str, int]:
+        """Its `restart` as the condition and the `max_attempts` of a restart policy."""
+        word, _, times = self.restart.partition(":")
+        return {"no": "none", "on-failure": "on-failure"}.get(word, "any"), int(times or 0)
+
     def labelled_options(self) -> dict[LabelledOption, str]:
         """Return what the keys of the options that also have labels say; empty for those that are left out."""
         return {

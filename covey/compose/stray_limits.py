@@ -1,22 +1,42 @@
-"""Warns of keys that look like an allow list, a login or a backup, and have no effect. Nothing else would show that.
+"""Finds the keys that look like one of Covey's protecting keys, and have no effect. Nothing else would show that.
 
 Readers skip extensions, and take any key for a label. So this goes through the whole tree of a file before they do.
+A key that is meant for Covey is refused. One that may be an anchor, data or another program's gets a warning.
 """
 
 import re
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterable, Iterator
+from difflib import get_close_matches
 from typing import NamedTuple
 
-from covey.parse.labelled_options import ALLOW_FROM, BACKUP_OPTIONS, ROUTE_LOGIN, LabelledOption, option_like
+from covey.errors import InvalidArgument
+from covey.parse.labelled_options import (
+    ALLOW_FROM,
+    PROTECTING_OPTIONS,
+    ROUTE,
+    ROUTE_LOGIN,
+    LabelledOption,
+    option_like,
+)
 
 from .problems import Path, Place, Problems
 from .tree import YamlNode
 
 _PREFIX = re.compile(r"x-|covey[.-]", re.IGNORECASE)
-CHECKED_EVERYWHERE = (ALLOW_FROM, ROUTE_LOGIN, *BACKUP_OPTIONS)
+_OWN_PREFIX = re.compile(r"(x-)?covey\b", re.IGNORECASE)
 _BY_NAME = {each.name: each for each in (ALLOW_FROM, ROUTE_LOGIN)}
 _LISTS_OF_PAIRS = ("labels", "environment", "annotations")
 _SERVICE_LABELS = (("labels",), ("deploy", "labels"))
+_SECTIONS = ("services", "networks", "volumes", "secrets", "configs")
+
+
+class StrayKey(NamedTuple):
+    """A key that has no effect where it stands. `is_ours`: it is meant for Covey."""
+
+    place: Place
+    path: Path
+    remedy: str
+    is_ours: bool
 
 
 class _Entry(NamedTuple):
@@ -28,23 +48,57 @@ class _Entry(NamedTuple):
     meant: LabelledOption | None
 
 
-def warn_of_stray_limits(tree: YamlNode, problems: Problems) -> None:
-    """Warn once of each such key in a file, unless it only holds something that a service uses through an alias."""
-    sections = (tree.get(each) for each in ("services", "networks", "volumes", "secrets", "configs"))
+def find_stray_keys(tree: YamlNode) -> Iterator[StrayKey]:
+    """Yield such keys of a file, except those that only hold something that a service uses through an alias."""
+    sections = (tree.get(each) for each in _SECTIONS)
     entries = list(_entries(tree, (), {name for each in sections if each for name in each.keys}))
-    if not (strays := [(each, each.meant) for each in entries if each.meant]):
-        return
     of_services = [each for each in entries if each.path[0] == "services"]
     merged = {each.place for each in of_services}
     counting = {each.place for each in of_services if not each.meant}
     used = {each.node.place for each in of_services if not each.meant}
-    warned = set[Place]()
-    for (path, place, node, _), meant in strays:
-        if place in warned or (path[0].startswith("x-") and place in merged):
+    routed = {each.path[:2] for each in of_services if each.path[-1] in (ROUTE.key, ROUTE.label)}
+    for path, place, node, meant in entries:
+        if meant is None or (path[0].startswith("x-") and place in merged):
             continue  # it is judged where a service has it
-        if place in counting or used.isdisjoint(_written_after(node, place)):
-            warned.add(place)
-            problems.warn(place, path, f"this has no effect; {_remedy(path, meant)}", is_risk=True)
+        written = list(_written_after(node, place))
+        is_data = isinstance(node.value, dict) or any(each.has_anchor for each in written)
+        would_work = path[:2] in routed if meant is ROUTE_LOGIN else _takes(meant, node)
+        is_ours = _is_ours(path, meant, is_data=is_data, would_work=would_work)
+        if is_ours or place in counting or used.isdisjoint(each.place for each in written):
+            yield StrayKey(place, path, _remedy(path, meant), is_ours)
+
+
+def report_stray_keys(keys: Iterable[StrayKey], problems: Problems) -> None:
+    """Note the keys, once the services are read. Those of services that were left out do not count."""
+    for place, path, remedy, is_ours in keys:
+        if path[0] != "services" or path[:3] in problems.places:
+            note = problems.refuse if is_ours else problems.warn
+            note(place, path, f"this has no effect; {remedy}")
+
+
+def _is_ours(path: Path, meant: LabelledOption, *, is_data: bool, would_work: bool) -> bool:
+    """Tell whether a stray key is meant for Covey. The less it is spelled like Covey's, the more else must fit.
+
+    `is_data`: it holds an anchor, or a map, which none of these options takes. `would_work`: the right key would.
+    """
+    key, above = path[-1].lower(), path[2:-1] if path[0] in _SECTIONS else path[:-1]
+    if any(each.startswith("x-") and not _OWN_PREFIX.match(each) for each in above):
+        return False
+    if path[-1] == meant.key and path[0] == "services":
+        return True
+    if is_data or "environment" in above:
+        return False
+    is_misspelled = key.startswith("x-") and bool(get_close_matches(key, [meant.key], 1, 0.85))
+    is_in_place = path[0] == "services" and above in ((), ("deploy",))
+    return is_misspelled or any(map(_OWN_PREFIX.match, (*above, key))) or (is_in_place and would_work)
+
+
+def _takes(option: LabelledOption, node: YamlNode) -> bool:
+    values = node.value if isinstance(node.value, list) else [node]
+    try:
+        return bool(option.parse(",".join(each.source for each in values)))
+    except InvalidArgument:
+        return False
 
 
 def _entries(node: YamlNode, path: Path, names: Container[str]) -> Iterator[_Entry]:
@@ -73,16 +127,16 @@ def _meant(path: Path) -> LabelledOption | None:
         is_free = any(each == "labels" or each.startswith("x-") for each in path)
         return _BY_NAME.get(key.replace("_", "-")) if is_free else None
     option = option_like(key[prefix.end() :])
-    if option is None or option not in CHECKED_EVERYWHERE or (in_service == () and key == option.key):
+    if option is None or option not in PROTECTING_OPTIONS or (in_service == () and key == option.key):
         return None
     is_checked_later = in_service in _SERVICE_LABELS and key.lower().startswith(("covey", "x-covey"))
     return None if is_checked_later else option
 
 
-def _written_after(node: YamlNode, key: Place) -> Iterator[Place]:
-    """Yield the places of the values that stand below a key itself. Those of aliases come before it."""
+def _written_after(node: YamlNode, key: Place) -> Iterator[YamlNode]:
+    """Yield the values that stand below a key itself. Those of aliases come before it."""
     if (node.place.line, node.place.column) >= (key.line, key.column):
-        yield node.place
+        yield node
         for _, _, child in _children(node, ()):
             yield from _written_after(child, key)
 

@@ -7,6 +7,7 @@ each node knows how many nodes it stands for, so that a small file cannot become
 
 import re
 from collections.abc import Iterator
+from difflib import get_close_matches
 from typing import Any
 
 import yaml
@@ -21,7 +22,20 @@ from .scalars import Scalar, resolve
 
 _MERGE = "<<"
 _RESET, _OVERRIDE = "!reset", "!override"
-_KNOWN_TAGS = ("str", "!", "int", "float", "bool", "null", "timestamp", "seq", "map", _RESET, _OVERRIDE)
+_KNOWN_TAGS = (
+    "str",
+    "!",
+    "int",
+    "float",
+    "bool",
+    "null",
+    "timestamp",
+    "seq",
+    "map",
+    "merge",
+    _RESET,
+    _OVERRIDE,
+)
 _STANDARD_TAG = "tag:yaml.org,2002:"
 _UNQUOTED_SCHEDULE = re.compile(r"(?:x-|covey\.)(?:schedule|backup): +([*@][^#\s}]*(?: +[^#\s}]+)*)")
 _TYPOGRAPHIC = re.compile("[\u201c\u201d\u201e\u201f\u2018\u2019\u201a\u00ab\u00bb]")
@@ -44,6 +58,7 @@ class YamlNode(Struct, gc=False):
     size: int = 1
     tag: str = ""
     tagged: tuple[str, ...] = ()
+    has_anchor: bool = False
 
     def get(self, key: str) -> "YamlNode | None":
         """Return the value of a key, if this is a map that has it."""
@@ -92,16 +107,18 @@ def parse_yaml(text: str, file: str, problems: Problems) -> YamlNode:
     for event in events:
         if isinstance(event, yaml.DocumentStartEvent):
             tree = builder.build(events, next(events), 0)
-            next(events)
-            following = next(events)
-            if isinstance(following, yaml.DocumentStartEvent):
-                problems.warn(
-                    builder.place(following),
+            if later := next(filter(_has_content, events), None):
+                problems.refuse(
+                    builder.place(later),
                     (),
                     "only the first document of a file is read; put this one into a file of its own",
                 )
             return tree
     return YamlNode(Place(file, 1, 1), None)
+
+
+def _has_content(event: Any) -> bool:
+    return bool(event.value) if isinstance(event, yaml.ScalarEvent) else isinstance(event, yaml.NodeEvent)
 
 
 def _events(text: str, file: str) -> Iterator[Any]:
@@ -159,7 +176,7 @@ class _Builder:
         if event.anchor:
             self._anchors[event.anchor] = None
         if event.tag and str(event.tag).removeprefix(_STANDARD_TAG) not in _KNOWN_TAGS:
-            self._problems.warn(place, (), f"the tag {event.tag} has no effect; leave it out")
+            self._note_unknown_tag(str(event.tag), place)
         if isinstance(event, yaml.ScalarEvent):
             node = self._scalar(event, place)
         elif isinstance(event, yaml.SequenceStartEvent):
@@ -175,8 +192,15 @@ class _Builder:
                 "split the stack"
             )
         if event.anchor:
-            self._anchors[event.anchor] = node
+            self._anchors[event.anchor], node.has_anchor = node, True
         return node
+
+    def _note_unknown_tag(self, tag: str, place: Place) -> None:
+        """Without a tag that was meant to take back earlier values, ports would stay open. Other programs have others."""
+        if meant := get_close_matches(tag.lower().replace(_STANDARD_TAG, "!"), (_RESET, _OVERRIDE), 1, 0.8):
+            self._problems.refuse(place, (), f"the tag {tag} is unknown; did you mean {meant[0]}?")
+        else:
+            self._problems.warn(place, (), f"the tag {tag} has no effect; leave it out")
 
     def _aliased(self, name: str, place: Place) -> YamlNode:
         node = self._anchors.get(name)
@@ -202,7 +226,7 @@ class _Builder:
         while not isinstance(event := next(events), yaml.SequenceEndEvent):
             item = self.build(events, event, depth + 1)
             if item.tag:
-                self._problems.warn(
+                self._problems.refuse(
                     item.place,
                     (),
                     f"{item.tag} cannot remove a single entry of a list; write !override before the whole list",

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 
+from . import predefined
 from .specs import ContainerSpec, DnsConfig, NetworkAttachmentSpec, ServiceSpec
 from .states import ServiceModeKind, UpdateOrder
 
@@ -106,15 +107,17 @@ def owner_fault(spec: ServiceSpec, name: str) -> str:
     )
 
 
-def dns_warnings(owner: ServiceSpec) -> list[str]:
-    """Warn if an owner may be a VPN, and its sidecars' lookups would not go through that."""
+def dns_fault(owner: ServiceSpec, name: str, setting: str) -> str:
+    """Say that an owner may be a VPN, and that its sidecars' lookups would not go through that; empty if they would."""
     container = owner.task.container
     if not manages_network(container) or (container.dns and container.dns.nameservers):
-        return []
-    return [
-        f"{owner.name} has no DNS servers of its own, so the node looks up names for its sidecars, outside any tunnel; "
-        f"if {owner.name} is a VPN, give it a server behind the tunnel, with `dns:` or --dns-add"
-    ]
+        return ""
+    if predefined.kind_of(owner.task.networks) == predefined.HOST:  # its tunnel is the node's
+        return ""
+    return (
+        f"{name} has no DNS servers of its own, so the node looks up names for its sidecars, outside any tunnel; "
+        f"give {name} a server with {setting}: one behind the tunnel, if it is a VPN"
+    )
 
 
 def left_network_text(spec: ServiceSpec, before: ServiceSpec | None) -> str:

@@ -8,7 +8,7 @@ from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.names import container_id, listed, place_name
 from covey.model.objects import Revision, Task
-from covey.model.sidecars import dns_warnings, left_network_text, owner_fault, with_owner
+from covey.model.sidecars import dns_fault, left_network_text, owner_fault, with_owner
 from covey.model.specs import JoinedTask, ServiceSpec
 from covey.model.states import FailureAction, TaskState
 from manager.scheduler.sidecars import owner_service, owner_tasks, sidecar_services
@@ -16,12 +16,17 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_service
 from manager.store.view import View
 
+_DNS = "--dns-add or `dns:`"
+
 
 def check_pair(draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str]) -> None:
     """Refuse a service that does not fit its owner or its sidecars. Those that change `together` are left out."""
     sidecars = [each.name for each in sidecar_services(draft, spec.name) if each.name not in together]
     if sidecars and (fault := owner_fault(spec, "it then")):
         raise FailedPrecondition(f"{spec.name} shares its network with {listed(sidecars)}, and {fault}")
+    had_leak = before is not None and dns_fault(before, spec.name, _DNS)  # from an earlier release
+    if sidecars and not had_leak and (fault := dns_fault(spec, spec.name, _DNS)):
+        raise FailedPrecondition(fault)
     name = spec.task.network_of
     if (
         not name
@@ -32,7 +37,8 @@ def check_pair(draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, toge
         return
     if (owner := owner_service(draft, spec)) is None:
         raise NotFound(f"network-of: there is no service {name!r}; create it first, or correct the name")
-    if fault := owner_fault(current_revision(draft, owner).spec, name):
+    of_owner = current_revision(draft, owner).spec
+    if fault := owner_fault(of_owner, name) or dns_fault(of_owner, name, _DNS):
         raise FailedPrecondition(f"network-of: {fault}")
     draft.require(owner)  # so that it cannot change at the same time
 
@@ -76,13 +82,14 @@ def require_owner(view: View, spec: ServiceSpec, desired: TaskState = TaskState.
 
 
 def sidecar_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Warn of traffic that does not take an owner's tunnel, if that has one."""
+    """Warn of traffic that does not take an owner's tunnel. Only pairs that an earlier release made can lack `dns`."""
     if spec.one_off is not None:
         return []
-    warnings = [left] if (left := left_network_text(spec, before)) else []
     if (owner := owner_service(view, spec)) is not None:
-        return warnings + dns_warnings(current_revision(view, owner).spec)
-    return warnings + (dns_warnings(spec) if sidecar_services(view, spec.name) else [])
+        leak = dns_fault(current_revision(view, owner).spec, owner.name, _DNS)
+    else:
+        leak = dns_fault(spec, spec.name, _DNS) if sidecar_services(view, spec.name) else ""
+    return [text for text in (left_network_text(spec, before), leak) if text]
 
 
 def joining_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:

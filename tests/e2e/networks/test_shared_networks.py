@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(600), pytest.mark.usefixture
 
 STACK = """
 services:
-  vpn: {{image: {tools}, cap_add: [NET_ADMIN], ports: ["8480:80"], stop_grace_period: 0s}}
+  vpn: {{image: {tools}, cap_add: [NET_ADMIN], dns: 127.0.0.1, ports: ["8480:80"], stop_grace_period: 0s}}
   app: {{image: {web}:1, network_mode: "service:vpn", deploy: {{placement: {{constraints: [node.hostname==w2]}}}}}}
 """
 CHANGES = """set -e

@@ -1,4 +1,4 @@
-"""Keys that count for `covey compose` and not in stacks, also in a project that an earlier release has made."""
+"""Keys that Docker's stacks ignore: in stacks, in projects, and in a project that an earlier release has made."""
 
 from pathlib import Path
 
@@ -44,6 +44,31 @@ def test_they_count_as_in_compose(dev: DevCluster, tmp_path: Path) -> None:
     assert "closed" not in shop.compose("logs", "shell")
 
 
+STACK = """
+services:
+  migrate: {{image: {tools}, command: [sh, -c, '{command}'], restart: "no", deploy: {{update_config: {{monitor: 1s}}}}}}
+  alone: {{image: {tools}, command: [idle], network_mode: none, stop_grace_period: 0s}}
+  web: {{image: {web}:1, ports: ["8471:80"], stop_grace_period: 0s}}
+networks:
+  default: {{driver_opts: {{com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}}}
+"""
+
+
+def test_a_stack_runs_a_command_once_and_keeps_its_protections(dev: DevCluster, tmp_path: Path) -> None:
+    def deploy(command: str) -> int:
+        """Return how many tasks the command has had."""
+        (tmp_path / "s.yml").write_text(STACK.format(tools=dev.tools, web=dev.web, command=command))
+        dev.covey("stack", "deploy", "-c", str(tmp_path / "s.yml"), "--rollback-on-failure", "keys")
+        return len(dev.covey("service", "ps", "-q", "keys_migrate").split())
+
+    assert [deploy("echo ran"), deploy("echo ran"), deploy("echo again")] == [1, 1, 2]
+    assert dev.covey("stack", "history", "keys").count("succeeded") == 2
+    assert "keys_migrate" not in dev.covey("cluster", "status")
+    assert "eth0" not in dev.covey("exec", "keys_alone", "ls", "/sys/class/net")
+    assert "127.0.0.1:8471" in dev.covey("service", "ls")
+    assert not dev.answers("m1", 8471)
+
+
 @pytest.mark.campaign
 def test_a_project_of_an_earlier_release_keeps_its_tasks_until_they_change(
     dev: DevCluster, tmp_path: Path
@@ -60,20 +85,19 @@ def test_a_project_of_an_earlier_release_keeps_its_tasks_until_they_change(
     write(shop, FILE + JOB)
     file = str(shop.path / "compose.yaml")
     release.run("-m", "covey.cli", "compose", "-f", file, "up", "-d", COVEY_HOST=shop.variables["COVEY_HOST"])
-    for words in (["--dry-run"], [], []):
+    for words, expected in ((["--dry-run"], set[str]()), ([], {"alone"}), ([], set[str]())):
         keys, said = renewed(*words)
-        assert not keys
-        for key in ("network_mode: none", "entrypoint: []", "stdin_open", "links"):
+        assert keys == expected  # a key that protects does not wait
+        for key in ("entrypoint: []", "stdin_open", "links"):
             assert f"`{key}` has no effect yet" in said
-    assert "`covey compose up -d --no-deps --force-recreate alone`" in said
-    assert "eth0" in interfaces(shop, "alone")
+    assert "`covey compose up -d --no-deps --force-recreate shell`" in said
+    assert "eth0" not in interfaces(shop, "alone")
     shop.compose("exec", "app", "ping", "-c1", "-W5", "database")
 
-    assert renewed("--no-deps", "--force-recreate", "alone")[0] == {"alone"}
-    assert "eth0" not in interfaces(shop, "alone")
+    assert renewed("--no-deps", "--force-recreate", "shell")[0] == {"shell"}
     write(shop, FILE + JOB, "environment: {A: b}")
     keys, said = renewed()
-    assert (keys, "entrypoint" in said, "network_mode" in said) == ({"app"}, False, False)
+    assert (keys, "entrypoint" in said, "stdin_open" in said) == ({"app"}, False, False)
 
     write(shop, FILE + JOB, "environment: {A: b}, stdin_open: true")  # now it is a change like any other
     assert renewed()[0] == {"app"}

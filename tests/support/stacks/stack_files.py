@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from covey.compose import LoadedStack, load_stack
+from covey.compose import LoadedStack, StackError, check_convertible, load_stack
 from covey.errors import InvalidArgument
 
 FOLDER = "/stacks/shop"
@@ -36,4 +36,13 @@ def problems(*texts: str | bytes, shell: Mapping[str, str] | None = None, **othe
         load(*texts, shell=shell, **others)
     except InvalidArgument as error:
         return str(error).split("\n")
+    return []
+
+
+def refusals(loaded: LoadedStack) -> list[str]:
+    """Return why files that could be loaded cannot be deployed, a line each."""
+    try:
+        check_convertible(loaded, whole=True)
+    except StackError as error:
+        return [str(each) for each in error.problems]
     return []

@@ -177,9 +177,8 @@ def test_security_options_that_covey_has_are_honoured() -> None:
     loaded = load(text)
     container = convert(loaded, "shop", reader({})).services[0].task.container
     assert (container.no_new_privileges, container.apparmor_profile) == (True, "unconfined")
-    access, ignored = (each.message for each in loaded.warnings)
+    (access,) = (each.message for each in loaded.warnings)
     assert "services.a.security_opt (apparmor=unconfined)" in access
-    assert ignored.startswith("'label:disable' has no effect;")
 
 
 def test_specs_can_be_sent() -> None:

@@ -1,4 +1,4 @@
-"""A setting that would change what runs, and does not, is named in a warning."""
+"""A setting that has no effect, and does no harm by that, is named in a warning."""
 
 import pytest
 
@@ -21,14 +21,15 @@ def warnings(*files: str) -> list[str]:
 @pytest.mark.parametrize(
     ("restart", "policy", "condition", "is_warned"),
     [
-        ("'no'", "", ANY, True),
-        ("no", "", ANY, True),
-        ("false", "", ANY, True),
+        ("'no'", "", NONE, False),
+        ("no", "", NONE, False),
+        ("false", "", NONE, False),
         ("always", "", ANY, False),
         ("unless-stopped", "", ANY, False),
         ("on-failure:3", "", ON_FAILURE, False),
         ("'no'", "{condition: none}", NONE, False),
-        ("'no'", "{delay: 1s}", ANY, True),
+        ("'no'", "{delay: 1s}", NONE, False),
+        ("'no'", "{condition: any}", ANY, True),
         ("always", "{delay: 1s}", ANY, False),
         ("always", "{condition: none}", NONE, True),
         ("on-failure:3", "{condition: on-failure}", ON_FAILURE, True),
@@ -46,8 +47,6 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
 @pytest.mark.parametrize(
     ("file", "said"),
     [
-        (web("entrypoint: []"), "entrypoint: this is empty, so the image's entrypoint is kept"),
-        (web("entrypoint: ''"), "entrypoint: this is empty, so the image's entrypoint is kept"),
         (web("depends_on: {db: {required: false}}"), "required: false has no effect"),
         (web("x-Schedule: '@daily'"), "x-Schedule: this has no effect; did you mean x-schedule?"),
         (web("x-cron: '@daily'"), "did you mean x-schedule?"),
@@ -56,22 +55,13 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
         (web("x-autoscaling: {max: 2}"), "did you mean x-autoscale?"),
         (web("x-canary: 1"), "did you mean x-update-canary?"),
         (web("x-placement: pack"), "did you mean x-place?"),
-        (web("x-data_wait: 1s"), "did you mean x-data-wait?"),
-        (web("deploy: {update_config: {x-update-canary: 1}}"), "write it beside deploy and image"),
         (web("deploy: {x-canary: 1}"), "did you mean x-update-canary, beside deploy and image?"),
-        (
-            web("")
-            + "networks: {default: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}}",
-            "the network is not a bridge; ports are published on all addresses",
-        ),
-        (web("ports: [!reset '80:80']"), "!reset cannot remove a single entry of a list"),
-        (web("userns_mode: privat"), "the service runs without a user namespace: 'privat' is not a mode"),
         (web("pull_policy: daily"), "daily has no effect: each deploy looks for a new image"),
         (web("pull_policy: every_12h"), "every_12h has no effect"),
         (web("pull_policy: build"), "build has no effect without a build"),
         (
             web("network_mode: bridge"),
-            "network_mode: this has no effect, so the service has a network of its own",
+            "network_mode: this has no effect",
         ),
         (web("container_name: db"), "'db' has no effect: another service has this name as well"),
         (web("container_name: _web"), "'_web' has no effect: it is not a DNS name"),
@@ -82,9 +72,7 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
             "scale: this has no effect; deploy.replicas takes precedence",
         ),
         (web("mem_limit: 1g, deploy: {resources: {limits: {memory: 2g}}}"), "mem_limit: this has no effect"),
-        (web("volumes: ['./a:/a:nocopy']"), "'nocopy' has no effect on a path"),
         (web("volumes: ['data:/a:rshared']"), "'rshared' has no effect on a volume"),
-        (web("volumes: [{target: /a, volume: {nocopy: true}}]"), "a volume without a source have no effect"),
         (web("") + "networks: {default: {ipam: {options: {a: b}}}}", "ipam.options: this has no effect"),
         (
             web("deploy: {resources: {reservations: {devices: [{capabilities: [gpu], options: {a: b}}]}}}"),

@@ -10,7 +10,7 @@ from covey.compose.stack import (
     ComposeServiceVolume,
     ComposeTmpfsOptions,
 )
-from tests.support.stacks.stack_files import FOLDER, load, problems
+from tests.support.stacks.stack_files import FOLDER, load, problems, refusals
 
 WEB = "services: {web: {image: nginx"
 
@@ -61,11 +61,10 @@ def test_errors_show_the_variables_of_a_value() -> None:
     ]
 
 
-def test_keys_without_an_effect_are_named_once_each() -> None:
+def test_keys_without_an_effect_are_named_together() -> None:
     loaded = load(f"{WEB}, links: [db], mac_address: x123, x-own: 1, depends_on: [nobody]}}}}")
     assert [str(each) for each in loaded.warnings] == [
-        "1.yml:1:32: services.web.links: this has no effect; services reach each other by name on their networks",
-        "1.yml:1:45: services.web.mac_address: this has no effect; leave it out",
+        "1.yml:1:32: these keys have no effect: links, mac_address",
         "1.yml:1:87: services.web.depends_on: the stack has no service 'nobody', so nothing waits for it; "
         "leave it out",
     ]
@@ -81,7 +80,7 @@ volumes: {data: {driver: local}}
     loaded = load(text)
     assert loaded.stack.services["web"].logging == ComposeLogging("json-file", {"max-size": "1m"})
     assert loaded.stack.networks["a"].driver == ""
-    assert [each.key for each in loaded.warnings] == ["services.web.logging.options.tag", "networks.a.driver"]
+    assert [each.key for each in loaded.warnings] == ["services.web.logging.options.tag"]
     said = problems(text.replace("json-file", "splunk").replace("bridge", "x").replace("local", "x"))
     assert [each.split(": ")[1] for each in said] == [
         "services.web.logging",
@@ -93,15 +92,15 @@ volumes: {data: {driver: local}}
 def test_services_that_wait_for_each_other_are_named() -> None:
     loaded = load("services: {a: {image: a, depends_on: [b]}, b: {image: a, depends_on: [a]}}")
     assert [each.message for each in loaded.warnings] == [
-        "these services depend on each other, so none waits: a -> b -> a"
+        "these services depend on each other, so none waits: a -> b -> a; remove one dependency"
     ]
 
 
-def test_numbers_that_docker_writes_differently_are_named() -> None:
+def test_numbers_that_docker_writes_differently_are_refused() -> None:
     loaded = load(f"{WEB}, environment: {{VERSION: 1.10, PORT: 80}}}}}}")
     assert loaded.stack.services["web"].environment == {"VERSION": "1.1", "PORT": "80"}
-    assert [each.key for each in loaded.warnings] == ["services.web.environment.VERSION"]
-    assert "1.1" not in loaded.warnings[0].message, "it can be a password"
+    assert [each.split(": ")[1] for each in refusals(loaded)] == ["services.web.environment.VERSION"]
+    assert "1.1" not in refusals(loaded)[0].partition("VERSION")[2], "it can be a password"
 
 
 def test_variables_come_from_the_shell_then_from_the_file_beside_the_stack() -> None:
@@ -261,9 +260,7 @@ networks: {default: {labels: [a]}}
     assert merged.healthcheck == replace(base.healthcheck, test=("CMD-SHELL", "curl b"))  # type: ignore[type-var]
     assert (merged.deploy.replicas, limits.cpus, limits.memory) == (0, "2", 5 << 20)
     assert not loaded.stack.networks["default"].internal
-    assert [str(each) for each in loaded.warnings] == [
-        "2.yml:6:5: services.dns.tty: this is empty, so the earlier value is kept, as in "
-        "Docker; write !override or !reset before it",
-        "2.yml:8:19: services.dns.environment.A: this is empty, so the earlier value is kept, "
-        "as in Docker; write !override or !reset before it",
+    assert [each.partition(" this leaves the earlier value")[0] for each in refusals(loaded)][:2] == [
+        "2.yml:6:5: services.dns.tty:",
+        "2.yml:8:19: services.dns.environment.A:",
     ]

@@ -11,7 +11,7 @@ from covey.feature_level import needed_by_agents, needed_by_managers
 from covey.model import template
 from covey.model.specs import Autoscale, NetworkAttachmentSpec, ServiceSpec
 from covey.model.stacks import StackSpecs
-from tests.support.stacks.stack_files import FOLDER, load, problems, reader
+from tests.support.stacks.stack_files import FOLDER, load, problems, reader, refusals
 
 
 def project(text: str, override: str = "", named: tuple[str, ...] = ()) -> LoadedStack:
@@ -38,15 +38,17 @@ def said(loaded: LoadedStack) -> str:
 ALL_KEYS = web("entrypoint: [], stdin_open: true, links: ['db:database']")
 
 
-def test_the_keys_count_in_a_project_and_only_warn_in_a_stack() -> None:
+def test_the_keys_count_in_a_project_and_all_but_stdin_open_in_a_stack() -> None:
     loaded = project(ALL_KEYS)
     container = of(loaded).task.container
     assert (container.command, container.open_stdin, said(loaded)) == (("",), True, "")
     assert [each.service for each in of(loaded).depends_on] == ["shop_db"]
     assert of(loaded, "db").task.networks[0].aliases == ("database", "db")
     assert specs(project(write_stack(loaded.stack))) == specs(loaded)
-    assert specs(load(ALL_KEYS)) == specs(load(web("")))
-    assert len(load(ALL_KEYS).warnings) == 3
+    assert specs(load(ALL_KEYS)) == specs(load(web("entrypoint: '', links: ['db:database']")))
+    assert (of(load(ALL_KEYS)).task.container.command, len(load(ALL_KEYS).warnings)) == (("",), 1)
+    assert of(load(ALL_KEYS), "db").task.networks[0].aliases == ("database", "db")
+    assert specs(load(web("links: [db, 'db:db']"))) == specs(load(web("")))
 
 
 def test_an_override_removes_an_entrypoint_and_closes_the_input() -> None:
@@ -65,16 +67,14 @@ def test_a_service_without_a_network_needs_no_grant_and_publishes_nothing() -> N
         (),
     )
     assert "ports: this has no effect with network_mode: none" in said(loaded)
-    assert of(load(web("network_mode: none"))).task.networks[0].target == "shop_default"
 
 
 @pytest.mark.parametrize(
     "more", ["networks: [default]", "x-route: a.test", "deploy: {labels: {covey.route: a.test}}"]
 )
-def test_what_needs_a_network_beside_none_is_still_taken(more: str) -> None:
-    loaded = project(web(f"network_mode: none, {more}"))
-    assert of(loaded).task.networks[0].target == "shop_default"
-    assert "none has no effect, as the service has" in said(loaded)
+def test_what_needs_a_network_beside_none_is_refused(more: str) -> None:
+    (refusal,) = refusals(project(web(f"network_mode: none, {more}")))
+    assert "network_mode: none and" in refusal
 
 
 @pytest.mark.parametrize(
@@ -83,14 +83,17 @@ def test_what_needs_a_network_beside_none_is_still_taken(more: str) -> None:
         (web("links: ['db:x']", "links: ['web:x']"), "it refers to db and web"),
         (web("links: ['db:web']"), "it refers to db and web"),
         (web("links: ['db:-x']"), "it is not a DNS name"),
-        (web("links: ['nosuch:x']"), "the project has no service 'nosuch'"),
+        (web("links: ['nosuch:x']"), "the files have no service 'nosuch'"),
         (web("links: ['db:x']", "network_mode: host"), "share no network"),
     ],
 )
 def test_a_link_that_cannot_count_gives_no_name(text: str, why: str) -> None:
     loaded = project(text)
-    assert of(loaded, "db").task.networks[0].aliases == ("db",)
-    assert why in said(loaded)
+    if "refers to" in why:  # the name might lead to the wrong service
+        assert why in refusals(loaded)[0]
+    else:
+        assert of(loaded, "db").task.networks[0].aliases == ("db",)
+        assert why in said(loaded)
 
 
 def test_a_link_keeps_the_condition_of_a_dependency() -> None:
@@ -188,10 +191,12 @@ def test_a_dependency_that_is_not_there() -> None:
     assert "required: false" in write_stack(optional.stack)
 
 
-def test_a_label_that_is_nearly_ours_is_named() -> None:
-    assert "did you mean covey.route?" in said(load(web("deploy: {labels: {covey.routes: a.test}}")))
-    assert "did you mean covey.schedule, in deploy.labels?" in said(load(web("labels: [Covey.Cron=a]")))
-    assert not said(load(web("deploy: {labels: {covey.route: a.test, covey.team: a, routes: b}}")))
+def test_a_label_that_is_nearly_ours_is_refused() -> None:
+    assert "did you mean covey.route?" in refusals(load(web("deploy: {labels: {covey.routes: a.test}}")))[0]
+    assert (
+        "did you mean covey.schedule, in deploy.labels?" in refusals(load(web("labels: [Covey.Cron=a]")))[0]
+    )
+    assert not refusals(load(web("deploy: {labels: {covey.route: a.test, covey.team: a, routes: b}}")))
 
 
 def test_a_cluster_that_is_being_upgraded_gets_only_what_it_can_do(

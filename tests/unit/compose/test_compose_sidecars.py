@@ -4,6 +4,7 @@ import pytest
 
 from covey.compose.convert import convert
 from covey.errors import InvalidArgument
+from covey.model.stacks import GRANTS
 from tests.support.stacks.stack_files import load, reader
 
 CANNOT = [
@@ -23,7 +24,7 @@ def converted(vpn: str = "", app: str = ""):
     loaded = load(
         f"services:\n  vpn: {{image: a, {vpn}}}\n  app: {{image: b, network_mode: 'service:vpn', {app}}}"
     )
-    return convert(loaded, "s", reader({})).services[0], " ".join(map(str, loaded.problems.warnings))
+    return convert(loaded, "s", reader({}), GRANTS).services[0], " ".join(map(str, loaded.problems.warnings))
 
 
 def test_a_sidecar_has_no_network_and_depends_on_its_owner() -> None:
@@ -33,23 +34,21 @@ def test_a_sidecar_has_no_network_and_depends_on_its_owner() -> None:
 
 
 @pytest.mark.parametrize(("vpn", "own", "why"), CANNOT)
-def test_one_that_cannot_join_has_its_own_network_with_a_warning(vpn: str, own: str, why: str) -> None:
-    app, warnings = converted(vpn, own)
-    assert (app.task.network_of, app.task.networks[0].target, app.depends_on) == ("", "s_default", ())
-    assert "app has a network of its own" in warnings
-    assert why in warnings
+def test_one_that_cannot_join_is_refused(vpn: str, own: str, why: str) -> None:
+    with pytest.raises(InvalidArgument, match=f"services.app.network_mode: app cannot join vpn: .*{why}"):
+        converted(vpn, own)
 
 
 @pytest.mark.parametrize("power", ["cap_add: [NET_ADMIN]", "cap_add: [all]", "privileged: true"])
-@pytest.mark.parametrize(("vpn", "own", "why"), CANNOT)
-def test_one_that_cannot_join_a_vpn_is_refused(power: str, vpn: str, own: str, why: str) -> None:
-    with pytest.raises(InvalidArgument, match=f"would run outside the tunnel.*{why}"):
-        converted(f"{power}, {vpn}", own)
+def test_an_owner_that_may_be_a_vpn_needs_dns_servers(power: str) -> None:
+    with pytest.raises(InvalidArgument, match=r"1.yml:2:3: services.vpn: vpn has no DNS servers.*`dns:`"):
+        converted(power)
+    for remedy in ("dns: 10.64.0.1", "network_mode: host"):
+        assert converted(f"{power}, {remedy}")[0].task.network_of == "s_vpn"
 
 
-@pytest.mark.parametrize(("name", "owner"), [("tunnel", "s_vpn"), ("vpn", "s_vpn"), ("other", "")])
-def test_the_name_of_a_container_stands_for_its_service(name: str, owner: str) -> None:
+@pytest.mark.parametrize("name", ["tunnel", "vpn"])
+def test_the_name_of_a_container_stands_for_its_service(name: str) -> None:
     vpn, app = "{image: a, container_name: tunnel}", f"{{image: b, network_mode: 'container:{name}'}}"
     loaded = load(f"services: {{vpn: {vpn}, app: {app}}}")
-    assert convert(loaded, "s", reader({})).services[0].task.network_of == owner
-    assert ("outside any VPN" in str(list(loaded.problems.warnings))) == (not owner)
+    assert convert(loaded, "s", reader({})).services[0].task.network_of == "s_vpn"

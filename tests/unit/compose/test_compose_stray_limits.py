@@ -1,13 +1,13 @@
-"""A key that looks like an allow list, a login or a backup gets one warning wherever it has no effect."""
+"""A key that looks like an allow list, a login or a backup is named once wherever it has no effect."""
 
 import pytest
 
-from tests.support.stacks.stack_files import load
+from tests.support.stacks.stack_files import load, refusals
 from tests.unit.compose.test_compose_ignored_settings import web
 
 KEYS = "x-allow-from x-route-login x-allow x-allowed-ips x-login x-basic-auth x-alow-from x-ip_whitelist"
 KEYS += " x-allow-only x-allowed-networks x-only-from x-deny-from x-ip-filter x-route-users x-password"
-KEYS += " x-backup x-backups x-backup-database x-backup-command"
+KEYS += " x-backup x-backups x-backup-database x-backup-command x-standby x-data-wait x-volume-sharing"
 PLACES = (
     "services: {db: {image: a, volumes: [data:/data]}}\nvolumes: {data: {KEY: a}}",
     "KEY: a\n" + web(""),
@@ -25,14 +25,16 @@ PLACES = (
 )
 
 
-def warned_keys(file: str) -> list[str]:
-    return [each.key.rpartition(".")[2] for each in load(file).warnings if "has no effect" in each.message]
+def named_keys(file: str) -> list[str]:
+    loaded = load(file)
+    said = (*map(str, loaded.warnings), *refusals(loaded))
+    return [each.split(": ")[1].rpartition(".")[2] for each in said if "has no effect" in each]
 
 
 @pytest.mark.parametrize("place", PLACES)
 def test_each_such_key_is_named_in_each_place(place: str) -> None:
     for key in KEYS.split():
-        assert warned_keys(place.replace("KEY", key)) == [key]
+        assert named_keys(place.replace("KEY", key)) == [key]
 
 
 @pytest.mark.parametrize(
@@ -46,7 +48,7 @@ def test_each_such_key_is_named_in_each_place(place: str) -> None:
     ],
 )
 def test_other_forms_are_named(file: str, key: str) -> None:
-    assert warned_keys(file) == [key]
+    assert named_keys(file) == [key]
 
 
 @pytest.mark.parametrize(
@@ -63,4 +65,4 @@ def test_other_forms_are_named(file: str, key: str) -> None:
     ],
 )
 def test_what_counts_or_is_used_through_an_alias_is_not_named(file: str) -> None:
-    assert warned_keys(file) == []
+    assert named_keys(file) == []

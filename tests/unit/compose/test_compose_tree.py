@@ -78,7 +78,6 @@ def test_values_and_keys_have_their_places() -> None:
         ("1: 2", "a.yml:1:1: the key 1 is not a string; put it in quotes"),
         ("a: {<<: 5}", "a.yml:1:9: <<: this needs a map"),
         ("a: !env 5", "a.yml:1:4: the tag !env has no effect"),
-        ("a: 1\n---\nb: 2", "a.yml:2:1: only the first document of a file is read"),
         ("a: \u201cx\u201d", "a.yml:1:4: the typographic quotes are a part of the value"),
     ],
 )

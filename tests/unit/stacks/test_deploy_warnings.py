@@ -124,10 +124,6 @@ async def test_a_deploy_an_update_and_a_rollback_say_the_same(
     [
         [DATA, "x-backup: '@daily'"],
         ["volumes: [data:/data, /srv:/files]", "x-standby: 5s"],
-        [DATA, "labels: {covey.standby: 5s}"],
-        [DATA, "labels: {covey.backup: '@daily'}"],
-        [DATA, "labels: {covey.allow-from: 10.0.0.0/8}"],
-        [DATA, "deploy: {labels: {covey.standbi: 5s}}"],
     ],
 )
 async def test_what_a_spec_shows_by_itself_is_said_once_by_the_reader(
@@ -219,23 +215,14 @@ def test_a_matter_is_the_same_in_another_folder_and_line() -> None:
     ("keys", "is_risk"),
     [
         (["links: [db]"], False),
-        (["expose: [80]"], False),
         (["environment: {A: $COLOUR}"], False),
         ([DATA, "x-backup: '@daily'"], False),
         (["volumes: [data:/data, other:/other:ro]", "x-backup: '@daily keep-last=1'"], False),
-        (["labels: {covey.linger: 5s}"], False),
         (["environment: {A: $DB_PASSWORD}"], True),
         (["volumes: ['/srv/$NAME:/data']"], True),
         (["volumes: [data:/data, /srv:/files]", "x-backup: '@daily keep-last=1'"], True),
         (["volumes: [data:/data, /srv:/files]", "x-standby: 5s"], True),
         (["volumes: ['/var/run/docker.sock:/docker.sock']"], True),
-        (["volumes_from: [db]"], True),
-        (["network_mode: none"], True),
-        (["network_mode: 'container:vpn'"], True),
-        (["security_opt: ['label:disable']"], True),
-        ([DATA, "labels: {covey.backup: '@daily'}"], True),
-        ([DATA, "x-standbi: 5s"], True),
-        (["deploy: {x-allow-from: 10.0.0.0/8}"], True),
     ],
 )
 def test_which_warnings_of_files_are_risks(keys: list[str], is_risk: bool) -> None:

@@ -21,7 +21,7 @@ from covey.model.objects import Cluster
 from covey.model.specs import FOREVER_NS, ClusterSpec, ContainerSpec, DataWait, ServiceSpec, TaskSpec
 from covey.parse.data_wait import cluster_wait, service_wait_ns
 from manager.api.status.advice import notes_on
-from tests.support.stacks.stack_files import load, problems, reader
+from tests.support.stacks.stack_files import load, problems, reader, refusals
 
 DB = ServiceSpec(name="db", task=TaskSpec(container=ContainerSpec(image="db:1")))
 MINUTE_NS = 60 * 10**9
@@ -97,9 +97,9 @@ def test_key_and_label_of_a_stack_file_must_agree() -> None:
     "keys",
     ["deploy: {x-data-wait: 1m}", "deploy: {placement: {x-data-wait: 1m}}", "labels: [covey.data-wait=1m]"],
 )
-def test_a_wait_in_the_wrong_place_is_warned_of(keys: str) -> None:
-    (warning,) = load(stack_file(keys)).problems.warnings
-    assert "this has no effect" in str(warning)
+def test_a_wait_in_the_wrong_place_is_refused(keys: str) -> None:
+    (refusal,) = refusals(load(stack_file(keys)))
+    assert "this has no effect" in refusal
 
 
 def test_people_read_forever() -> None:

@@ -1,4 +1,4 @@
-"""Keys that release 0.3.0 ignored in projects: `network_mode: none`, an empty `entrypoint`, `stdin_open` and `links`.
+"""Keys that release 0.3.0 ignored in projects: an empty `entrypoint`, `stdin_open` and `links`.
 
 An `up` of unchanged files must replace no task. So a service that 0.3.0 has made stays as it is in these, until
 it gets new tasks anyway. A label tells the others from it, for which such a key is a change like any other.
@@ -14,7 +14,6 @@ from covey.client.cluster import connect
 from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackStep
 from covey.compose.links import linked
 from covey.feature_level import EMPTY_ENTRYPOINT, SERVICE_INPUT
-from covey.model import predefined
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, StackSpecs, maker_of
 
@@ -100,11 +99,6 @@ def _as_before(
 ) -> tuple[ServiceSpec, list[str]]:
     """Return a spec in which the keys change nothing that needs new tasks, and the keys that would."""
     spec, keys = _with_container_of(wanted, present)
-    if _is_isolated(wanted) and not _is_isolated(present):
-        keys.append("network_mode: none")
-        spec = replace(
-            spec, task=replace(spec.task, networks=present.task.networks), endpoint=present.endpoint
-        )
     # Links replace no task of other services, but a job runs again after any change.
     if is_linked and wanted.mode.kind.job and _names(spec) > _names(present):
         keys.append("links")
@@ -125,10 +119,6 @@ def _with_container_of(wanted: ServiceSpec, present: ServiceSpec) -> tuple[Servi
     return replace(wanted, task=replace(wanted.task, container=container)), keys
 
 
-def _is_isolated(spec: ServiceSpec) -> bool:
-    return predefined.kind_of(spec.task.networks) == predefined.NONE
-
-
 def _names(spec: ServiceSpec) -> set[str]:
     """Return what links add to: the aliases of a service, and those that it depends on."""
     aliases = (alias for network in spec.task.networks for alias in network.aliases)
@@ -136,7 +126,6 @@ def _names(spec: ServiceSpec) -> set[str]:
 
 
 _CHANGES = {
-    "network_mode: none": "disconnects it from its networks",
     "entrypoint: []": "runs its command without the image's entrypoint",
     "stdin_open": "keeps its input open",
     "links": "gives it their names and order",
