@@ -55,7 +55,6 @@ from manager.store.lookup import find_cluster
 from manager.store.view import BY_NAME, View, file_key
 
 from .anonymous_volumes import anonymous_warnings, with_named_volumes
-from .fixed_addresses import with_possible_addresses
 from .kept_settings import with_kept_replicas_of, with_kept_settings
 from .known_warnings import store_known_warnings
 from .makers import check_maker, check_no_project, take_over
@@ -155,9 +154,6 @@ class _StackWriter:
         self._harmless = list[str]()  # warnings that are left out if the last deploy had them
         self._undoes = list[str]()
         self._refusals = list[Refused]()
-        self._unwritten = dict.fromkeys(stack.members, ServiceSpec()) | {
-            each.name: each for each in stack.services
-        }
         self._renewed = list[StoredFile]()
         present = services_of(draft, stack.name)
         self._had = [
@@ -370,10 +366,6 @@ class _StackWriter:
     # --- services ----------------------------------------------------------------------------------
 
     def _service(self, spec: ServiceSpec, service: Service | None) -> DeployedPart:
-        had = None if service is None else current_revision(self._draft, service).spec
-        spec, warnings = with_possible_addresses(self._draft, spec, had, self._unwritten)
-        self._harmless += warnings
-        self._unwritten.pop(spec.name, None)
         return self._write_service(spec, service)
 
     def _write_service(self, spec: ServiceSpec, service: Service | None) -> DeployedPart:

@@ -17,7 +17,6 @@ from covey.model.specs import (
     ContainerSpec,
     DataWait,
     IpamConfig,
-    NetworkAttachmentSpec,
     NetworkSpec,
     Placement,
     ServiceMode,
@@ -218,28 +217,25 @@ def test_a_deploy_can_swap_addresses(cluster: PlannerCluster) -> None:
         assert cluster.running(f"svc-{first}") == [holder(cluster, LAN)]
 
 
-def test_a_deploy_warns_of_an_impossible_address_unless_one_would_be_lost(cluster: PlannerCluster) -> None:
+def test_a_deploy_refuses_an_impossible_address(cluster: PlannerCluster) -> None:
     file = StackFile(cluster)
-    wanted = {"x": ON_LAN, "y": ON_LAN, "z": "name=both,ip=10.7.0.5,ip6=fd00:7::5"}
-    file.services = {name: spec(name, network) for name, network in wanted.items()}
-    warned = [each.partition(" has no effect")[0] for each in file.deploy().warnings]
-    assert warned == ["service y: ipv4_address", "service z: ipv6_address"]
-    assert not file.deploy().warnings, "that is no news"
-    cluster.run()
-    assert [holder(cluster, each).service_id for each in (LAN, "10.7.0.5")] == ["svc-x", "svc-z"]
+    file.services = {"x": spec("x", ON_LAN), "y": spec("y", ON_LAN)}
+    with pytest.raises(FailedPrecondition, match="in use by"):
+        file.deploy()
+    del file.services["y"]
     file.services["x"] = spec("x", "name=lan,ip=10.9.0.53")
     with pytest.raises(InvalidArgument, match="is not in any subnet"):
         file.deploy()
 
 
-def test_with_an_older_node_a_flag_is_refused_and_a_key_has_no_effect(cluster: PlannerCluster) -> None:
+def test_with_an_older_node_a_flag_and_a_key_are_refused(cluster: PlannerCluster) -> None:
     cluster.describe("b", feature_level=4)
     with pytest.raises(FailedPrecondition, match="upgrade or remove b"):
         create(cluster, spec("dns", ON_LAN))
     file = StackFile(cluster)
     file.services = {"x": spec("x", ON_LAN)}
-    assert "upgrade b, and deploy again" in file.deploy().warnings[0]
-    assert cluster.revision("svc-x").spec.task.networks == (NetworkAttachmentSpec("net-lan"),)
+    with pytest.raises(FailedPrecondition, match="upgrade or remove b"):
+        file.deploy()
 
 
 @pytest.mark.parametrize("network", ["lan", "net-lan"])
@@ -255,8 +251,8 @@ def test_a_deploy_leaves_an_address_with_the_service_that_has_it(cluster: Planne
     file.services = {"x": spec("x", "lan"), "y": spec("y", ON_LAN)}
     file.deploy()
     file.services["x"] = spec("x", ON_LAN)
-    (warning,) = file.deploy().warnings
-    assert warning.startswith("service x: ipv4_address has no effect")
+    with pytest.raises(FailedPrecondition, match="in use by"):
+        file.deploy()
 
 
 def test_the_addresses_of_a_file_stay_free_for_services_that_come_later(cluster: PlannerCluster) -> None:

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from covey.errors import Refused
 from covey.model.missing_data import left_data
 from covey.model.objects import Node
+from covey.model.specs import DnsConfig
 from covey.model.states import Availability, NodeState, TaskState
 from covey.validation.validate import check_service
 from manager.backups.restore_target import target_at
@@ -229,3 +230,22 @@ def test_what_is_no_pair_is_refused(name: str, words: str, said: str) -> None:
 
     with pytest.raises(Refused, match=said):
         pair.call(ask)
+
+
+def test_the_sidecar_of_a_possible_vpn_is_refused_until_that_has_dns_servers() -> None:
+    cluster = MovingCluster()
+    plain, app = spec("vpn"), spec("app", "network-of=vpn")
+    leaking = replace(plain.task.container, capability_add=("NET_ADMIN",))
+    id = cluster.create(replace(plain, task=replace(plain.task, container=leaking)))
+
+    def update(dns: DnsConfig | None) -> None:
+        wanted = replace(plain, task=replace(plain.task, container=replace(leaking, dns=dns)))
+        version = cluster.service(id).meta.version
+        cluster.call(lambda draft: update_service(draft, id, version, wanted, cluster.rng))
+
+    with pytest.raises(Refused, match=r"vpn has no DNS servers.*--dns-add"):
+        cluster.call(lambda draft: create_service(draft, app, cluster.rng))
+    update(DnsConfig(("10.64.0.1",)))
+    cluster.call(lambda draft: create_service(draft, app, cluster.rng))
+    with pytest.raises(Refused, match="vpn has no DNS servers"):
+        update(None)
