@@ -393,6 +393,8 @@ class ServiceCheck:
         is_busy = service.awaited or service.hold or service.trial or service.update_status.state.in_progress
         if is_busy or mode.kind.job or mode.kind.everywhere or self._running >= mode.replicas:
             return None
+        if self.stable.spec.task.restart.condition is RestartCondition.NONE:
+            return None  # its command is meant to run once
         filled = {task.slot for task in self._live}
         ended = [
             task

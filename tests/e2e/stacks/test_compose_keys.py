@@ -45,10 +45,11 @@ def test_they_count_as_in_compose(dev: DevCluster, tmp_path: Path) -> None:
 
 
 STACK = """
+x-quick: &quick {{stop_grace_period: 0s, x-drain-time: 0s, deploy: {{update_config: {{monitor: 1s}}}}}}
 services:
-  migrate: {{image: {tools}, command: [sh, -c, '{command}'], restart: "no", deploy: {{update_config: {{monitor: 1s}}}}}}
-  alone: {{image: {tools}, command: [idle], network_mode: none, stop_grace_period: 0s}}
-  web: {{image: {web}:1, ports: ["8471:80"], stop_grace_period: 0s}}
+  migrate: {{image: {tools}, command: [sh, -c, '{command}'], restart: "no", <<: *quick}}
+  alone: {{image: {tools}, command: [idle], network_mode: none, <<: *quick}}
+  web: {{image: {web}:1, ports: ["8471:80"], labels: [c={command}], depends_on: [migrate], <<: *quick}}
 networks:
   default: {{driver_opts: {{com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}}}
 """
@@ -64,6 +65,8 @@ def test_a_stack_runs_a_command_once_and_keeps_its_protections(dev: DevCluster, 
     assert [deploy("echo ran"), deploy("echo ran"), deploy("echo again")] == [1, 1, 2]
     assert dev.covey("stack", "history", "keys").count("succeeded") == 2
     assert "keys_migrate" not in dev.covey("cluster", "status")
+    dev.covey("stack", "rollback", "keys")
+    assert len(dev.covey("service", "ps", "-q", "keys_migrate").split()) == 2
     assert "eth0" not in dev.covey("exec", "keys_alone", "ls", "/sys/class/net")
     assert "127.0.0.1:8471" in dev.covey("service", "ls")
     assert not dev.answers("m1", 8471)
