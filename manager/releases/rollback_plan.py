@@ -141,6 +141,7 @@ def plan_repetition(view: View, services: Mapping[str, Service], last: Release) 
 def _members(view: View, services: Mapping[str, Service], releases: Sequence[Release]) -> list["_Member"]:
     """A rollback does not adopt a change for which it has skipped a service: repeating it must not undo that."""
     jobs = run_once([current_revision(view, each).spec for each in services.values()])
+    jobs |= {name for name, each in services.items() if _has_run_once(view, each)}
     entries = {
         each.service_id: each
         for release in releases
@@ -151,6 +152,13 @@ def _members(view: View, services: Mapping[str, Service], releases: Sequence[Rel
         _Member(view, each, entries.get(each.id, ReleasedService()), is_job=name in jobs)
         for name, each in sorted(services.items())
     ]
+
+
+def _has_run_once(view: View, service: Service) -> bool:
+    """Tell a command with `restart: "no"` from a server that has it: only a command completes."""
+    return current_revision(view, service).spec.task.restart.condition is RestartCondition.NONE and any(
+        task.status.state is TaskState.COMPLETE for task in view.find(Task, BY_SERVICE, service.id)
+    )
 
 
 class _Member:
