@@ -141,7 +141,7 @@ class Problems:
         """Note a key that has no effect, and needs no remedy. One warning names all of them."""
         self._ignored.setdefault(path, place)
         first, at = next(iter(self._ignored.items()))
-        names = ", ".join(sorted({each[-1] for each in self._ignored}))
+        names = ", ".join(sorted({".".join(each[2:]) for each in self._ignored}))
         if self._of_ignored is not None:
             del self.warnings[self._of_ignored]
         if len(self._ignored) == 1:

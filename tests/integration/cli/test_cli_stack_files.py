@@ -67,7 +67,7 @@ def test_devices_and_privileges_only_warn_until_each_is_granted(
     fake_cluster: FakeCluster, tmp_path: Path
 ) -> None:
     def deploy(devices: str, *words: str, code: int = 0) -> str:
-        keys = f"privileged: true, pid: host, ipc: 'service:b', devices: [{devices}]"
+        keys = f"privileged: true, pid: host, ipc: private, devices: [{devices}]"
         return stack(
             fake_cluster, tmp_path, f"{{a: {{image: web, {keys}}}}}", "deploy", "-d", *words, "x", code=code
         )
@@ -128,7 +128,7 @@ def test_a_harmless_warning_is_given_once_whoever_deploys(fake_cluster: FakeClus
     def warned(keys: str, *words: str, folder: Path = tmp_path) -> list[str]:
         services = f"{{web: {{image: web, build: ., cap_add: [SYS_ADMIN], {keys}}}}}"
         said = stack(fake_cluster, folder, services, *(words or ("deploy", "-d", "shop")))
-        return [key for key in ("web.build", "web.links", "web.expose", "web.cap_add") if key in said]
+        return [key for key in ("web.build", "web.links", "web.cpuset", "web.cap_add") if key in said]
 
     fake_cluster.change(
         lambda draft: draft.put(replace(next(iter(draft.all(Cluster))), feature_level=FEATURE_LEVEL))
@@ -141,5 +141,5 @@ def test_a_harmless_warning_is_given_once_whoever_deploys(fake_cluster: FakeClus
     assert warned(links, "deploy", "--plan", "shop") == every
     assert warned(links, "config") == ["web.links"]
     assert warned(links, "deploy", "-d", "other") == every
-    assert warned("expose: [80]") == ["web.expose", "web.cap_add"]
-    assert warned(f"expose: [80], {links}") == ["web.links", "web.cap_add"]
+    assert warned("cpuset: '0'") == ["web.cpuset", "web.cap_add"]
+    assert warned(f"cpuset: '0', {links}") == ["web.links", "web.cap_add"]

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from covey.compose import convert
-from covey.compose.read_service import NO_EFFECT
+from covey.compose.read_service import NO_EFFECT, UNSUPPORTED
 from covey.compose.stack import PASS_THROUGH, Bytes, ComposeService
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import GRANTS
@@ -188,4 +188,4 @@ def test_a_pass_through_key_sets_its_field(key: str) -> None:
 
 
 def test_no_key_with_an_effect_is_listed_as_having_none() -> None:
-    assert not NO_EFFECT.keys() & set(ComposeService.__struct_fields__)
+    assert not {*NO_EFFECT, *UNSUPPORTED} & set(ComposeService.__struct_fields__)

@@ -122,7 +122,7 @@ def test_a_key_whose_outcome_is_the_same_gets_no_word(read: Load, file: str) -> 
 def test_keys_that_change_nothing_get_one_line(read: Load) -> None:
     loaded = read(web("uts: host, attach: false", network("name: br0"), db="attach: false"))
     assert [each.message for each in loaded.warnings] == [
-        f"these keys have no effect: attach, {BRIDGE}.name, uts"
+        f"these keys have no effect: attach, driver_opts.{BRIDGE}.name, uts"
     ]
 
 
