@@ -43,8 +43,7 @@ def check_sidecars(stack: Stack, specs: Mapping[str, ServiceSpec], problems: Pro
             path = ("services", key, "network_mode")
             problems.error(problems.place_of(path), path, f"{key} cannot join {owner}: {fault}")
         elif fault := dns_fault(specs[owner], owner, "`dns:`"):
-            path = ("services", owner)
-            problems.error(problems.place_of(path), path, fault)
+            problems.error(problems.place_of(("services", owner)), ("services", owner), fault)
 
 
 def _fault(stack: Stack, specs: Mapping[str, ServiceSpec], key: str) -> str:

@@ -155,10 +155,11 @@ def _members(view: View, services: Mapping[str, Service], releases: Sequence[Rel
 
 
 def _has_run_once(view: View, service: Service) -> bool:
-    """Tell a command with `restart: "no"` from a server that has it: only a command completes."""
-    return current_revision(view, service).spec.task.restart.condition is RestartCondition.NONE and any(
-        task.status.state is TaskState.COMPLETE for task in view.find(Task, BY_SERVICE, service.id)
-    )
+    """Tell a command with `restart: "no"` from a server that has it: a command has completed, and runs no more."""
+    if current_revision(view, service).spec.task.restart.condition is not RestartCondition.NONE:
+        return False
+    states = {task.status.state for task in view.find(Task, BY_SERVICE, service.id)}
+    return TaskState.COMPLETE in states and all(each.terminal for each in states)
 
 
 class _Member:

@@ -376,6 +376,13 @@ def test_a_server_that_exited_once_is_not_taken_for_a_migration(then: str, image
     assert running(world) == [image]
 
 
+def test_a_command_that_has_run_once_does_not_run_again() -> None:
+    world = released("", ONE_SHOT)
+    world.play("fail app.1 complete\nrun 1s\ndeploy app image=app:2\nrun 4s\nfail app.1 complete\nrun 4s")
+    assert "Skipped app: it is a job" in take_back(world)
+    assert running(world) == []
+
+
 def test_it_ends_a_trial_of_canaries() -> None:
     world = deployed(app="canary=1")
     world.play("deploy app image=app:2\nrun 2s\ndeploy app image=app:3 replicas=2\nrun 2s")
