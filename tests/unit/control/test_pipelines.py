@@ -12,6 +12,7 @@ from covey.model.specs import (
     Canary,
     ContainerSpec,
     Device,
+    DnsConfig,
     Mount,
     NetworkAttachmentSpec,
     ServiceSpec,
@@ -201,7 +202,8 @@ def test_services_in_one_network_namespace_count_together(changed: str, change: 
     made = [cluster.put(name, f"shop/{name}", task=task) for name, task in tasks.items()]
     for each in made:
         cluster.ask(pb.UpdateServiceImageRequest, each, image="shop/new")
-    cluster.put(changed, "x", task=tasks[changed], **change)
+    dns = DnsConfig(("10.64.0.1",)) if changed == "vpn" else None  # a privileged owner needs it
+    cluster.put(changed, "x", task=tasks[changed], dns=dns, **change)
     for each in (each for each in made if each.name != changed):
         with pytest.raises(PermissionDenied, match="shares"):
             cluster.ask(pb.UpdateServiceImageRequest, each, image="shop/new")
