@@ -29,7 +29,7 @@ from covey.model.states import (
     UpdateOrder,
 )
 from covey.parse import amounts, security
-from covey.parse.labelled_options import DRAIN_TIME, ROUTE_LOGIN
+from covey.parse.labelled_options import ALLOW_FROM, BACKUP_OPTIONS, DRAIN_TIME, ROUTE_LOGIN, STANDBY
 
 from .check import check_services, check_spec_names
 from .container_specs import container_spec, full_name, number_or
@@ -284,6 +284,14 @@ def _service(stack: Stack, key: str, name: str) -> model.ServiceSpec:
     )
     for labelled, text in service.labelled_options().items():
         spec = labelled.put(spec, labelled.parse(text) if text else labelled.labelled(deploy.labels))
+        if (
+            text
+            and labelled in (ALLOW_FROM, ROUTE_LOGIN, STANDBY, *BACKUP_OPTIONS)
+            and not labelled.parse(text)
+        ):
+            spec = replace(
+                spec, labels={labelled.label: text, **spec.labels}
+            )  # managers end it only on this word
     if service.drain_time:  # without the label, managers keep the drain time that the service has
         spec = replace(spec, labels={DRAIN_TIME.label: service.drain_time, **spec.labels})
     if (login := _login_of(service)) in stack.secrets:  # any other is the name that the cluster has
