@@ -435,7 +435,7 @@ class ClusterClient:
     ) -> None:
         """Roll back services that exchange ports in one change. Each is given as for `roll_back_service`.
 
-        If it is `automatic`, it removes and widens no allow list or login.
+        If it is `automatic`, it follows a failure, and is not refused for its risks.
         """
         (service_id, version, revision), *others = services
         request = pb.RollBackServiceRequest(

@@ -9,8 +9,6 @@ import ipaddress
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
 from .canaries import settings_revision_id
 from .objects import Revision, Service
 from .specs import ServiceSpec
@@ -53,21 +51,6 @@ def without_loosening(before: Access, asked: Access) -> Access:
     """
     widens = not admitted_anew(asked.allow_from, before.allow_from)
     return Access(before.allow_from if widens else asked.allow_from, asked.route_login or before.route_login)
-
-
-def with_limits_kept(restored: ServiceSpec, present: ServiceSpec) -> ServiceSpec:
-    """Return the spec for an automatic rollback: it admits nobody whom the present one excludes.
-
-    A limit that is kept takes its label along, so that Docker's clients see it and can change it.
-    """
-    had, has = access_of(restored), access_of(present)
-    kept, labels = without_loosening(had, has), dict(restored.labels)
-    for label, old, new in zip((ALLOW_FROM_LABEL, ROUTE_LOGIN_LABEL), had, kept, strict=True):
-        if new != old:
-            labels.pop(label, None)
-            labels |= {label: present.labels[label]} if label in present.labels else {}
-    endpoint = replace(restored.endpoint, allow_from=kept.allow_from, route_login=kept.route_login)
-    return replace(restored, labels=labels, endpoint=endpoint)
 
 
 def admitted_anew(before: tuple[str, ...], after: tuple[str, ...]) -> tuple[str, ...]:

@@ -75,7 +75,27 @@ def carries_on(revision: Revision, later: Revision) -> bool:
         return False
     if later.deploy:
         return same_settings(revision.spec, later.spec)
-    return same_settings(_without_versions(revision.spec), _without_versions(later.spec))
+    return _same_but_versions(revision.spec, later.spec)
+
+
+def rotated_secrets(history: Mapping[int, Revision], current: Revision, back: Revision) -> dict[str, int]:
+    """Return the versions of secrets, by their ids, that stay when a rollback puts `back` in place of `current`.
+
+    They came by hand, in a revision of their own. A rollback that undoes nothing else is meant to undo that.
+    """
+    if _same_but_versions(back.spec, current.spec):
+        return {}
+    rotated = {
+        each
+        for number, later in history.items()
+        if number > back.restores and (earlier := history.get(number - 1)) and carries_on(earlier, later)
+        for each in set(later.spec.task.container.secrets) - set(earlier.spec.task.container.secrets)
+    }
+    return {each.file: each.version for each in current.spec.task.container.secrets if each in rotated}
+
+
+def _same_but_versions(one: ServiceSpec, other: ServiceSpec) -> bool:
+    return same_settings(_without_versions(one), _without_versions(other))
 
 
 def _without_versions(spec: ServiceSpec) -> ServiceSpec:

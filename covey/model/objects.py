@@ -719,6 +719,16 @@ class Scaling(Part, frozen=True):
     reason: str = ""
 
 
+class DeployedProtections(Part, frozen=True):
+    """What stack files have said of each protection: a digest of its value, `none` if they end it, or else nothing."""
+
+    allow_from: str = ""
+    route_login: str = ""
+    backup: str = ""
+    dump: str = ""
+    standby: str = ""
+
+
 class Revision(Part, frozen=True):
     """One version of a service's spec. Nothing changes but its wording and, with the latest `scalings`, its replicas.
 
@@ -751,6 +761,8 @@ class Revision(Part, frozen=True):
     """It was replaced while it was held, or after its update had failed. Only a rollback that names it restores it."""
     deploy: Annotated[int, Option(since=6, managers_only=True)] = 0
     """The number of the release whose deploy made it, or kept it after a failure; 0 if none did."""
+    deployed_protections: Annotated[DeployedProtections | None, Option(since=9, managers_only=True)] = None
+    """Of the files that last deployed its service. A value that differs from them was set by hand."""
 
 
 class LimitsHit(Part, frozen=True):

@@ -818,7 +818,7 @@ class JobRun(_message.Message):
     def __init__(self, number: _Optional[int] = ..., revision_id: _Optional[str] = ..., due_ns: _Optional[int] = ..., requested_by: _Optional[str] = ..., started_at_ns: _Optional[int] = ..., ended_at_ns: _Optional[int] = ..., state: _Optional[_Union[_types_pb2.RunState, str]] = ..., skipped: _Optional[int] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ...) -> None: ...
 
 class Revision(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "number", "restart_generation", "spec", "author", "restores", "docker_wording", "scalings", "unscaled_version", "unpromoted", "abandoned", "deploy")
+    __slots__ = ("id", "meta", "service_id", "number", "restart_generation", "spec", "author", "restores", "docker_wording", "scalings", "unscaled_version", "unpromoted", "abandoned", "deploy", "deployed_protections")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -833,6 +833,7 @@ class Revision(_message.Message):
     UNPROMOTED_FIELD_NUMBER: _ClassVar[int]
     ABANDONED_FIELD_NUMBER: _ClassVar[int]
     DEPLOY_FIELD_NUMBER: _ClassVar[int]
+    DEPLOYED_PROTECTIONS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -847,7 +848,22 @@ class Revision(_message.Message):
     unpromoted: bool
     abandoned: bool
     deploy: int
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., number: _Optional[int] = ..., restart_generation: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., author: _Optional[str] = ..., restores: _Optional[int] = ..., docker_wording: _Optional[str] = ..., scalings: _Optional[_Iterable[_Union[Scaling, _Mapping]]] = ..., unscaled_version: _Optional[int] = ..., unpromoted: _Optional[bool] = ..., abandoned: _Optional[bool] = ..., deploy: _Optional[int] = ...) -> None: ...
+    deployed_protections: DeployedProtections
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., number: _Optional[int] = ..., restart_generation: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., author: _Optional[str] = ..., restores: _Optional[int] = ..., docker_wording: _Optional[str] = ..., scalings: _Optional[_Iterable[_Union[Scaling, _Mapping]]] = ..., unscaled_version: _Optional[int] = ..., unpromoted: _Optional[bool] = ..., abandoned: _Optional[bool] = ..., deploy: _Optional[int] = ..., deployed_protections: _Optional[_Union[DeployedProtections, _Mapping]] = ...) -> None: ...
+
+class DeployedProtections(_message.Message):
+    __slots__ = ("allow_from", "route_login", "backup", "dump", "standby")
+    ALLOW_FROM_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_LOGIN_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_FIELD_NUMBER: _ClassVar[int]
+    DUMP_FIELD_NUMBER: _ClassVar[int]
+    STANDBY_FIELD_NUMBER: _ClassVar[int]
+    allow_from: str
+    route_login: str
+    backup: str
+    dump: str
+    standby: str
+    def __init__(self, allow_from: _Optional[str] = ..., route_login: _Optional[str] = ..., backup: _Optional[str] = ..., dump: _Optional[str] = ..., standby: _Optional[str] = ...) -> None: ...
 
 class Scaling(_message.Message):
     __slots__ = ("at_ns", "before", "after", "reason")

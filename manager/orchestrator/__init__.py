@@ -61,7 +61,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | 5 | which canaries run, and when they are promoted | `canaries` |
 | | which old tasks are replaced by new ones | `rollout` |
 | | which new tasks have failed, and what happens then | `monitor`, `rollout_outcome`, `automatic_rollback` |
-| | whether a rollback would take data away | `rollback_data` |
+| | whether a rollback would take data away; which protections it keeps | `rollback_data`, `protections` |
 | 6 | which tasks on drained nodes are replaced, and when they stop | `drain` |
 | 7 | when a task that is prepared may start | `restart` |
 | 8 | which old tasks and revisions are deleted | `reaper` |

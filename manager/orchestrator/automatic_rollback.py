@@ -1,4 +1,4 @@
-"""Writes a rollback of a service that no person has asked for. It removes and widens no limit of who may connect."""
+"""Writes a rollback of a service that no person has asked for."""
 
 from collections.abc import Container, Mapping
 from random import Random
@@ -7,8 +7,6 @@ from msgspec.structs import replace
 
 from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition
-from covey.model import predefined
-from covey.model.access import with_limits_kept
 from covey.model.autoscaling import with_kept_replicas
 from covey.model.history import AUTOMATIC
 from covey.model.objects import Revision, Service
@@ -20,6 +18,7 @@ from manager.store.route_logins import require_login
 
 from . import revisions, trials
 from .abandoned import mark_abandoned
+from .protections import differing, nouns, with_protections_kept
 from .revision_files import with_present_files
 
 
@@ -41,25 +40,20 @@ def restore(
     Returns the service as it is written, with `message` in its update status. `versions`: see `with_present_files`.
     The routes and addresses of the services that are rolled back `together` are no obstacle.
 
-    Raises `FailedPrecondition` if `target` needs a secret or config that was removed or revoked, and what
-    `claim_routes` raises if others have taken its routes, ports or fixed addresses.
+    Raises `FailedPrecondition` if `target` needs a secret or config that was removed or revoked, or cannot keep the
+    service's protections, and what `claim_routes` raises if others have taken its routes, ports or fixed addresses.
     """
     failed = failed or current_revision(draft, service)
     current = trials.with_stable_number(draft, service)
     back = revisions.rollback_revision(service, current, target, rng, author=AUTOMATIC)
     if with_replicas:
         back = replace(back, spec=with_kept_replicas(replace(back.spec, mode=target.spec.mode), current.spec))
-    kept = with_limits_kept(back.spec, failed.spec)
-    if kept != back.spec:
-        message += "; it keeps its newer access restrictions"
-    if kept.endpoint.allow_from and predefined.kind_of(kept.task.networks) == predefined.HOST:
-        raise FailedPrecondition(
-            "the previous revision uses the host network, where its allow list would not apply"
-        )
-    back = replace(back, spec=kept)
+    back = with_protections_kept(back, failed)
+    if kept := differing(back.spec, target.spec):
+        message += f"; it keeps {nouns(kept)}"
     require_login(draft, back.spec, failed.spec)
-    back = with_present_files(draft, failed, back, versions)
-    if kept != back.spec == failed.spec:
+    asked, back = back, with_present_files(draft, failed, back, versions)
+    if asked.spec != back.spec == failed.spec:
         raise FailedPrecondition("the earlier version of its secret or config was revoked")
     claim_routes(draft, back.spec, failed.spec, together)
     claim_addresses(draft, back.spec, failed.spec, together)

@@ -6,11 +6,13 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model import predefined
+from covey.model.history import rotated_secrets
 from covey.model.objects import Cluster, FileContent, Network, Revision, StoredFile, content_id
 from covey.model.secret_variables import check_values, variables_of
 from covey.model.specs import ContainerSpec, FileReference, ServiceSpec, files_of
 from manager.certificates.dns_zones import is_dns_secret
 from manager.store.draft import Draft
+from manager.store.lookup import history_of
 from manager.store.view import View
 
 
@@ -20,9 +22,12 @@ def with_present_files(
     """Return `back`, a rollback's revision, with versions that exist. Raises `FailedPrecondition` for removed files.
 
     A version that was revoked is replaced by the newest one. Tasks that still have the revoked one are replaced then.
-    `versions`, by the ids of secrets and configs, are used in place of those of `back`.
+    `versions`, by the ids of secrets and configs, are used in place of those of `back`; by default, those of the
+    secrets that were updated by hand since.
     """
-    container = with_versions(back.spec, versions or {}).task.container
+    if versions is None:
+        versions = rotated_secrets(history_of(draft, back.service_id), current, back)
+    container = with_versions(back.spec, versions).task.container
     present = replace(
         container,
         secrets=tuple(present_reference(draft, "secret", each) for each in container.secrets),

@@ -61,6 +61,7 @@ def next_revision(
         spec=new_spec,
         author=author,
         docker_wording=current.docker_wording,
+        deployed_protections=current.deployed_protections,
     )
 
 
@@ -173,6 +174,7 @@ def rollback_revision(
         author=author,
         restores=to.number,
         docker_wording=to.docker_wording,
+        deployed_protections=to.deployed_protections,
     )
 
 

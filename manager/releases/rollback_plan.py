@@ -17,6 +17,7 @@ from covey.model.objects import Release, ReleasedService, Revision, Service, Tas
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.stacks import IMAGE_LABEL
 from covey.model.states import ReleaseKind, RestartCondition, TaskState
+from manager.orchestrator.protections import with_protections
 from manager.orchestrator.revision_files import with_versions
 from manager.store.lookup import history_of
 from manager.store.view import BY_SERVICE, View
@@ -156,8 +157,8 @@ def _members(view: View, services: Mapping[str, Service], releases: Sequence[Rel
 class _Member:
     """A service of the stack. `entry` says how the last deploy, or a rollback of it since, left it.
 
-    A service is *as released* if it was only scaled, restarted or given newer secrets since. It may also have been
-    rolled back to another deployed revision, if that is newer than the number `floor`.
+    A service is *as released* if it was only scaled, restarted, or given newer secrets or other protections since. It
+    may also have been rolled back to another deployed revision, if that is newer than the number `floor`.
     """
 
     def __init__(self, view: View, service: Service, entry: ReleasedService, *, is_job: bool) -> None:
@@ -251,6 +252,7 @@ class _Member:
             if (found := self.history.get(number)) is None:
                 continue
             spec = _with_image_of(self._current.spec, found.spec) if any_image else self._current.spec
+            spec = with_protections(spec, found.spec)
             if same_settings(spec, with_versions(found.spec, _newer_versions(spec, found.spec))):
                 return found
         return None

@@ -62,9 +62,7 @@ def publish_the_ports_of_canaries(patch: pytest.MonkeyPatch) -> None:
 
 def roll_back_limits(patch: pytest.MonkeyPatch) -> None:
     """An automatic rollback restores the allow list and login of its target."""
-    patch.setattr(
-        "manager.orchestrator.automatic_rollback.with_limits_kept", lambda restored, present: restored
-    )
+    patch.setattr("manager.orchestrator.automatic_rollback.with_protections_kept", lambda back, current: back)
 
 
 def limit_at_the_promotion(patch: pytest.MonkeyPatch) -> None:

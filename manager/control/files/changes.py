@@ -101,6 +101,7 @@ def update_file(
     author: str = "",
     together: Container[str] = (),
     checked: Repository | None = None,
+    by_deploy: bool = False,
 ) -> tuple[StoredFile, list[str]]:
     """Change the labels, and with new `data` add a version. Returns the names of the services that are updated to it.
 
@@ -126,9 +127,9 @@ def update_file(
         draft.put(file)
     else:
         file = _add_version(draft, file, newest + 1, data, now_ns)
-        if stack_of(spec.labels):
-            file = mark_by_hand(draft, file, by_hand=True)
         _follow_destination(draft, file, checked)
+    if data is not None and (is_new or by_deploy):
+        file = _mark_by_hand(draft, file, by_hand=bool(stack_of(spec.labels)) and not by_deploy)
     if is_new or roll or revoke:
         _check_as_variable(draft, file, together)
     services = list(roll_services(draft, file, rng, author, revoke=revoke)) if roll else []
@@ -137,7 +138,14 @@ def update_file(
     return _forget_versions(draft, file, all_older=revoke), services
 
 
-def mark_by_hand(draft: Draft, file: StoredFile, *, by_hand: bool) -> StoredFile:
+def deployed_version(file: StoredFile, number: int) -> int:
+    """Return the version that the stack's files had when this one was set by hand; 0 if that is gone."""
+    return max(
+        (each.number for each in file.versions if each.number < number and not each.by_hand), default=0
+    )
+
+
+def _mark_by_hand(draft: Draft, file: StoredFile, *, by_hand: bool) -> StoredFile:
     """Store whether the newest version was made by hand. Each is, until a deploy has its data."""
     if file.versions[-1].by_hand != by_hand:
         file = replace(file, versions=(*file.versions[:-1], replace(file.versions[-1], by_hand=by_hand)))
@@ -281,13 +289,18 @@ def roll_services(
 
 
 def _forget_versions(draft: Draft, file: StoredFile, *, all_older: bool) -> StoredFile:
-    """Delete the data of versions that no revision needs, or of all but the newest one."""
+    """Delete the data of versions that no revision needs, or of all but the newest one.
+
+    A version that was set by hand needs the deployed one: by that, the next deploy tells whether its files have changed.
+    """
     needed = {file.versions[-1].number}
     if not all_older:
         revisions = draft.find(Revision, BY_FILE, file.id)
         needed |= {
             each.version for revision in revisions for each in files_of(revision.spec) if each.file == file.id
         }
+        by_hand = [each.number for each in file.versions if each.by_hand and each.number in needed]
+        needed.update(deployed_version(file, number) for number in by_hand)
     kept = tuple(version for version in file.versions if version.number in needed)
     if all_older and kept[0].number > 1:
         kept = (replace(kept[0], revokes=True),)

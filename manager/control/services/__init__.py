@@ -2,6 +2,7 @@
 
 * `changes` does this in a draft. Its functions are called again if what they read has changed in the meantime, so they
   must do nothing else.
+* `kept_protections` decides which allow lists, logins, backups and standbys a deploy keeps, also one by Docker's API.
 * `change_warnings` collects the warnings of updates, deploys and rollbacks. `image_volumes` says which of an image's
   volumes they are about.
 * `volume_notes` warns of tasks that write to the same files, and of volumes that get several copies; `member_notes`

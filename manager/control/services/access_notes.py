@@ -15,18 +15,12 @@ from manager.store.route_logins import logins_in_use
 from manager.store.view import BY_NAME, View
 
 
-def access_warnings(
-    view: View, spec: ServiceSpec, before: ServiceSpec | None, *, is_rollback: bool = False
-) -> list[str]:
-    """Warn if a new spec admits more clients than the one before, and of new ways around its limits."""
-    may_wait = not is_rollback and (spec.canary is not None or bool(spec.depends_on))
-    later = " (if the update is waiting, once it continues)" if may_wait else ""
-    warnings = [text + later for text in loosening_warnings(spec, before)] if before is not None else []
+def access_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Warn of new ways around the limits of a service."""
     known = list(_gaps(view, before)) if before is not None and access_of(before) == access_of(spec) else []
-    gaps = _restored_login(spec, before) if is_rollback and before is not None else []
-    gaps += [text for text in _gaps(view, spec) if text not in known]
+    gaps = [text for text in _gaps(view, spec) if text not in known]
     gaps += _unaware_nodes(view, spec, before) if before is not None else ()
-    return warnings + [f"service {spec.name}: {text}" for text in gaps]
+    return [f"service {spec.name}: {text}" for text in gaps]
 
 
 def misplaced_label_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
@@ -40,16 +34,6 @@ def misplaced_label_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> l
     ]
 
 
-def _restored_login(restored: ServiceSpec, before: ServiceSpec) -> list[str]:
-    old, new = before.endpoint.route_login, restored.endpoint.route_login
-    return [f"this restores the login {new} in place of {old}"] if old and new and old != new else []
-
-
-def loosening_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:
-    """Say which limits a spec removes or widens."""
-    return [f"service {spec.name}: this {text}" for text in loosenings(access_of(before), access_of(spec))]
-
-
 def login_renewal_warnings(view: View, spec: StoredFileSpec) -> list[str]:
     """Name the nodes that cannot be told of the new version of a secret, if it is a login."""
     if spec.kind is not FileKind.SECRET or spec.name.casefold() not in map(str.casefold, logins_in_use(view)):
@@ -58,18 +42,6 @@ def login_renewal_warnings(view: View, spec: StoredFileSpec) -> list[str]:
     names = sorted(node_name(each) for each in serving if each.status.state is not NodeState.READY)
     said = f"secret {spec.name}: nodes that are not ready may still accept the old passwords: {listed(names)}"
     return [said] if names else []
-
-
-def loosenings(had: Access, has: Access) -> list[str]:
-    """Say which limits are removed or widened, each as what follows the word "this"."""
-    found = list[str]()
-    if had.allow_from and not has.allow_from:
-        found.append(f"removes its allow list ({listed(had.allow_from)}), so everybody may connect")
-    elif anew := admitted_anew(had.allow_from, has.allow_from):
-        found.append(f"changes its allow list, so more clients may connect from {listed(anew)}")
-    if had.route_login and not has.route_login:
-        found.append(f"removes its login ({had.route_login}), so its routes do not require a password")
-    return found
 
 
 def _unaware_nodes(view: View, spec: ServiceSpec, before: ServiceSpec) -> Iterator[str]:

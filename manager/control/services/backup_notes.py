@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from covey.backups.dumped_files import dumped_mounts, saved_mounts
 from covey.feature_level import BASELINE, DATABASES, Feature, needed_for_dumps
-from covey.model.backups import ONLY_SERVICES, has_dump, policy_text
+from covey.model.backups import ONLY_SERVICES, has_dump
 from covey.model.names import listed
 from covey.model.objects import Node, VolumeLocation
 from covey.model.project_data import anonymous_targets
@@ -21,7 +21,7 @@ def backup_warnings(
 ) -> list[str]:
     """Say what a new spec does not save. `image_volumes` only count if `has_new_backups`."""
     if spec.backup is None:
-        return [] if before is None else ended_backups_warnings(spec, before)
+        return []
     warnings = list[str]()
     if has_new_backups(spec, before):
         texts = [
@@ -63,16 +63,6 @@ def require_able_nodes(view: View, spec: ServiceSpec, before: ServiceSpec | None
 
     if (feature := needed(spec)).level > needed(before).level:
         require_nodes(feature, *(each for each in view.all(Node) if each.description.feature_level))
-
-
-def ended_backups_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:
-    """Warn if a change ends the backups. A deploy or a rollback does that in passing, and then none is ever overdue."""
-    if before.backup is None or spec.backup is not None:
-        return []
-    return [
-        f"service {spec.name}: this disables its backups ({policy_text(before.backup)}); existing backups are kept. "
-        "To go on with them, set --backup again (x-backup in a stack file)"
-    ]
 
 
 def has_new_backups(spec: ServiceSpec, before: ServiceSpec | None) -> bool:

@@ -83,7 +83,7 @@ def _of_service(view: View, origin: SpecOrigin, change: SpecChange) -> Iterator[
     yield from volume_warnings(view, spec, before, force=change.force, is_rollback=is_rollback)
     if not is_rollback:
         yield from joining_warnings(spec, own)
-    yield from access_warnings(view, spec, own, is_rollback=is_rollback)
+    yield from access_warnings(view, spec, own)
     if before is None and spec.one_off is None:
         yield from port_warnings(view, spec)
 

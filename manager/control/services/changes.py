@@ -30,7 +30,6 @@ from covey.feature_level import (
 )
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
-from covey.model.access import with_limits_kept
 from covey.model.addressing import is_ipv6
 from covey.model.autoscaling import scales_itself, with_kept_replicas
 from covey.model.canaries import until_trial_ends
@@ -57,6 +56,7 @@ from manager.images.changes import refer_to_image
 from manager.orchestrator import trials
 from manager.orchestrator.abandoned import mark_abandoned
 from manager.orchestrator.holds import after_update
+from manager.orchestrator.protections import differing, nouns, update_command, with_protections_kept
 from manager.orchestrator.revision_files import with_present_files
 from manager.orchestrator.revisions import (
     adopt,
@@ -73,6 +73,7 @@ from manager.store.lookup import find_network
 from manager.store.route_logins import require_login
 from manager.store.view import BY_INGRESS, BY_NAME, BY_SERVICE, View
 
+from .kept_protections import with_replaced_labels
 from .sidecars import check_pair
 
 
@@ -175,7 +176,10 @@ def update_service(
     require_login(draft, spec, current.spec)
     refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
-    revision = with_wording(draft, revision, docker_wording)
+    if docker_wording:
+        revision = with_wording(draft, revision, docker_wording)
+    else:
+        revision = with_replaced_labels(service, current, revision)
     mark_abandoned(draft, service, revision)
     service = after_update(draft, service, current.spec, spec)
     service = trials.adopt_update(draft, service, current, revision, scale=scale)
@@ -258,8 +262,8 @@ def roll_back_service(
 ) -> Revision:
     """Bring back an older revision: the one with a number, or with 0 the one that last served. Returns it.
 
-    The number of replicas stays as it is now, unless it is restored `with_replicas`. If it is `automatic`, no person has
-    looked at it, so it removes and widens no limit of who may connect. `versions`: see `with_present_files`.
+    The number of replicas stays as it is now, unless it is restored `with_replicas`. So do its protections. If those are
+    all that differs, it is refused, unless it is an `automatic` part of more. `versions`: see `with_present_files`.
     """
     service = _get_unchanged(draft, service_id, version)
     current = trials.with_stable_number(draft, service)
@@ -271,9 +275,13 @@ def roll_back_service(
     if with_replicas:
         restored = replace(revision.spec, mode=to.spec.mode)
         revision = replace(revision, spec=with_kept_replicas(restored, current.spec))
-    if automatic:
-        revision = replace(revision, spec=with_limits_kept(revision.spec, current.spec))
-    revision = with_present_files(draft, current, revision, versions)
+    revision = with_present_files(draft, current, with_protections_kept(revision, current), versions)
+    is_idle = revision.spec == current.spec and not (automatic or service.trial or service.hold)
+    if is_idle and (kept := differing(revision.spec, to.spec)):
+        raise FailedPrecondition(
+            f"revision {to.number} of {service.name} differs only in {nouns(kept)}, which a rollback keeps; choose "
+            f"another one with --to, or run `{update_command(kept, to.spec)}`"
+        )
     spec = with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)
     claim_endpoint(draft, spec, current.spec, together)

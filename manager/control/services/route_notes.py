@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from covey.model.access import Access, access_of
+from covey.model.access import Access, access_of, admitted_anew
 from covey.model.names import listed
 from covey.model.objects import Revision, Service
 from covey.model.routes import is_wildcard, matching_routes, route_key
@@ -16,8 +16,6 @@ from covey.model.specs import HttpRoute, ServiceSpec
 from manager.store.revisions import access_in_force
 from manager.store.routes import claimed_routes
 from manager.store.view import BY_ROUTE, View
-
-from .access_notes import loosenings
 
 
 class _Owner(NamedTuple):
@@ -138,13 +136,25 @@ def _texts(takeovers: Iterable[_Takeover]) -> Iterator[str]:
     for what, (loser, had), (taker, has) in takeovers:
         if loser == taker:
             continue
-        effects = loosenings(had, has)
+        effects = _loosenings(had, has)
         if had.route_login and has.route_login.casefold() not in ("", had.route_login.casefold()):
             effects.append(f"asks for the login {has.route_login} in place of {had.route_login}")
         for effect in effects:
             taken[taker, loser, effect].add(what)
     for (taker, loser, effect), whats in sorted(taken.items()):
         yield f"service {taker}: it takes {listed(sorted(whats))} from {loser}; there, this {effect}"
+
+
+def _loosenings(had: Access, has: Access) -> list[str]:
+    """Say which limits are removed or widened, each as what follows the word "this"."""
+    found = list[str]()
+    if had.allow_from and not has.allow_from:
+        found.append(f"removes its allow list ({listed(had.allow_from)}), so everybody may connect")
+    elif anew := admitted_anew(had.allow_from, has.allow_from):
+        found.append(f"changes its allow list, so more clients may connect from {listed(anew)}")
+    if had.route_login and not has.route_login:
+        found.append(f"removes its login ({had.route_login}), so its routes do not require a password")
+    return found
 
 
 def _protocol_warnings(before: Iterable[ServiceSpec], after: Iterable[ServiceSpec]) -> Iterator[str]:

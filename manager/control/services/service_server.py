@@ -39,6 +39,7 @@ from manager.volumes.unfinished_restores import check_no_unfinished_restore
 
 from . import changes, details
 from .change_warnings import rollback_warnings
+from .kept_protections import kept_by_rollback
 from .notes import kept_replicas_warnings
 from .route_notes import route_warnings
 from .spec_checker import FindImageVolumes, ResolveImage, SpecChecker
@@ -97,7 +98,7 @@ class ServiceServer:
         self, request: pb.CreateServiceRequest, caller: Caller
     ) -> pb.CreateServiceResponse:
         spec, warnings = await self._specs.checked(
-            request.spec, request.resolve_image, keep_platforms=bool(request.docker_wording)
+            request.spec, request.resolve_image, by_docker=bool(request.docker_wording)
         )
         check_member(self._store, spec.labels)
 
@@ -118,7 +119,7 @@ class ServiceServer:
             request.spec,
             request.resolve_image,
             request.service_id,
-            keep_platforms=bool(request.docker_wording),
+            by_docker=bool(request.docker_wording),
             client_level=request.feature_level,
             force=request.force,
         )
@@ -188,7 +189,12 @@ class ServiceServer:
                 automatic=request.automatic,
             )
             record_image_changes(draft, time.time_ns())
-            warnings = rollback_warnings(draft, specs(), before)
+            warnings = [
+                f"service {spec.name} {text}"
+                for spec, target in zip(specs(), restored, strict=True)
+                for text in kept_by_rollback(spec, target.spec)
+            ]
+            warnings += rollback_warnings(draft, specs(), before)
             risks = check_change(draft, accepted=caller.accepts_risk, automatic=request.automatic)
             return pb.RollBackServiceResponse(
                 revision=restored[0].number, warnings=warnings + risks, risks=risks

@@ -28,6 +28,7 @@ from manager.store.store import Store
 from . import changes
 from .backup_notes import has_new_backups
 from .change_warnings import SpecChange, SpecOrigin, change_warnings
+from .kept_protections import keep_in_docker_update
 from .last_image import last_image
 from .older_clients import with_unknown_fields
 
@@ -76,28 +77,31 @@ class SpecChecker:
         resolve: bool,
         service_id: str = "",
         *,
-        keep_platforms: bool = False,
+        by_docker: bool = False,
         client_level: int = FEATURE_LEVEL,
         force: bool = False,
     ) -> tuple[ServiceSpec, list[str]]:
         """Read and check a spec, and add its image's digest. Returns it with warnings.
 
-        With `keep_platforms`, those of the spec are the client's choice, and the image's do not replace them.
+        If it comes `by_docker`'s API, its platforms are the client's choice, and the image's do not replace them. It may
+        then be part of a deploy, and ends no protection unasked.
         """
         sent = with_unknown_fields(self._store, from_message(message, ServiceSpec), client_level)
+        present, kept = self._store.get(Service, service_id), tuple[str, ...]()
+        if by_docker and present is not None:
+            sent, kept = keep_in_docker_update(sent, current_revision(self._store, present))
         self.check(sent)
-        present = self._store.get(Service, service_id)
         before = None if present is None else current_revision(self._store, present).spec
         known = _known_from_cluster(sent, before)
         spec, warnings = await self.with_digest(
             changes.with_credentials(self._store, service_id, sent), resolve or known is not None, known
         )
-        if keep_platforms:
+        if by_docker:
             spec = replace(spec, task=replace(spec.task, placement=sent.task.placement))
         is_new = has_new_backups(spec, before if spec.one_off is None else None)
         declared = await self._declared_volumes(spec) if is_new else ()
         change = SpecChange(spec, before, declared, force)
-        return spec, warnings + change_warnings(self._store, SpecOrigin.UPDATE, [change])
+        return spec, [*kept, *warnings, *change_warnings(self._store, SpecOrigin.UPDATE, [change])]
 
     async def image_problem(self, message: specs_pb2.ServiceSpec, service_id: str) -> str:
         """Say why the image of a spec cannot be had. Unlike `with_digest`, this also asks for one that is pinned."""

@@ -13,14 +13,9 @@ from manager.volumes.standby_records import binds_for_ever
 
 
 def standby_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Say what a new `--standby` will do or lacks, that one ends, and that a new constraint makes its tasks wait."""
+    """Say what a new `--standby` will do or lacks, and that a new constraint makes its tasks wait."""
     is_new = spec.standby_ns and not (before and before.standby_ns)
     texts = _of_new_standby(view, spec) if is_new else []
-    if before and before.standby_ns and not spec.standby_ns:
-        texts.append(
-            f"{spec.name} no longer asks for one; unless another service does, it goes to the trash. To keep a "
-            "standby, set --standby again (x-standby in a stack file)"
-        )
     new = tuple(
         e for e in spec.task.placement.constraints if before and e not in before.task.placement.constraints
     )

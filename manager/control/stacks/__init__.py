@@ -4,8 +4,8 @@
   uses the same function, so a plan says what would happen.
 * `anonymous_volumes`: those of a Compose project get names, so that they outlive their tasks.
 * `kept_settings`: what a redeployed service keeps, because no stack file can say it.
+* `kept_versions`: the data of secrets and configs that stays, because it was set by hand.
 * `known_warnings` stores which harmless warnings a deploy had, so that the next one leaves them out.
-* `replaced_files` warns of secrets and configs whose data did not come from the files, and is replaced.
 * `rollback` returns a stack to an earlier release, as `manager.releases` plans it.
 * `follow_ups`: the planner that rolls back a release with `--rollback-on-failure`, or prunes after it.
 * `makers`: which command made a stack, and what the other one may do to it.

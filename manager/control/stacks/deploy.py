@@ -12,6 +12,7 @@ from covey.derived.known_warnings import known_warnings, warning_digest
 from covey.derived.stable_revision import current_revision
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
 from covey.feature_level import PROJECT_DATA, cluster_level
+from covey.model import network_options
 from covey.model.autoscaling import scales_itself
 from covey.model.compose_client import project_of
 from covey.model.difference import FieldChange, changes
@@ -20,6 +21,7 @@ from covey.model.names import listed
 from covey.model.objects import Cluster, FileContent, Network, Service, StoredFile, content_id
 from covey.model.specs import FileReference, NetworkSpec, ServiceSpec
 from covey.model.stacks import NewFile, StackMaker, stack_of
+from covey.model.states import FileKind
 from covey.model.task_changes import needs_new_tasks
 from covey.v1.control_pb2 import (
     STACK_ACTION_CREATE,
@@ -28,10 +30,8 @@ from covey.v1.control_pb2 import (
     STACK_ACTION_UPDATE,
     StackAction,
 )
-from covey.validation.networks import with_encryption
 from covey.wording.backups import first_backup_notes
-from manager.control.files.changes import create_file, mark_by_hand, roll_services, update_file
-from manager.control.files.revoked_data import is_revoked, may_be_revoked
+from manager.control.files.changes import create_file, roll_services, update_file
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
 from manager.control.services.access_notes import login_renewal_warnings
@@ -39,31 +39,32 @@ from manager.control.services.change_warnings import SpecChange, SpecOrigin, cha
 from manager.control.services.changes import (
     claim_endpoint,
     create_service,
+    get_service,
     remove_service,
     requested_spec,
     update_service,
 )
 from manager.control.services.details import removal_warnings
 from manager.control.services.image_volumes import unused_volume_notes
+from manager.control.services.kept_protections import keep_in_deploy, statements_of, unprotected_moves
 from manager.control.services.notes import autoscale_note, dependency_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.releases.records import record_deploy
 from manager.releases.returning_images import returning_image_warnings
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
-from manager.store.lookup import find_cluster
 from manager.store.view import BY_NAME, View, file_key
 
 from .anonymous_volumes import anonymous_warnings, with_named_volumes
 from .fixed_addresses import with_possible_addresses
 from .kept_settings import with_kept_replicas_of, with_kept_settings
+from .kept_versions import kept_version, kept_version_warning, with_kept_versions
 from .known_warnings import store_known_warnings
 from .makers import check_maker, check_no_project, take_over
 from .name_clashes import clash_warnings
 from .order import DeployOrder
-from .replaced_files import replacement_warnings
 
-_PROTECTING_SETTINGS = frozenset({"driver", "driver_opts", "internal"})  # of a network
+_PROTECTING_SETTINGS = frozenset({"driver", "driver_opts"})  # of a network
 
 
 class WantedStack(Struct, frozen=True):
@@ -73,6 +74,7 @@ class WantedStack(Struct, frozen=True):
     files have, also in a part. `image_volumes` has what the images declare, by the names of the services; None for one
     that could not be read. If it `continues` the last deploy, both are recorded as one. `known_warnings` identify the
     harmless warnings of its files. With `repeats_warnings`, as in a plan, those of the last deploy are given again.
+    The services in `prunes_later` are removed once the release has succeeded.
     """
 
     name: str
@@ -88,6 +90,7 @@ class WantedStack(Struct, frozen=True):
     known_warnings: frozenset[str] = frozenset()
     repeats_warnings: bool = False
     warns_first: bool = False
+    prunes_later: frozenset[str] = frozenset()
 
 
 class DeployedPart(Struct, frozen=True):
@@ -106,8 +109,8 @@ class DeployedPart(Struct, frozen=True):
 class Deployment(Struct, frozen=True):
     """What deploying a stack did, and what people must know. `release` is its number; 0 if it changed nothing.
 
-    `risks` are those of the `warnings` that the check for data has found, and `undoes` those about a rollback or a
-    change by hand that it takes back.
+    `risks` are those of the `warnings` that the check for data has found, and `undoes` those about a rollback that it
+    takes back.
     """
 
     parts: tuple[DeployedPart, ...]
@@ -160,9 +163,8 @@ class _StackWriter:
         }
         self._renewed = list[StoredFile]()
         present = services_of(draft, stack.name)
-        self._had = [
-            current_revision(draft, each).spec for name, each in present.items() if name in stack.members
-        ]
+        self._had = [each for name, each in present.items() if name in stack.members]
+        self._kept_versions = dict[tuple[FileKind, str], int]()
         self._order = DeployOrder(draft, present, rng, now_ns)
 
     def write(self) -> Deployment:
@@ -179,6 +181,7 @@ class _StackWriter:
         for spec in self._stack.services:
             parts += self._try(f"service {spec.name}", partial(self._service, spec, present.get(spec.name)))
         self._check_ports(parts, before)
+        self._check_moves(before)
         self._raise_refusals()
         self._order.hold(self._stack.services)
         self._warnings += self._order.warnings
@@ -295,6 +298,14 @@ class _StackWriter:
             except Refused as error:
                 self._refusals.append(reworded(error, f"service {name}: {error}"))
 
+    def _check_moves(self, before: dict[str, ServiceSpec]) -> None:
+        """Refuse what loses a protection by going to another service. That shows only once all are written."""
+        if not self._refusals:
+            services = services_of(self._draft, self._stack.name)
+            staying = services.keys() - self._stack.prunes_later
+            after = {name: current_revision(self._draft, services[name]).spec for name in staying}
+            self._refusals += unprotected_moves(before, after, sorted(after.keys() & self._stack.members))
+
     # --- networks ----------------------------------------------------------------------------------
 
     def _network(self, spec: NetworkSpec) -> DeployedPart:
@@ -304,8 +315,11 @@ class _StackWriter:
             return DeployedPart(STACK_ACTION_CREATE, "network", network.id, spec.name)
         network = found[0]
         self._check_owner(network.spec.labels)
-        if cluster := find_cluster(self._draft):
-            spec = with_encryption(spec, cluster.spec)
+        if lacking := list(_lacking_protections(network.spec, spec)):
+            raise FailedPrecondition(
+                f"it exists without {' and '.join(lacking)}, and a network cannot be changed; give it a new `name:` in "
+                "the file, so that the deploy moves its services to a new network"
+            )
         if differing := list(_fixed_differences(network.spec, spec)):
             is_risk = not _PROTECTING_SETTINGS.isdisjoint(differing)
             (self._warnings if is_risk else self._harmless).append(
@@ -336,8 +350,7 @@ class _StackWriter:
             file = create_file(self._draft, spec, wanted.data, self._rng, self._now_ns)
             return DeployedPart(STACK_ACTION_CREATE, noun, file.id, spec.name)
         present = found[0]
-        keeps, is_unsure = is_revoked(self._draft, present, wanted.data), may_be_revoked(self._draft, present)
-        undoes = list(replacement_warnings(self._draft, present, wanted.data, self._had, is_unsure=is_unsure))
+        keeps = kept_version(self._draft, present, wanted.data, self._had)
         file, _ = update_file(
             self._draft,
             present.id,
@@ -348,23 +361,19 @@ class _StackWriter:
             self._now_ns,
             roll=False,
             together=self._stack.members,
+            by_deploy=True,
         )
         before, after = present.versions[-1].number, file.versions[-1].number
         if keeps or before != after:
             self._check_owner(present.spec.labels)
         if keeps:
-            self._warnings.append(
-                f"{noun} {spec.name} stays at version {before}, because the stack's file or variable has revoked "
-                f"data; put the new data there, or set the old data on purpose: covey {noun} update {spec.name} FILE"
-            )
-        else:
-            mark_by_hand(self._draft, file, by_hand=False)
-            self._undoes += undoes
+            self._kept_versions[spec.kind, spec.name] = keeps
+            self._warnings.append(kept_version_warning(self._draft, file, wanted.data, keeps))
         changed = list(_label_changes(present.spec.labels, spec.labels))
         if before != after:
             self._renewed.append(file)
             changed.append(FieldChange("version", str(before), str(after)))
-        action = STACK_ACTION_UPDATE if file != present else STACK_ACTION_KEEP
+        action = STACK_ACTION_UPDATE if before != after or file.spec != present.spec else STACK_ACTION_KEEP
         return DeployedPart(action, noun, file.id, spec.name, tuple(changed))
 
     # --- services ----------------------------------------------------------------------------------
@@ -374,7 +383,15 @@ class _StackWriter:
         spec, warnings = with_possible_addresses(self._draft, spec, had, self._unwritten)
         self._harmless += warnings
         self._unwritten.pop(spec.name, None)
-        return self._write_service(spec, service)
+        stated, spec = statements_of(spec), with_kept_versions(spec, self._kept_versions)
+        if service is not None:
+            spec, kept = keep_in_deploy(self._draft, spec, current_revision(self._draft, service))
+            self._harmless += kept
+        part = self._write_service(spec, service)
+        written = current_revision(self._draft, get_service(self._draft, part.id))
+        if written.deployed_protections != stated:
+            self._draft.put(replace(written, deployed_protections=stated))
+        return part
 
     def _write_service(self, spec: ServiceSpec, service: Service | None) -> DeployedPart:
         if service is None:
@@ -471,7 +488,7 @@ class _StackWriter:
             return wanted
         newest, used = (
             self._draft.get(FileContent, content_id(file.id, number))
-            for number in (file.versions[-1].number, present.version)
+            for number in (wanted.version or file.versions[-1].number, present.version)
         )
         same = newest is not None and used is not None and newest.data == used.data
         return replace(wanted, version=present.version) if same else wanted
@@ -483,11 +500,25 @@ def _other_changes(parts: list[DeployedPart]) -> Iterator[str]:
             yield f"{'new ' if part.action == STACK_ACTION_CREATE else ''}{part.kind} {part.name}"
 
 
+def _lacking_protections(present: NetworkSpec, wanted: NetworkSpec) -> Iterator[str]:
+    if wanted.internal and not present.internal:
+        yield "`internal: true`"
+    if network_options.encrypted(wanted.options) and not network_options.encrypted(present.options):
+        yield "the option `encrypted`"
+
+
+def _without_encryption(spec: NetworkSpec) -> NetworkSpec:
+    """A cluster may encrypt a network whose file does not ask for that."""
+    return replace(
+        spec, options={k: v for k, v in spec.options.items() if k not in network_options.ENCRYPTED}
+    )
+
+
 def _fixed_differences(present: NetworkSpec, wanted: NetworkSpec) -> Iterator[str]:
     """Name the settings in which a network differs from its file. Networks cannot be changed."""
     if present.driver != wanted.driver:
         yield "driver"
-    before, after = settings_of(present), settings_of(wanted)
+    before, after = (settings_of(_without_encryption(each)) for each in (present, wanted))
     for field in before.__struct_fields__:
         if getattr(before, field) != getattr(after, field):
             yield {"options": "driver_opts", "ipv4": "enable_ipv4", "ipv6": "enable_ipv6"}.get(field, field)

@@ -3,6 +3,7 @@
 As with `docker stack deploy`, the files decide what they can say: a service that was scaled by hand gets the number of
 replicas of its file again, or 1 if that has none. Fields with `Option(in_stack_files=False)` stay as somebody set them.
 So does a drain time that was set by its flag, unless the files have one: they give it as a label.
+For allow lists, logins, backups and standbys, see `manager.control.services.kept_protections`.
 A service that scales itself keeps its number, also the 0 by which somebody has suspended that.
 """
 

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from covey.derived.releases import changed_services, find_release, is_unfit, numbered, undone_by_default
 from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, FailedPrecondition, NotFound, Refused
-from covey.model.access import access_of
 from covey.model.difference import changes
 from covey.model.history import same_settings
 from covey.model.objects import Network, Release, Revision, Service
@@ -21,6 +20,7 @@ from covey.v1.control_pb2 import STACK_ACTION_KEEP, STACK_ACTION_UPDATE
 from covey.wording.text import short
 from manager.control.services.change_warnings import rollback_warnings
 from manager.control.services.changes import claim_endpoint, get_service, roll_back_service
+from manager.control.services.kept_protections import kept_by_rollback
 from manager.releases.last_deploy import deploys_in, released
 from manager.releases.records import record_rollback, stores_releases
 from manager.releases.rollback_plan import (
@@ -270,5 +270,4 @@ def _remarks(wanted: ServiceRollback, restored: ServiceSpec, target: Release) ->
                 yield f"uses version {each.version} of {noun} {each.name}, because {why}"
             elif each.version != has.get(each.file):
                 yield f"goes back to version {each.version} of {noun} {each.name}"
-    if access_of(restored) != access_of(wanted.target.spec):
-        yield "keeps its newer access restrictions"
+    yield from kept_by_rollback(restored, wanted.target.spec)

@@ -187,6 +187,7 @@ class StackServer:
                 known_warnings=frozenset(request.known_warnings),
                 repeats_warnings=request.plan,
                 warns_first=request.warns_first and not request.plan,
+                prunes_later=frozenset(request.prunes_later),
             )
         )
 

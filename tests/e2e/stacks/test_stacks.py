@@ -119,8 +119,9 @@ def test_a_deploy_warns_of_what_is_news(shop: StackFolder) -> None:
     assert "Warning" not in shop.run("deploy", "--detach")
     assert "cache.links: this has no effect" in shop.run("deploy", "--plan")
     shop.write(more=cache + "}}")
-    said = shop.run("deploy", "--detach")
-    assert ("shop_cache no longer asks for one" in said, said.count("Warning")) == (True, 1)
+    assert "`x-standby: none`" in shop.run("deploy", "--detach", code=1)
+    shop.write(more=cache + ", x-standby: none}}")
+    assert "Warning" not in shop.run("deploy", "--detach")
 
 
 @pytest.mark.campaign

@@ -61,9 +61,7 @@ def limits(cluster: FakeCluster, name: str = "web") -> tuple[list[str], str]:
 
 
 @pytest.mark.campaign
-def test_a_person_is_told_when_a_change_removes_or_widens_a_limit(
-    cluster: FakeCluster, tmp_path: Path
-) -> None:
+def test_limits_are_shown_and_end_only_by_their_flags(cluster: FakeCluster, tmp_path: Path) -> None:
     covey(cluster, "secret", "create", "staff", str(tmp_path / "users"))
     covey(cluster, *CREATE, "--route", "shop.test", "web")
     flags = (
@@ -79,13 +77,11 @@ def test_a_person_is_told_when_a_change_removes_or_widens_a_limit(
     assert "ask for the login staff" in covey(cluster, "service", "why", "web")[0]
     assert OFFICE in covey(cluster, "service", "inspect", "--pretty", "web")[0]
     assert "allow-from" in covey(cluster, "service", "history", "web")[0]
-    for plan in (("--plan",), ()):
-        said = "".join(covey(cluster, *UPDATE, *plan, "--allow-from", "192.0.0.0/16", "web"))
-        assert "more clients may connect from 192.0.0.0/16" in said
+    covey(cluster, *UPDATE, "--allow-from", "192.0.0.0/16", "web")
     for plan in (("--plan",), ("-d",)):
-        said = "".join(covey(cluster, "service", "rollback", *plan, "--to", "1", "web"))
-        assert "removes its allow list (192.0.0.0/16)" in said
-        assert "removes its login (staff)" in said
+        said = covey(cluster, "service", "rollback", *plan, "--to", "1", "web", code=1)[1]
+        assert "`covey service update --allow-from any --route-login none web`" in said
+    covey(cluster, *UPDATE, "--allow-from", "any", "--route-login", "none", "web")
     assert limits(cluster) == ([], "")
     set_cluster(cluster, closed=False)
     assert "the ingress network is open" in covey(cluster, *UPDATE, "--allow-from", OFFICE, "web")[1]
@@ -113,7 +109,7 @@ def test_the_secret_of_a_login_stays_usable_and_is_never_quoted(cluster: FakeClu
     assert "there is no secret 'staff'" in covey(cluster, "service", "rollback", "-d", "web", code=1)[1]
 
 
-def test_a_deploy_says_what_it_opens_and_its_automatic_rollback_opens_nothing(
+def test_neither_a_deploy_nor_its_automatic_rollback_opens_anything_unasked(
     cluster: FakeCluster, tmp_path: Path
 ) -> None:
     file = tmp_path / "stack.yml"
@@ -131,10 +127,13 @@ def test_a_deploy_says_what_it_opens_and_its_automatic_rollback_opens_nothing(
     assert limits(cluster, "shop_web") == ([OFFICE], "shop_staff")
     assert listed(cluster, "service", "ls")[0]["spec"]["task"]["container"]["image"] == "web:latest"
     assert "No changes" in deploy("deploy", limited=True)
-    assert OFFICE in deploy("diff")
-    for words in (("deploy", "--plan"), ("deploy",)):
-        said = deploy(*words)
-        assert (said.count("removes its allow list"), said.count("removes its login")) == (1, 1)
+    for words in (("diff",), ("deploy", "--plan"), ("deploy",)):
+        assert "`x-allow-from: any`, `x-route-login: none`" in deploy(*words, code=1)
+    file.write_text(
+        STACK.format(image="web", limits="x-allow-from: any\n    x-route-login: none", secrets="")
+    )
+    assert OFFICE in covey(cluster, "stack", "diff", "-c", str(file), "shop")[0]
+    covey(cluster, "stack", "deploy", "-c", str(file), "shop")
     assert limits(cluster, "shop_web") == ([], "")
 
 

@@ -364,7 +364,7 @@ def test_a_deploy_and_its_plan_warn_of_what_they_undo(
     assert run_command(["--host", fake_cluster.host, *deploy.format(tmp_path / "s.yml").split()]) == 0
     for text in (planned, capsys.readouterr().err):
         assert text.count("which was rolled back after release 2") == 1
-        assert "secret s_key: this deploy replaces version 2, which was set by hand" in text
+        assert "secret s_key stays at version 2" in text
     assert "which was" not in said("2")
     assert releases_at_warning == [3]
     assert len(json.loads(covey(fake_cluster, "stack", "history", "--format", "json", "s")[0])) == 4

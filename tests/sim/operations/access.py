@@ -35,11 +35,11 @@ def _admitted(limits: EndpointSpec | ServiceRow) -> set[str]:
 
 
 class OnlyPeopleLoosenLimits(Promise):
-    """Nothing but an update, a deploy or a person's rollback removes or widens an allow list, or removes a login."""
+    """Nothing but an update or a deploy removes or widens an allow list, or removes a login."""
 
     def on_change(self, before: Told, now: Told, typed: Typed) -> None:
         had, has = before.asked.endpoint, now.asked.endpoint
-        if now.name in typed.specs or (typed.verb, typed.name) == ("rollback", now.name):
+        if now.name in typed.specs:
             return
         if _admitted(has) - _admitted(had) or (had.route_login and not has.route_login):
             raise InvariantViolation(f"{typed.verb} loosens the limits of {now.name}")

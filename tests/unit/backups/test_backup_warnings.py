@@ -25,10 +25,6 @@ from tests.unit.stacks.test_deploy_stack import service
 
 PLAIN = with_mounts(service("db"), mount("files"))
 SAVED = replace(PLAIN, backup=backup_policy("@daily keep-last=1"))
-ENDED = (
-    f"service {PLAIN.name}: this disables its backups (@daily keep-last=1); existing backups are kept. "
-    "To go on with them, set --backup again (x-backup in a stack file)"
-)
 THERE = BackupSettings("secret", "s3:there")
 
 
@@ -44,11 +40,10 @@ def project() -> Project:
     return made
 
 
-def test_a_deploy_names_the_volumes_of_the_image_once_and_the_end_of_backups(project: Project) -> None:
+def test_a_deploy_names_the_volumes_of_the_image_once(project: Project) -> None:
     deployed(project, PLAIN)
     assert "its backups do not include /data" in deployed(project, SAVED)
     assert deployed(project, SAVED) == ""
-    assert deployed(project, PLAIN) == ENDED
 
 
 def test_a_deploy_that_sets_a_schedule_says_how_to_make_the_first_backup(project: Project) -> None:
@@ -86,7 +81,7 @@ def test_a_volume_that_was_created_for_a_file_server_is_named_beside_a_local_one
 
 
 @pytest.mark.anyio
-async def test_an_update_names_the_volumes_of_the_image_and_a_rollback_the_end_of_backups() -> None:
+async def test_an_update_names_the_volumes_of_the_image_and_a_rollback_the_backups_that_it_keeps() -> None:
     async def resolve(*_: object) -> ResolvedImage:
         return ResolvedImage("sha256:" + "a" * 64)
 
@@ -109,7 +104,8 @@ async def test_an_update_names_the_volumes_of_the_image_and_a_rollback_the_end_o
     (warning,) = (await server._update_service(update, caller)).warnings
     assert "its backups do not include /data, where" in warning
     back = pb.RollBackServiceRequest(service_id=id, version=version())
-    assert list((await server._roll_back_service(back, caller)).warnings) == [ENDED]
+    (warning,) = (await server._roll_back_service(back, caller)).warnings
+    assert warning.startswith("service shop_db keeps its backup schedule")
     await store.close()
 
 

@@ -10,7 +10,7 @@ from covey.compose import StackError, convert
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import service_spec
 from covey.errors import InvalidArgument
-from covey.model.access import Access, access_of, with_limits_kept
+from covey.model.access import Access, access_of
 from covey.model.route_logins import login_digests, login_fault
 from covey.model.specs import ContainerSpec, NetworkAttachmentSpec, ServiceSpec, TaskSpec
 from covey.parse.access import allow_list
@@ -83,8 +83,7 @@ def test_limits_outlast_updates_through_dockers_api_and_follow_its_labels() -> N
     assert access_of(labelled(LIMITED, other="x")) == Access((OFFICE,), "staff")
     by_labels = labelled(WEB, allow_from=OFFICE, route_login="staff")
     assert by_labels.endpoint == LIMITED.endpoint
-    assert labelled(by_labels) == with_limits_kept(WEB, WEB) == WEB
-    assert with_limits_kept(WEB, by_labels) == by_labels
+    assert labelled(by_labels) == WEB
     assert access_of(labelled(LIMITED, allow_from="any", route_login="none")) == Access()
     with pytest.raises(InvalidArgument, match=r"label covey\.allow-from: the list is empty"):
         labelled(LIMITED, allow_from="")

@@ -127,9 +127,9 @@ def test_odd_paths_of_an_image_are_left_to_its_containers() -> None:
 
 
 def test_an_old_project_keeps_its_tasks_while_nothing_changes(old: Project) -> None:
-    index = old.tables.index
+    revision_id = services_of(old.tables, "shop")["shop_db"].revision_id
     old.up()
-    assert old.tables.index == index
+    assert services_of(old.tables, "shop")["shop_db"].revision_id == revision_id
     assert not old.replaces(replace(DB, mode=ServiceMode(replicas=2)))
     assert GENERATION_LABEL not in old.spec("db").labels, "so that commands go on warning"
 

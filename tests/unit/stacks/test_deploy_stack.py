@@ -198,12 +198,40 @@ def test_all_problems_are_named_and_nothing_is_changed(world: World) -> None:
 
 def test_networks_cannot_be_changed_or_taken_over(world: World) -> None:
     world.deploy(stack(service("web")))
-    done = world.deploy(stack(service("web"), networks=(replace(NET, internal=True, driver="macvlan"),)))
+    done = world.deploy(stack(service("web"), networks=(replace(NET, ipv6=True, driver="macvlan"),)))
     (warning,) = done.warnings
-    assert "network shop_default was not updated, because driver, internal cannot be changed" in warning
+    assert "network shop_default was not updated, because driver, enable_ipv6 cannot be changed" in warning
     change(world.tables, Network(id="mine", spec=NetworkSpec("mine")))
     with pytest.raises(AlreadyExists, match="network mine: it exists, and was not made by a stack"):
         world.deploy(stack(networks=(NetworkSpec("mine", LABELS),)))
+
+
+@pytest.mark.parametrize(
+    ("protected", "named"),
+    [
+        (replace(NET, internal=True), "internal: true"),
+        (replace(NET, options={"encrypted": "true"}), "encrypted"),
+    ],
+)
+def test_a_protection_that_a_network_cannot_get_is_refused(
+    world: World, protected: NetworkSpec, named: str
+) -> None:
+    world.deploy(stack(web := service("web")))
+    with pytest.raises(
+        FailedPrecondition, match=f"network shop_default: it exists without .*{named}.*`name:`"
+    ):
+        world.deploy(stack(web, networks=(protected,)))
+    moved = replace(web, task=replace(web.task, networks=(NetworkAttachmentSpec("closed"),)))
+    for _ in range(2):
+        assert not world.deploy(stack(moved, networks=(replace(protected, name="closed"),))).warnings
+
+
+@pytest.mark.parametrize("options", [{}, {"encrypted": "true"}])
+def test_a_network_that_was_encrypted_later_is_no_difference(world: World, options: dict[str, str]) -> None:
+    world.deploy(stack(service("web")))
+    (network,) = world.tables.all(Network)
+    change(world.tables, replace(network, spec=replace(network.spec, options={"encrypted": ""})))
+    assert not world.deploy(stack(service("web"), networks=(replace(NET, options=options),))).warnings
 
 
 def test_encryption_by_the_cluster_is_no_difference_from_the_file(world: World) -> None:

@@ -96,11 +96,12 @@ async def manager() -> AsyncIterator[Manager]:
 @pytest.mark.parametrize(
     ("before", "after", "said"),
     [
-        ([DATA, "x-standby: 5s"], [DATA], "no longer asks for one"),
-        ([DATA], [DATA, "x-standby: 5s"], "runs without one until"),
-        ([DATA, "x-backup: '@daily keep-last=1'"], [DATA], "disables its backups"),
-        ([DATA], [DATA, "x-backup: '@daily keep-last=1'"], "until the cluster has a destination"),
-        (["ports: [80:80]", "x-allow-from: 10.0.0.0/8"], ["ports: [80:80]"], "removes its allow list"),
+        ([DATA, "x-standby: none"], [DATA, "x-standby: 5s"], "runs without one until"),
+        (
+            [DATA, "x-backup: none"],
+            [DATA, "x-backup: '@daily keep-last=1'"],
+            "until the cluster has a destination",
+        ),
         ([DATA], [DATA, "deploy: {update_config: {order: start-first}}"], "at the same time"),
     ],
 )
@@ -111,12 +112,11 @@ async def test_a_deploy_an_update_and_a_rollback_say_the_same(
     await manager.deploy(old)
     by_update = await manager.update(new)
     assert any(said in each for each in by_update)
-    await manager.deploy(old)
+    await manager.update(old)
     assert await manager.deploy(new, plan=True) == by_update
     assert await manager.deploy(new) == by_update
     await manager.deploy(old)
-    keeps_limits = bool(old.services[0].endpoint.allow_from)  # a rollback never admits more clients
-    assert await manager.roll_back() == ([] if keeps_limits else by_update)
+    assert await manager.roll_back() == by_update
 
 
 @pytest.mark.parametrize(
@@ -136,7 +136,7 @@ async def test_what_a_spec_shows_by_itself_is_said_once_by_the_reader(
     plain, specs = specs_of(file_of(DATA)), specs_of(loaded := file_of(*keys))
     await manager.deploy(plain)
     by_deploy = await manager.deploy(specs)
-    await manager.deploy(plain)
+    await manager.update(plain)
     only_by_update = [each for each in await manager.update(specs) if each not in by_deploy]
     assert len(only_by_update) == len(loaded.warnings) == 1
 
@@ -148,7 +148,6 @@ def test_no_request_collects_the_warnings_of_specs_by_itself() -> None:
         "clash_warnings",
         "kept_replicas_warnings",
         "removal_warnings",
-        "replacement_warnings",
         "returning_image_warnings",
     }
     allowed = {
@@ -181,7 +180,9 @@ async def test_a_harmless_matter_is_news_when_it_begins_or_changes(manager: Mana
     assert await manager.deploy(plain) == []
     assert await manager.deploy(other) == [warning]
     for _ in range(2):
-        assert "internal cannot be changed" in "".join(await manager.deploy(with_network("internal: true")))
+        assert "driver_opts cannot be" in "".join(
+            await manager.deploy(with_network("driver_opts: {mtu: 1300}"))
+        )
 
 
 async def test_the_digests_of_the_files_stay_until_the_next_deploy(manager: Manager) -> None:

@@ -60,20 +60,17 @@ def routed(name: str, allow_from: tuple[str, ...] = (), login: str = "", at: str
     return replace(service(name), endpoint=endpoint)
 
 
-@pytest.mark.parametrize("others", [(), (service("a"),)])
-def test_a_deploy_says_that_a_route_leaves_its_limits_behind(others: tuple[ServiceSpec, ...]) -> None:
+@pytest.mark.parametrize("others", [(), (routed("a", ("192.0.2.0/24",), at="b.test"),)])
+def test_a_route_leaves_its_limits_behind_only_on_request(others: tuple[ServiceSpec, ...]) -> None:
     project = Project()
-
-    def warnings(*specs: ServiceSpec) -> list[str]:
-        done = project.deploy(stack(*specs, prune=True))
-        return [each for each in done.warnings if each.startswith("service shop_b")]
-
-    warnings(routed("a", ("192.0.2.0/24",)))
-    assert warnings(routed("b"), *others) == [
-        "service shop_b: it takes a.test from shop_a; there, this removes its allow list (192.0.2.0/24), so everybody "
-        "may connect"
-    ]
-    assert warnings(routed("b"), *others) == []
+    project.deploy(stack(routed("a", ("192.0.2.0/24",))))
+    with pytest.raises(
+        Refused, match=r"shop_b: it would take route a\.test from shop_a, but not its allow list"
+    ):
+        project.deploy(stack(routed("b"), *others, prune=True))
+    opened = replace(routed("b"), labels={**routed("b").labels, "covey.allow-from": "any"})
+    project.deploy(stack(opened, *others, prune=True))
+    assert project.spec("b").endpoint == opened.endpoint
 
 
 def said(before: list[ServiceSpec], after: list[ServiceSpec]) -> list[str]:

@@ -151,7 +151,7 @@ def test_a_service_that_was_only_updated_by_hand_is_not_advised_to_be_removed(wo
 def test_stricter_limits_stay(world: World) -> None:
     world.deploy(stack(service("web")))
     world.deploy(stack(replace(service("web"), endpoint=EndpointSpec(allow_from=("192.0.2.0/24",)))))
-    assert "keeps its newer access restrictions" in roll_back(world)
+    assert "keeps its allow list" in roll_back(world)
     assert world.spec("web").endpoint.allow_from == ("192.0.2.0/24",)
 
 
@@ -402,7 +402,7 @@ def test_a_service_that_has_crashed_since_an_earlier_release_is_no_reason_to_rol
     assert not mixed(world)
 
 
-@pytest.mark.parametrize(("key", "version"), [(b"old", 1), (b"third", 1), (b"new", 2)])
+@pytest.mark.parametrize(("key", "version"), [(b"old", 2), (b"third", 1), (b"new", 2)])
 def test_a_secret_that_was_set_by_hand_stays_only_while_it_is_used(
     world: World, key: bytes, version: int
 ) -> None:

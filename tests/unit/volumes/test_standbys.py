@@ -83,9 +83,8 @@ def test_a_service_that_is_pinned_to_its_node_is_told_that_it_gets_no_standby() 
     assert standby_warnings(view, with_constraints(COVERED, "node.hostname!=c"), None) == []
 
 
-def test_a_standby_that_ends_or_is_asked_of_a_container_gets_a_warning() -> None:
+def test_a_standby_that_is_asked_of_a_container_gets_a_warning() -> None:
     view, without = StandbyCluster().tables, replace(COVERED, standby_ns=0)
-    assert "no longer asks for one" in standby_warnings(view, without, COVERED)[0]
     container = replace(without.task.container, labels={STANDBY.label: "on"})
     labelled = replace(without, task=replace(without.task, container=container))
     assert "no effect on containers" in standby_label_warnings(labelled, without)[0]

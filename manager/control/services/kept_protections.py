@@ -1,0 +1,175 @@
+"""Which protections a deploy keeps, and when it is refused (ADR "Protections end only on request"). Pure.
+
+One that a service has stays while the files say the same of it as last time. Otherwise the files decide, but they end it
+only in words.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from covey.backups.dumped_files import saved_mounts
+from covey.errors import FailedPrecondition
+from covey.model.history import deployed_revision
+from covey.model.names import listed
+from covey.model.objects import DeployedProtections, Revision, Service
+from covey.model.routes import route_key
+from covey.model.specs import ServiceSpec
+from covey.model.stacks import stack_of
+from covey.model.standbys import covered_mounts
+from manager.orchestrator.protections import (
+    ALLOW_LIST,
+    BACKUPS,
+    DUMP,
+    ENDED,
+    LOGIN,
+    PROTECTIONS,
+    STANDBY,
+    Protection,
+    differing,
+    misfit,
+    nouns,
+    update_command,
+    with_protections,
+)
+from manager.store.view import BY_SERVICE, View
+
+
+class KeptProtections(NamedTuple):
+    """A spec with what it keeps, and a sentence if that is anything."""
+
+    spec: ServiceSpec
+    warnings: tuple[str, ...] = ()
+
+
+def statements_of(spec: ServiceSpec) -> DeployedProtections:
+    """Return what the spec of a stack file says."""
+    return DeployedProtections(**{each.field: each.statement(spec) for each in PROTECTIONS})
+
+
+def keep_in_deploy(view: View, wanted: ServiceSpec, current: Revision) -> KeptProtections:
+    """Merge the spec of a stack file with the service. Raises `FailedPrecondition` if it ends anything unasked."""
+    deployed, kept, ended = _last_statements(view, current), list[Protection](), list[Protection]()
+    for each in (each for each in differing(wanted, current.spec) if each.is_set(current.spec)):
+        says, said = each.statement(wanted), each.stated(deployed)
+        if says == said or (not says and said == ENDED):
+            kept.append(each)
+        elif not says and each is not DUMP:
+            ended.append(each)
+    if ended:
+        raise FailedPrecondition(
+            f"it would lose {nouns(ended)}, which the files no longer have; put that back, or end it in words: "
+            + ", ".join(f"`{each.options[0].key}: {each.off}`" for each in ended)
+        )
+    return _keeping(kept, wanted, current.spec)
+
+
+def keep_in_docker_update(sent: ServiceSpec, current: Revision) -> KeptProtections:
+    """The same for an update through Docker's API, which is how `docker stack deploy` comes. It has only labels."""
+    has = current.spec
+    present = [each for each in differing(sent, has) if each.is_set(has)]
+    if ended := [each for each in present if each is not DUMP and not each.statement(sent)]:
+        labels = ", ".join(f"{each.options[0].label}={each.off}" for each in ended)
+        raise FailedPrecondition(
+            f"service {sent.name} would lose {nouns(ended)}; keep the label, or end that in words, with the "
+            f"service label {labels}"
+        )
+    kept = list[Protection]()
+    for each in (each for each in present if each.is_labelled(sent) and not each.is_labelled(has)):
+        asked = sent
+        for option in each.options:
+            asked = option.put(asked, option.labelled(sent.labels))
+        if each.statement(asked) == each.stated(current.deployed_protections):
+            sent, kept = asked, [*kept, each]
+    return _keeping(kept, sent, has)
+
+
+def with_replaced_labels(service: Service, current: Revision, revision: Revision) -> Revision:
+    """Remember what a label has said when a flag replaces it, in a stack that only Docker's clients deploy."""
+    had, has = current.spec, revision.spec
+    said = {e.field: e.statement(had) for e in PROTECTIONS if e.is_labelled(had) and not e.is_labelled(has)}
+    if not said or service.last_deploy is not None or not stack_of(has.labels):
+        return revision
+    deployed = replace(current.deployed_protections or DeployedProtections(), **said)
+    return replace(revision, deployed_protections=deployed)
+
+
+def kept_by_rollback(restored: ServiceSpec, target: ServiceSpec) -> Iterator[str]:
+    """Say what a service has not got back from the `target` of its rollback. Each text follows its name."""
+    if kept := differing(restored, target):
+        yield f"keeps {nouns(kept)}; to undo that too, run `{update_command(kept, target)}`"
+
+
+def _keeping(kept: Sequence[Protection], wanted: ServiceSpec, present: ServiceSpec) -> KeptProtections:
+    if not kept:
+        return KeptProtections(wanted)
+    spec = with_protections(wanted, present, kept)
+    if why := misfit(spec):
+        raise FailedPrecondition(
+            f"a deploy keeps {nouns(kept)} as set by hand, which does not fit the files ({why})"
+            + _remedy(kept, wanted)
+        )
+    stated = [each for each in kept if each.statement(wanted)]
+    advice = _remedy(stated, wanted) if stated else ""
+    return KeptProtections(spec, (f"service {spec.name} keeps {nouns(kept)} as set by hand{advice}",))
+
+
+def _remedy(kept: Sequence[Protection], wanted: ServiceSpec) -> str:
+    return f"; to use what the files say, run `{update_command(kept, wanted)}`"
+
+
+def _last_statements(view: View, current: Revision) -> DeployedProtections:
+    """Return what the files last said. Release 0.8.0 has not stored that, but each of its deploys has set just that.
+
+    A value that such a deploy has set counts as one that the files are silent about: it stays until they say anything.
+    """
+    if current.deployed_protections is not None:
+        return current.deployed_protections
+    deployed = [each for each in view.find(Revision, BY_SERVICE, current.service_id) if each.deploy]
+    if (last := deployed_revision(deployed)) is None:
+        return DeployedProtections()
+    by_hand = set(PROTECTIONS).intersection(*(differing(each.spec, current.spec) for each in deployed))
+    return DeployedProtections(**{each.field: each.statement(last.spec) for each in by_hand})
+
+
+def _routes(spec: ServiceSpec) -> set[str]:
+    return {f"route {route_key(each)}" for each in spec.endpoint.routes}
+
+
+def _ports_and_routes(spec: ServiceSpec) -> set[str]:
+    ports = (each for each in spec.endpoint.ports if each.published_port)
+    return _routes(spec) | {f"port {each.published_port}/{each.protocol.name.lower()}" for each in ports}
+
+
+_COVERED: Mapping[Protection, Callable[[ServiceSpec], set[str]]] = {
+    ALLOW_LIST: _ports_and_routes,
+    LOGIN: _routes,
+    BACKUPS: lambda spec: {f"volume {each.source}" for each in saved_mounts(spec)},
+    STANDBY: lambda spec: {f"volume {each.source}" for each in covered_mounts(spec)},
+}
+
+
+def unprotected_moves(
+    before: Mapping[str, ServiceSpec], after: Mapping[str, ServiceSpec], written: Iterable[str]
+) -> Iterator[FailedPrecondition]:
+    """Yield a refusal for each protection that a port, a route or a volume loses by going to another service.
+
+    That is what happens when a service is renamed. `before` and `after` have all services of the stack, by name.
+    """
+    for protection, covered in _COVERED.items():
+        still = {what for each in after.values() if protection.is_set(each) for what in covered(each)}
+        left = {
+            what: name
+            for name, had in before.items()
+            if protection.is_set(had)
+            for what in covered(had) - covered(after.get(name, ServiceSpec())) - still
+        }
+        for name in (each for each in written if left and not protection.statement(after[each])):
+            gained = covered(after[name]) - covered(before.get(name, ServiceSpec()))
+            if taken := sorted(gained & left.keys()):
+                key = protection.options[0].key
+                yield FailedPrecondition(
+                    f"service {name}: it would take {listed(taken)} from {left[taken[0]]}, but not its "
+                    f"{protection.noun}; give it `{key}` too, or end that in words: `{key}: {protection.off}`"
+                )

@@ -1,0 +1,380 @@
+"""An allow list, a login, backups and a standby end only on request, whichever way a deploy or a rollback comes."""
+
+import re
+import shlex
+from collections.abc import AsyncIterator
+from random import Random
+from typing import NamedTuple
+
+import pytest
+from msgspec.structs import replace
+
+from covey.cli.spec.apply_options import update_spec
+from covey.derived.stable_revision import current_revision
+from covey.docker_json import service_spec
+from covey.docker_json.parse.services import updated_service
+from covey.errors import FailedPrecondition
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Cluster, Revision
+from covey.model.specs import ServiceSpec, StoredFileSpec
+from covey.model.stacks import StackSpecs
+from covey.parse.labelled_options import option_like
+from covey.v1 import control_pb2 as pb
+from covey.v1 import specs_pb2
+from covey.wire.codec import to_message
+from manager.control.files.changes import create_file
+from manager.control.services.changes import get_service
+from manager.orchestrator.automatic_rollback import restore
+from manager.releases.automatic_rollback import roll_back_release
+from manager.releases.stacks import stored_history
+from manager.store.draft import Draft
+from manager.store.lookup import history_of
+from manager.store.store import Store
+from tests.fakes.fake_log import FakeLog
+from tests.unit.stacks.test_deploy_warnings import CALLER, DATA, Manager, file_of, specs_of
+
+pytestmark = pytest.mark.anyio
+EXPOSED = ("ports: ['8080:80']", "x-route: a.test", DATA)
+
+
+class Setting(NamedTuple):
+    name: str
+    first: str
+    second: str
+    third: str
+    off: str
+
+    def key(self, text: str) -> str:
+        return f"x-{self.name}: '{text}'"
+
+    def label(self, text: str) -> dict[str, str]:
+        return {f"covey.{self.name}": text}
+
+    def is_in(self, spec: ServiceSpec, text: str) -> bool:
+        option = option_like(self.name)
+        assert option is not None
+        return option.put(spec, option.parse(text)) == spec
+
+
+LIST = Setting("allow-from", "192.0.2.7", "192.0.2.0/24", "198.51.100.0/24", "any")
+BACKUP = Setting("backup", "@daily keep-last=1", "@hourly keep-last=9", "@weekly keep-last=2", "none")
+each_setting = pytest.mark.parametrize(
+    "setting",
+    [
+        LIST,
+        Setting("route-login", "staff", "guests", "admins", "none"),
+        BACKUP,
+        Setting("standby", "5s", "9s", "1m", "off"),
+    ],
+    ids=lambda each: each.name,
+)
+
+
+def files(*keys: str) -> StackSpecs:
+    return specs_of(file_of(*EXPOSED, *keys))
+
+
+class Shop(Manager):
+    @property
+    def spec(self) -> ServiceSpec:
+        return current_revision(self.store, self.web).spec
+
+    async def _send(self, spec: ServiceSpec, wording: str = "") -> str:
+        request = pb.UpdateServiceRequest(
+            service_id=self.web.id,
+            version=self.web.meta.version,
+            spec=to_message(spec, specs_pb2.ServiceSpec),
+            feature_level=FEATURE_LEVEL,
+            docker_wording=wording,
+        )
+        return "\n".join((await self.services._update_service(request, CALLER)).warnings)
+
+    async def flag(self, name: str, text: str) -> None:
+        await self._send(update_spec(self.spec, {name.replace("-", "_"): text}))
+
+    async def follow(self, advice: object) -> None:
+        """Run the command that a message names."""
+        words = shlex.split(re.findall(r"`covey service update (.*?) shop_web`", str(advice))[0])
+        await self._send(
+            update_spec(
+                self.spec, {k[2:].replace("-", "_"): v for k, v in zip(words[::2], words[1::2], strict=True)}
+            )
+        )
+
+    async def docker_deploy(self, labels: dict[str, str]) -> str:
+        sent = replace(service_spec(self.spec), Labels=files().services[0].labels | labels)
+        networks = {each.target: each.target for each in self.spec.task.networks}
+        return await self._send(updated_service(self.spec, sent, networks), wording="{}")
+
+    async def roll_back_service(self, to: int = 0) -> None:
+        request = pb.RollBackServiceRequest(
+            service_id=self.web.id, version=self.web.meta.version, revision=to
+        )
+        await self.services._roll_back_service(request, CALLER)
+
+    async def roll_back_by(self, door: str) -> None:
+        """Return to the first revision."""
+
+        def update_fails(draft: Draft) -> None:
+            restore(
+                draft, get_service(draft, self.web.id), history_of(draft, self.web.id)[1], Random(3), 1, ""
+            )
+
+        def release_fails(draft: Draft) -> None:
+            roll_back_release(draft, stored_history(draft, "shop")[-1], "failed", Random(3), 1)
+
+        if door == "service":
+            await self.roll_back_service(1)
+        elif door == "stack":
+            await self.roll_back()
+        else:
+            await self.store.update(update_fails if door == "failed update" else release_fails)
+
+    async def forget_statements(self) -> None:
+        """Leave what release 0.8.0 has stored."""
+
+        def forget(draft: Draft) -> None:
+            for each in list(draft.all(Revision)):
+                draft.put(replace(each, deployed_protections=None))
+
+        await self.store.update(forget)
+
+
+@pytest.fixture
+async def shop() -> AsyncIterator[Shop]:
+    store, rng = await Store.start(FakeLog()), Random(4)
+    await store.update(lambda draft: draft.put(Cluster(id="c", feature_level=FEATURE_LEVEL)))
+    await store.update(
+        lambda draft: [
+            create_file(draft, StoredFileSpec(name=name), b"ada:x", rng, 1)
+            for name in ("staff", "guests", "admins")
+        ]
+    )
+    yield Shop(store)
+    await store.close()
+
+
+@each_setting
+@pytest.mark.parametrize("in_files", ["nothing", "first", "off"])
+async def test_what_was_set_by_hand_stays_until_the_files_change_it(
+    shop: Shop, setting: Setting, in_files: str
+) -> None:
+    keys = () if in_files == "nothing" else (setting.key(getattr(setting, in_files)),)
+    await shop.deploy(files(*keys))
+    await shop.flag(setting.name, setting.second)
+    revision_id = shop.web.revision_id
+    assert "as set by hand" in "".join(await shop.deploy(files(*keys), plan=True))
+    await shop.deploy(files(*keys))
+    assert shop.web.revision_id == revision_id
+    await shop.deploy(files(*keys, "user: nobody"))
+    assert setting.is_in(shop.spec, setting.second)
+    await shop.deploy(files(setting.key(setting.third)))
+    assert setting.is_in(shop.spec, setting.third)
+
+
+@each_setting
+@pytest.mark.parametrize("by_label", [False, True])
+async def test_the_files_end_it_only_in_words(shop: Shop, setting: Setting, by_label: bool) -> None:
+    await shop.deploy(files(setting.key(setting.first)))
+    for plan in (True, False):
+        with pytest.raises(FailedPrecondition, match="which the files no longer have") as refused:
+            await shop.deploy(files("user: nobody"), plan=plan)
+    assert setting.is_in(shop.spec, setting.first)
+    words = re.findall("`(.*)`", str(refused.value))[0]
+    await shop.deploy(files(f"deploy: {{labels: {setting.label(setting.off)}}}" if by_label else words))
+    assert setting.is_in(shop.spec, setting.off)
+    await shop.deploy(files())
+
+
+@each_setting
+async def test_words_end_what_was_set_by_hand_and_the_files_restore_what_was_ended_by_hand(
+    shop: Shop, setting: Setting
+) -> None:
+    await shop.deploy(files())
+    await shop.flag(setting.name, setting.first)
+    await shop.deploy(files(setting.key(setting.off)))
+    assert setting.is_in(shop.spec, setting.off)
+    await shop.deploy(files(setting.key(setting.first)))
+    await shop.flag(setting.name, setting.off)
+    await shop.deploy(files(setting.key(setting.first)))
+    assert setting.is_in(shop.spec, setting.first)
+
+
+@each_setting
+@pytest.mark.parametrize("has_key", [False, True])
+async def test_what_was_set_by_hand_before_the_upgrade_stays(
+    shop: Shop, setting: Setting, has_key: bool
+) -> None:
+    keys = (setting.key(setting.first),) if has_key else ()
+    await shop.deploy(files(*keys))
+    await shop.flag(setting.name, setting.second)
+    await shop.forget_statements()
+    for user in ("ada", "bob"):
+        await shop.deploy(files(*keys, f"user: {user}"))
+        assert setting.is_in(shop.spec, setting.second)
+    await shop.forget_statements()
+    await shop.deploy(files(setting.key(setting.third)))
+    assert setting.is_in(shop.spec, setting.third)
+
+
+async def test_a_list_covers_ports_and_routes_that_the_files_change(shop: Shop) -> None:
+    await shop.deploy(files())
+    await shop.flag("allow-from", LIST.first)
+    await shop.deploy(specs_of(file_of("ports: ['9090:81']", "x-route: b.test")))
+    assert LIST.is_in(shop.spec, LIST.first)
+
+
+@each_setting
+async def test_a_service_that_is_renamed_does_not_leave_it_behind(shop: Shop, setting: Setting) -> None:
+    async def rename(*keys: str) -> None:
+        spec = replace(files(*keys).services[0], name="shop_site")
+        request = pb.DeployStackRequest(
+            name="shop",
+            feature_level=FEATURE_LEVEL,
+            services=[to_message(spec, specs_pb2.ServiceSpec)],
+            resolve_images=pb.RESOLVE_IMAGES_NEVER,
+            prune=True,
+        )
+        await shop.stacks._deploy_stack(request, CALLER)
+
+    await shop.deploy(files())
+    await shop.flag(setting.name, setting.first)
+    with pytest.raises(
+        FailedPrecondition, match=f"shop_site: it would take .* from shop_web.*x-{setting.name}"
+    ):
+        await rename()
+    await rename(setting.key(setting.first))
+
+
+async def test_a_volume_does_not_lose_its_backups_to_a_prune_that_follows_later(shop: Shop) -> None:
+    await shop.deploy(specs_of(file_of(DATA, BACKUP.key(BACKUP.first))))
+    spec = replace(specs_of(file_of(DATA)).services[0], name="shop_site")
+    request = pb.DeployStackRequest(
+        name="shop",
+        feature_level=FEATURE_LEVEL,
+        services=[to_message(spec, specs_pb2.ServiceSpec)],
+        resolve_images=pb.RESOLVE_IMAGES_NEVER,
+        rolls_back=True,
+        prunes_later=["shop_web"],
+    )
+    with pytest.raises(FailedPrecondition, match="it would take volume shop_data from shop_web"):
+        await shop.stacks._deploy_stack(request, CALLER)
+
+
+async def test_backups_keep_their_dump_which_the_files_may_exchange(shop: Shop) -> None:
+    await shop.deploy(files())
+    await shop.flag("backup", BACKUP.first)
+    await shop.flag("backup-command", "dump")
+    await shop.deploy(files("user: nobody"))
+    assert shop.spec.backup_command == "dump"
+    await shop.deploy(files("x-backup-database: sqlite:/data/db"))
+    assert (shop.spec.backup_command, shop.spec.backup_database) == ("", "sqlite:/data/db")
+    await shop.roll_back()
+    assert (shop.spec.backup_command, shop.spec.backup_database) == ("dump", "")
+
+
+async def test_files_that_cannot_have_what_stays_are_refused_with_a_remedy(shop: Shop) -> None:
+    await shop.deploy(files())
+    await shop.flag("backup", BACKUP.first)
+    with pytest.raises(FailedPrecondition, match="has nothing to save") as refused:
+        await shop.deploy(specs_of(file_of()))
+    await shop.follow(refused.value)
+    await shop.deploy(specs_of(file_of()))
+
+
+@each_setting
+async def test_dockers_api_ends_it_only_in_words(shop: Shop, setting: Setting) -> None:
+    await shop.deploy(files(setting.key(setting.first)))
+    await shop.docker_deploy({})  # its client has dropped the key
+    assert setting.is_in(shop.spec, setting.first)
+    await shop.docker_deploy(setting.label(setting.second))
+    with pytest.raises(FailedPrecondition, match=f"with the service label covey.{setting.name}="):
+        await shop.docker_deploy({})
+    await shop.docker_deploy(setting.label(setting.off))
+    assert setting.is_in(shop.spec, setting.off)
+    await shop.docker_deploy({})
+
+
+@each_setting
+async def test_dockers_deploy_of_the_same_label_keeps_what_a_flag_has_set(
+    shop: Shop, setting: Setting
+) -> None:
+    await shop.deploy(files())
+    await shop.forget_statements()
+    await shop.store.update(lambda draft: draft.put(replace(shop.web, last_deploy=None)))
+    await shop.docker_deploy(setting.label(setting.first))
+    await shop.flag(setting.name, setting.second)
+    for _ in range(2):
+        said = await shop.docker_deploy(setting.label(setting.first))
+        assert setting.is_in(shop.spec, setting.second)
+    await shop.follow(said)
+    assert setting.is_in(shop.spec, setting.first)
+    for text in (setting.third, setting.first):
+        await shop.docker_deploy(setting.label(text))
+        assert setting.is_in(shop.spec, text)
+
+
+each_rollback = pytest.mark.parametrize("door", ["service", "stack", "failed update", "failed release"])
+
+
+@each_setting
+@each_rollback
+@pytest.mark.parametrize("has_key", [False, True])
+async def test_rollbacks_keep_what_was_set_by_hand(
+    shop: Shop, setting: Setting, door: str, has_key: bool
+) -> None:
+    keys = (setting.key(setting.first),) if has_key else ()
+    await shop.deploy(files(*keys))
+    await shop.deploy(files(*keys, "user: nobody"))
+    await shop.flag(setting.name, setting.second)
+    await shop.roll_back_by(door)
+    assert (shop.spec.task.container.user, setting.is_in(shop.spec, setting.second)) == ("", True)
+    await shop.deploy(files(*keys))
+    assert setting.is_in(shop.spec, setting.second)
+
+
+@each_setting
+@each_rollback
+async def test_rollbacks_keep_what_the_files_have_added(shop: Shop, setting: Setting, door: str) -> None:
+    await shop.deploy(files())
+    await shop.deploy(files(setting.key(setting.first), "user: nobody"))
+    await shop.roll_back_by(door)
+    assert (shop.spec.task.container.user, setting.is_in(shop.spec, setting.first)) == ("", True)
+
+
+@each_rollback
+@pytest.mark.parametrize("text", [LIST.second, LIST.off])
+async def test_what_a_rollback_has_restored_gives_way_to_the_files_again(
+    shop: Shop, door: str, text: str
+) -> None:
+    await shop.deploy(files(LIST.key(LIST.first)))
+    await shop.deploy(files(LIST.key(text), "user: nobody"))
+    await shop.roll_back_by(door)
+    assert LIST.is_in(shop.spec, LIST.first)
+    await shop.deploy(files(LIST.key(text), "user: nobody"))
+    assert LIST.is_in(shop.spec, text)
+
+
+@each_setting
+async def test_a_rollback_that_would_change_nothing_names_the_flag(shop: Shop, setting: Setting) -> None:
+    await shop.deploy(files(setting.key(setting.first)))
+    await shop.flag(setting.name, setting.second)
+    with pytest.raises(FailedPrecondition, match="which a rollback keeps") as refused:
+        await shop.roll_back_service()
+    await shop.follow(refused.value)
+    assert setting.is_in(shop.spec, setting.first)
+
+
+async def test_backups_leave_with_the_volume_that_they_came_with_unless_they_were_set_by_hand(
+    shop: Shop,
+) -> None:
+    await shop.deploy(specs_of(file_of()))
+    await shop.deploy(files(BACKUP.key(BACKUP.first), "x-standby: 5s"))
+    await shop.roll_back_by("failed update")
+    assert (shop.spec.backup, shop.spec.standby_ns) == (None, 0)
+    await shop.deploy(files())
+    await shop.flag("backup", BACKUP.first)
+    with pytest.raises(FailedPrecondition, match="which revision 1 cannot have") as refused:
+        await shop.roll_back_service(1)
+    await shop.follow(refused.value)
+    await shop.roll_back_service(1)
