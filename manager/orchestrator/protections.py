@@ -32,7 +32,7 @@ _DIGEST_CHARS = 12
 
 
 @dataclass(frozen=True, slots=True)
-class Protection:
+class ProtectingSetting:
     """One such setting. `field` is its name in `DeployedProtections`, and `off` the word that ends it.
 
     `values` reads its `options` from a spec, and `text` writes one of those as its flag takes it.
@@ -80,16 +80,16 @@ class Protection:
         )
 
 
-ALLOW_LIST: Final = Protection(
+ALLOW_LIST: Final = ProtectingSetting(
     "allow_from", "allow list", (options.ALLOW_FROM,), "any", lambda s: (s.endpoint.allow_from,), ",".join
 )
-LOGIN: Final = Protection(
+LOGIN: Final = ProtectingSetting(
     "route_login", "login", (options.ROUTE_LOGIN,), "none", lambda s: (s.endpoint.route_login,)
 )
-BACKUPS: Final = Protection(
+BACKUPS: Final = ProtectingSetting(
     "backup", "backup schedule", (options.BACKUP,), "none", lambda s: (s.backup,), policy_text
 )
-DUMP: Final = Protection(
+DUMP: Final = ProtectingSetting(
     "dump",
     "way to dump its data",
     (options.BACKUP_COMMAND, options.BACKUP_DATABASE),
@@ -97,19 +97,19 @@ DUMP: Final = Protection(
     lambda s: (s.backup_command, s.backup_database),
 )
 """It belongs to the backups, but they do not end without it, and it must fit the image."""
-STANDBY: Final = Protection(
+STANDBY: Final = ProtectingSetting(
     "standby", "standby", (options.STANDBY,), "none", lambda s: (s.standby_ns,), duration_text
 )
 PROTECTIONS: Final = (ALLOW_LIST, LOGIN, BACKUPS, DUMP, STANDBY)
 
 
-def differing(one: ServiceSpec, other: ServiceSpec) -> list[Protection]:
+def differing(one: ServiceSpec, other: ServiceSpec) -> list[ProtectingSetting]:
     """List the protections in which two specs differ."""
     return [each for each in PROTECTIONS if each.values(one) != each.values(other)]
 
 
 def with_protections(
-    spec: ServiceSpec, source: ServiceSpec, which: Iterable[Protection] = PROTECTIONS
+    spec: ServiceSpec, source: ServiceSpec, which: Iterable[ProtectingSetting] = PROTECTIONS
 ) -> ServiceSpec:
     """Return a spec with the protections of another one."""
     for each in which:
@@ -117,12 +117,12 @@ def with_protections(
     return spec
 
 
-def nouns(protections: Iterable[Protection]) -> str:
+def nouns(protections: Iterable[ProtectingSetting]) -> str:
     """Name protections of a service: `its allow list and its login`."""
     return " and ".join(f"its {each.noun}" for each in protections)
 
 
-def update_command(protections: Iterable[Protection], spec: ServiceSpec) -> str:
+def update_command(protections: Iterable[ProtectingSetting], spec: ServiceSpec) -> str:
     """Return the command that gives a service these settings of a spec."""
     return f"covey service update {' '.join(each.flags(spec) for each in protections)} {spec.name}"
 
@@ -159,7 +159,7 @@ def with_protections_kept(back: Revision, current: Revision) -> Revision:
     return replace(back, spec=spec, deployed_protections=deployed)
 
 
-def _stays(protection: Protection, restored: ServiceSpec, current: Revision) -> bool:
+def _stays(protection: ProtectingSetting, restored: ServiceSpec, current: Revision) -> bool:
     """The earlier setting returns if there is none now. So do a narrower list and a dump, unless they were overridden."""
     if not protection.is_set(current.spec):
         return False
@@ -170,13 +170,13 @@ def _stays(protection: Protection, restored: ServiceSpec, current: Revision) -> 
     return protection is not DUMP
 
 
-def _overrides_files(protection: Protection, revision: Revision) -> bool:
+def _overrides_files(protection: ProtectingSetting, revision: Revision) -> bool:
     deployed, spec = revision.deployed_protections, revision.spec
     is_other = deployed is not None and protection.stated(deployed) != protection.statement(spec)
     return is_other and not protection.is_labelled(spec)
 
 
-def _goes_with_its_volumes(protection: Protection, restored: ServiceSpec, current: Revision) -> bool:
+def _goes_with_its_volumes(protection: ProtectingSetting, restored: ServiceSpec, current: Revision) -> bool:
     """Backups and a standby that came with a volume leave with it. The check for data decides whether that may go."""
     if protection in (ALLOW_LIST, LOGIN) or _overrides_files(protection, current):
         return False

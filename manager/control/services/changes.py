@@ -176,10 +176,8 @@ def update_service(
     require_login(draft, spec, current.spec)
     refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
-    if docker_wording:
-        revision = with_wording(draft, revision, docker_wording)
-    else:
-        revision = with_replaced_labels(service, current, revision)
+    revision = revision if docker_wording else with_replaced_labels(service, current, revision)
+    revision = with_wording(draft, revision, docker_wording)
     mark_abandoned(draft, service, revision)
     service = after_update(draft, service, current.spec, spec)
     service = trials.adopt_update(draft, service, current, revision, scale=scale)

@@ -26,7 +26,7 @@ from manager.orchestrator.protections import (
     LOGIN,
     PROTECTIONS,
     STANDBY,
-    Protection,
+    ProtectingSetting,
     differing,
     misfit,
     nouns,
@@ -50,7 +50,11 @@ def statements_of(spec: ServiceSpec) -> DeployedProtections:
 
 def keep_in_deploy(view: View, wanted: ServiceSpec, current: Revision) -> KeptProtections:
     """Merge the spec of a stack file with the service. Raises `FailedPrecondition` if it ends anything unasked."""
-    deployed, kept, ended = _last_statements(view, current), list[Protection](), list[Protection]()
+    deployed, kept, ended = (
+        _last_statements(view, current),
+        list[ProtectingSetting](),
+        list[ProtectingSetting](),
+    )
     for each in (each for each in differing(wanted, current.spec) if each.is_set(current.spec)):
         says, said = each.statement(wanted), each.stated(deployed)
         if says == said or (not says and said == ENDED):
@@ -75,7 +79,7 @@ def keep_in_docker_update(sent: ServiceSpec, current: Revision) -> KeptProtectio
             f"service {sent.name} would lose {nouns(ended)}; keep the label, or end that in words, with the "
             f"service label {labels}"
         )
-    kept = list[Protection]()
+    kept = list[ProtectingSetting]()
     for each in (each for each in present if each.is_labelled(sent) and not each.is_labelled(has)):
         asked = sent
         for option in each.options:
@@ -101,7 +105,7 @@ def kept_by_rollback(restored: ServiceSpec, target: ServiceSpec) -> Iterator[str
         yield f"keeps {nouns(kept)}; to undo that too, run `{update_command(kept, target)}`"
 
 
-def _keeping(kept: Sequence[Protection], wanted: ServiceSpec, present: ServiceSpec) -> KeptProtections:
+def _keeping(kept: Sequence[ProtectingSetting], wanted: ServiceSpec, present: ServiceSpec) -> KeptProtections:
     if not kept:
         return KeptProtections(wanted)
     spec = with_protections(wanted, present, kept)
@@ -115,7 +119,7 @@ def _keeping(kept: Sequence[Protection], wanted: ServiceSpec, present: ServiceSp
     return KeptProtections(spec, (f"service {spec.name} keeps {nouns(kept)} as set by hand{advice}",))
 
 
-def _remedy(kept: Sequence[Protection], wanted: ServiceSpec) -> str:
+def _remedy(kept: Sequence[ProtectingSetting], wanted: ServiceSpec) -> str:
     return f"; to use what the files say, run `{update_command(kept, wanted)}`"
 
 
@@ -142,7 +146,7 @@ def _ports_and_routes(spec: ServiceSpec) -> set[str]:
     return _routes(spec) | {f"port {each.published_port}/{each.protocol.name.lower()}" for each in ports}
 
 
-_COVERED: Mapping[Protection, Callable[[ServiceSpec], set[str]]] = {
+_COVERED: Mapping[ProtectingSetting, Callable[[ServiceSpec], set[str]]] = {
     ALLOW_LIST: _ports_and_routes,
     LOGIN: _routes,
     BACKUPS: lambda spec: {f"volume {each.source}" for each in saved_mounts(spec)},

@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.commands import warm_covey
-from tests.support.docker_api.docker_command import shown
+from tests.support.docker_api.docker_command import docker, shown
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
@@ -110,6 +110,28 @@ def test_both_commands_have_the_same_stacks(dev: DevCluster, shop: StackFolder) 
     shown(api, "stack", "rm", "shop")
     shop.run("deploy", "--quiet")
     assert shop.stored() == by_covey
+
+
+def test_dockers_deploy_ends_an_allow_list_only_in_words(dev: DevCluster, tmp_path: Path) -> None:
+    def deploy(labels: str) -> str:
+        """Return the errors."""
+        web = f"image: '{dev.tools}', command: idle, ports: ['8080:80'], stop_grace_period: 1s"
+        text = f"{{version: '3.8', services: {{web: {{{web}, deploy: {{labels: {{{labels}}}}}}}}}}}"
+        (tmp_path / "stack.yml").write_text(text)
+        done = docker(
+            dev.paths.docker_socket("m1"), "stack", "deploy", "-c", "stack.yml", "shop", folder=tmp_path
+        )
+        return done.stderr if done.returncode else ""
+
+    def allow_list() -> list[str]:
+        (service,) = json.loads(dev.covey("service", "ls", "--format", "json"))
+        return list(service["spec"]["endpoint"]["allow_from"])
+
+    assert not deploy("covey.allow-from: 192.0.2.0/24")
+    assert "covey.allow-from=any" in deploy("")
+    dev.covey("service", "update", "--detach", "--allow-from", "192.0.2.7", "shop_web")
+    assert (deploy("covey.allow-from: 192.0.2.0/24"), allow_list()) == ("", ["192.0.2.7/32"])
+    assert (deploy("covey.allow-from: any"), allow_list()) == ("", [])
 
 
 def test_a_deploy_warns_of_what_is_news(shop: StackFolder) -> None:
