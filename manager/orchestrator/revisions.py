@@ -62,6 +62,7 @@ def next_revision(
         author=author,
         docker_wording=current.docker_wording,
         strict_confinement=current.strict_confinement,
+        deployed_protections=current.deployed_protections,
     )
 
 
@@ -175,6 +176,7 @@ def rollback_revision(
         restores=to.number,
         docker_wording=to.docker_wording,
         strict_confinement=to.strict_confinement,
+        deployed_protections=to.deployed_protections,
     )
 
 
