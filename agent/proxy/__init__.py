@@ -4,6 +4,7 @@
 * `desired`: what the proxy should serve, from the table of the ingress network.
 * `config`: HAProxy's configuration. It has no route in it, only maps to look them up in, and spare backends.
 * `client_address`: its rules that find the client behind load balancers.
+* `paths`: its rules that normalize a path, find its route, and refuse spellings that would bypass limits.
 * `route_options`: the rules for the options of routes, which find a route's values in those maps.
 * `access`: its rules for allow lists and logins.
 * `delivery`: what keeps a request from reaching two tasks, and ends it when task or client are gone.

@@ -32,6 +32,11 @@ class RouteAccess(NamedTuple):
     login: str = ""
 
     @property
+    def limits(self) -> str:
+        """What is equal for routes that admit the same clients; empty if that is everybody."""
+        return self.field.partition("|")[2]
+
+    @property
     def field(self) -> str:
         """What the map of routes has."""
         return "|".join((self.owner, _list_name(self.subnets), self.login)) if self.owner else ""

@@ -11,6 +11,7 @@ from covey.model.specs import RouteSettings
 from .access import ALLOW_RULES, ALLOWED, LOGIN_RULES, LOGINS
 from .client_address import CLIENT_RULES, PROXIED, TRUSTED
 from .delivery import BACKEND_DELIVERY, DELIVERY_DEFAULTS, DELIVERY_GLOBAL, DELIVERY_RULES, SCRIPT
+from .paths import ambiguity_rules, route_rules
 from .request_log import LOG_RULES, RINGS
 from .route_options import APPLY_OPTIONS, BACKEND_OPTIONS, READ_OPTIONS, STICKY
 
@@ -25,7 +26,10 @@ WINDOW_BYTES = 4 << 20
 BACKENDS = tuple(f"r{number}" for number in range(limits.routes_max))
 """HAProxy cannot add backends while it runs, so it starts with one for every route that a cluster may have."""
 ROUTES = "routes.map"
-"""From `HOST/PATH/` to a `RouteEntry`; the longest prefix wins. It has the key `FILLED` from its first change on."""
+"""From `HOST/PATH/` to a `RouteEntry`; the longest prefix wins. It has the key `FILLED` from its first change on.
+
+`paths` adds keys that begin with `~`.
+"""
 FILLED = "/"
 CHALLENGES = "challenges.map"
 """From a host to the thumbprint with which its ACME challenges are answered."""
@@ -83,9 +87,8 @@ _LOOK_UP = f"""\
     acl orders var(txn.host),map_str({CHALLENGES}) -m found
     http-request return status 200 {_TEXT} lf-string "%[path,field(-1,/)].%[var(txn.host),map_str({CHALLENGES})]" \
 if challenge METH_GET orders
-    http-request set-var(txn.route) var(txn.host),concat(,txn.path,/),map_beg({ROUTES})
+{route_rules(ROUTES)}\
     acl routed var(txn.route) -m found
-    http-request set-var(txn.route) var(txn.host),regsub('^[^.]*',*),concat(,txn.path,/),map_beg({ROUTES}) if !routed
     # Only where no route is, so it hides no path of an application.
     acl health path {HEALTH_PATH}
     acl ready str({FILLED}),map_str({READY}) -m found
@@ -116,6 +119,7 @@ def configuration(settings: RouteSettings, *, ipv6: bool) -> tuple[str, str]:
         LOG_RULES,
         CLIENT_RULES,
         _LOOK_UP,
+        ambiguity_rules(ROUTES),
         READ_OPTIONS,
         ALLOW_RULES,
         *_redirects(settings),

@@ -19,6 +19,7 @@ from .access import ALLOWED, LOGINS, allowed_entries, login_entries, owner_of
 from .client_address import PROXIED, TRUSTED
 from .config import BACKENDS, CERTIFICATES, CHALLENGES, DIGESTS, FILLED, READY, ROUTES
 from .desired import ServedRoutes
+from .paths import reading_entries
 from .route_options import SERVER_OPTIONS, STICKY, options_field, sticky_entries
 from .state import ProxyState, RequestCounts, RouteEntry, ServerPhase, certificate_name
 
@@ -123,7 +124,7 @@ def plan_routes(
         *_replace_map(PROXIED, dict.fromkeys(proxy_protocol_subnets(served.settings), "1"), state),
         *_replace_map(TRUSTED, dict.fromkeys(served.settings.trusted_proxies, "1"), state),
         *admit,
-        *_replace_map(ROUTES, {FILLED: "1", **routes}, state),
+        *_replace_map(ROUTES, {FILLED: "1", **routes, **reading_entries(served.routes, backends)}, state),
         *tidy,
         *_remove_servers(servers, state),
     ]

@@ -40,6 +40,7 @@ _CLIENT_LEFT = "the client disconnected"
 _NO_ANSWER = "the task's connection ended without a valid answer"
 _TOO_LATE = "the task did not answer in time"
 _OWN_ANSWERS = {
+    400: "the path is ambiguous",
     401: "the login is missing or wrong",
     403: "the client's address is not allowed",
     404: "no route for this host and path",

@@ -77,7 +77,9 @@ APPLY_OPTIONS = f"""\
     http-request redirect code 308 location "https://{_LOCATION}" if has_redirect secure
     http-request redirect code 308 location "http://{_LOCATION}" if has_redirect
     # No converter cuts off a variable's length in HAProxy 2.6. So the prefix is put in front, and matched twice.
-    http-request set-path "%[var(txn.prefix),concat(|,txn.path),regsub('^([^|]*)[|]\\\\1/?',/)]" if has_prefix
+    http-request set-var(txn.whole) var(txn.normal) if has_prefix
+    http-request set-var(txn.whole) var(txn.path) if has_prefix is_as_spelled
+    http-request set-path "%[var(txn.prefix),concat(|,txn.whole),regsub('^([^|]*)[|]\\\\1/?',/)]" if has_prefix
     http-request set-header x-forwarded-prefix %[var(txn.prefix)] if has_prefix
     # A rule can only name a fixed cookie. So this tries the values of all, until one is the token of a server.
     http-request set-var(txn.backend) var(txn.route),field(1,:) if has_cookie

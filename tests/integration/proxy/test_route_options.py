@@ -149,6 +149,8 @@ def test_a_stripped_prefix_is_told_in_a_header(bed: ProxyBed) -> None:
     bed.apply(table(web=("a.test a.test/v1.0/api,strip-prefix=true", [1])))
     for rest in ("/headers", "//headers", "/v1.0/api/headers", "/a%2F|\\1$0/headers", "/?a=/headers"):
         assert received(f"/v1.0/api{rest}") == (rest, ["/v1.0/api"])
+    for spelled in ("/v1.0/%61pi", "//v1.0/./api", "/v1.0/api/../api"):
+        assert received(f"{spelled}/a%2F+b/headers") == ("/a%2F+b/headers", ["/v1.0/api"])
     assert received("/v1.0/api?a=/headers")[0] == "/?a=/headers"
     assert received("/v1x0/api/headers") == ("/v1x0/api/headers", None)
     by_h2 = subprocess.run(
