@@ -14,7 +14,7 @@ from covey.model.one_offs import follows_docker
 from covey.model.sidecars import manages_network
 from covey.model.signals import signal_number
 from covey.model.stacks import stack_of
-from covey.model.states import HealthState, UnhealthyAction
+from covey.model.states import HealthState, TaskState, UnhealthyAction
 
 from .assignment_cache import REDACTED, AssignmentCache
 from .container import JoinedContainer, build_container, uses_host_network
@@ -103,12 +103,19 @@ class ActionBuilder:
         return AttachNetwork(record.task.id, None if self.shares_network(record) else sandbox)
 
     def _start(self, record: TaskRecord) -> StartContainer:
-        if not manages_network(self.assignments.revision_of(record.task).spec.task.container):
-            return StartContainer(record.task.id)
+        spec, with_ports = self.assignments.revision_of(record.task).spec, None
+        if (
+            follows_docker(spec)
+            and not self.shares_network(record)
+            and self.sandbox(record, complete=False).host_ports
+        ):
+            with_ports = self.next_sandbox(record)
+        if not manages_network(spec.task.container):
+            return StartContainer(record.task.id, sandbox=with_ports)
         holder = network_holder(record, self.records)
         holder.self_managed = True
         holder.sandbox = holder.sandbox and dataclasses.replace(holder.sandbox, self_managed=True)
-        return StartContainer(record.task.id, holder.task.id)
+        return StartContainer(record.task.id, holder.task.id, with_ports)
 
     def _joined(self, record: TaskRecord) -> JoinedContainer | None:
         if not record.task.owner_id:
@@ -181,9 +188,10 @@ class ActionBuilder:
 
     def sandbox(self, record: TaskRecord, *, complete: bool = True) -> Sandbox:
         """The task's networks. With `complete` False, those that the managers have sent so far."""
-        sandbox = self.assignments.sandbox(
-            record.task, self.assignments.revision_of(record.task), complete=complete
-        )
+        revision = self.assignments.revision_of(record.task)
+        sandbox = self.assignments.sandbox(record.task, revision, complete=complete)
+        if follows_docker(revision.spec) and record.status.state < TaskState.STARTING:
+            sandbox = dataclasses.replace(sandbox, host_ports=())  # another container may still have them
         return dataclasses.replace(sandbox, self_managed=True) if record.self_managed else sandbox
 
     def shares_network(self, record: TaskRecord) -> bool:

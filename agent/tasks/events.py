@@ -322,10 +322,14 @@ class UpdateContainer(Struct, frozen=True):
 
 
 class StartContainer(Struct, frozen=True):
-    """Start the container, which is created. `manages` is the task whose network it can change, if any."""
+    """Start the container, which is created. `manages` is the task whose network it can change, if any.
+
+    A `sandbox` replaces the task's first: it has ports that are opened only now.
+    """
 
     task_id: str
     manages: str = ""
+    sandbox: Sandbox | None = None
 
 
 class ClosePorts(Struct, frozen=True):

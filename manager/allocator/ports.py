@@ -16,6 +16,7 @@ from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import ResourceExhausted
 from covey.feature_level import SINGLE_CONTAINERS, cluster_level
 from covey.model.objects import Cluster, Revision, Service, Task
+from covey.model.one_offs import follows_docker
 from covey.model.reasons import UNTIL_REMOVED
 from covey.model.specs import PortConfig
 from covey.model.states import Protocol, PublishMode
@@ -83,12 +84,15 @@ def wanted_ports(view: View, service: Service) -> tuple[PortConfig, ...]:
     """List the ports to allocate: those of the stable revision, and those that canaries open on their hosts.
 
     A one-off task has its ports only while it is started. Those in host mode are opened with its container, before that.
+    But Docker's clients create a container while another still has its ports, so it only gets its dynamic ones by then.
     """
     if service.ended:
         return ()
-    stable = stable_revision(view, service).spec.endpoint.ports
+    spec = stable_revision(view, service).spec
+    stable = spec.endpoint.ports
     if service.unstarted and cluster_level(view.all(Cluster)) >= SINGLE_CONTAINERS.level:
-        return tuple(port for port in stable if port.publish_mode is PublishMode.HOST)
+        on_host = (port for port in stable if port.publish_mode is PublishMode.HOST)
+        return tuple(port for port in on_host if not (follows_docker(spec) and port.published_port))
     if service.trial is None:
         return stable
     known = {(_identity(port), port.published_port) for port in stable}
@@ -274,7 +278,9 @@ class PublishedPorts:
 
     def _dynamic(self, service_id: str, port: PortConfig, taken: set[PortNumber]) -> int:
         for number in self._dynamic_range():
-            if (port.protocol, number) not in taken and not self._holder(service_id, port, number):
+            key = port.protocol, number
+            is_on_a_host = self._host.get(key, set()) - {service_id}  # both may be bound to the same node
+            if key not in taken and not is_on_a_host and not self._holder(service_id, port, number):
                 self._last_given = number
                 return number
         raise ResourceExhausted(

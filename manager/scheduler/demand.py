@@ -6,6 +6,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.model.objects import Revision, Service, Task
+from covey.model.one_offs import follows_docker
 from covey.model.placement_rules import full_names
 from covey.model.quantity import mebibytes_text, memory_text
 from covey.model.specs import GenericResource
@@ -54,12 +55,16 @@ class Reservation(Struct, frozen=True, gc=False):
 
 
 def demand_of(revision: Revision, service: Service | None) -> Demand:
-    """Say what a task of `revision` needs. Ports without a number have the one the service was given."""
+    """Say what a task of `revision` needs. Ports without a number have the one the service was given.
+
+    A container of Docker's clients takes its ports when it is started, which `check_host_ports` allows.
+    """
+    waits = service is not None and service.unstarted and follows_docker(revision.spec)
     reserved = revision.spec.task.resources.reservations
     ports = [
         (port.protocol, port.published_port, port.published_address)
         for port in with_numbers(revision.spec.endpoint.ports, service)
-        if port.publish_mode is PublishMode.HOST and port.published_port
+        if port.publish_mode is PublishMode.HOST and port.published_port and not waits
     ]
     generic = Counter[str]()
     for each in reserved.generic:

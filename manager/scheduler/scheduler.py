@@ -188,7 +188,8 @@ class Scheduler:
             if revision is None:
                 return Demand()  # it was deleted meanwhile; the deletion of the task will be observed next
             known = demand_of(revision, service)
-            if known.nano_cpus or known.memory_bytes or not revision.spec.endpoint.ports:
+            is_final = revision.spec.one_off is None and (known.nano_cpus or known.memory_bytes)
+            if is_final or not revision.spec.endpoint.ports:
                 self._demands[task.revision_id] = known
         return known
 

@@ -280,6 +280,8 @@ class ActionRunner:
 
     async def _start(self, action: StartContainer) -> int:
         await self.start_holds.wait_released(action.task_id)
+        if action.sandbox is not None:
+            await self.networks.attach(action.sandbox)
         if action.manages:
             await self.networks.leave_alone(action.manages)
         return await self.runtime.start(action.task_id)

@@ -379,6 +379,7 @@ def _ports(wanted: DockerContainerCreate, exposed: Sequence[str]) -> tuple[PortC
             given = {
                 "target": target,
                 "protocol": protocol,
+                "mode": "host",
                 "published": "" if each.HostPort == "0" else each.HostPort,
                 "published-address": _in_brackets(each.HostIp),
             }

@@ -26,6 +26,7 @@ from covey.client.one_offs import OneOffs
 from covey.derived.container_lifecycle import allows, check_request
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.one_offs import OneOffState, check_takes_tasks
+from covey.model.routes import uses_ingress
 from covey.model.signals import signal_number
 from covey.parse.amounts import since_ns
 from covey.v1.containers_pb2 import (
@@ -118,7 +119,8 @@ def _completed(request: LocalRequest, containers: list[ContainerDetails]) -> lis
         spec, service = container.revision.spec, tables.service.get(container.task.service_id)
         if spec.one_off is None or service is None:
             return container
-        spec = replace(spec, endpoint=replace(spec.endpoint, ports=service.ports or spec.endpoint.ports))
+        if uses_ingress(spec.endpoint):  # the node knows the numbers of those in host mode
+            spec = replace(spec, endpoint=replace(spec.endpoint, ports=service.ports or spec.endpoint.ports))
         named = filter(None, (tables.network.get(each.target) for each in spec.task.networks))
         networks = {each.id: each for each in (*container.networks, *named)}
         return replace(

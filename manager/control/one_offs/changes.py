@@ -22,6 +22,8 @@ from manager.store.draft import Draft
 from manager.store.lookup import confines_strictly
 from manager.store.view import BY_SERVICE
 
+from .host_ports import check_host_ports
+
 
 def create(
     draft: Draft,
@@ -105,6 +107,7 @@ def start(draft: Draft, task_id: str) -> None:
     waits = task.desired_state is TaskState.READY and not task.status.state.terminal
     if waits and service.unstarted and not service.stopped:
         check_ports(draft, revision.spec, None)
+        check_host_ports(draft, task, service, revision)
         if revision.spec.task.network_of:
             require_owner(draft, revision.spec, TaskState.RUNNING)
         claim_addresses(draft, revision.spec, None)

@@ -408,7 +408,7 @@ def with_networks(draft: Draft, spec: ServiceSpec) -> ServiceSpec:
     for attachment in spec.task.networks:
         network = find_network(draft, attachment.target, in_spec=True)
         _check_joinable(network)
-        if network.spec.driver in network_options.LAN_DRIVERS:
+        if network.spec.driver in network_options.LAN_DRIVERS and not follows_docker(spec):
             check_macvlan_ports(spec, network.spec)
         if network.id not in predefined.NAMES:
             draft.require(network)  # so that it cannot be removed at the same time

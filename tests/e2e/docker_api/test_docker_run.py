@@ -5,6 +5,7 @@ import os
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import docker as library
@@ -48,6 +49,21 @@ def test_an_image_is_pulled_once_and_much_input_passes(dev: DevCluster, api: Pat
     for _ in range(10):  # a command that ends at once loses nothing, and frees its name
         done = docker(api, "run", "--rm", "--name", "same", dev.tools, "sh", "-c", "echo hi; exit 3")
         assert (done.returncode, done.stdout, done.stderr) == (3, "hi\n", "")
+
+
+def test_a_port_is_open_on_the_node_alone_and_from_the_start(dev: DevCluster, api: Path) -> None:
+    shown(api, "run", "-d", "--name=old", "-p", "8080:80", "-p", "80", f"{dev.web}:1")
+    shown(api, "create", "--name=new", "-p", "8080:80", f"{dev.web}:1")
+    numbers = {int(each.rpartition(":")[2]) for each in shown(api, "port", "old", "80")}
+    assert len(numbers) == 2
+    for number in numbers:
+        dev.until("the port to answer", partial(dev.answers, "m1", number))
+        assert not dev.answers("w1", number)
+    assert "port 8080/tcp is taken by the container old" in docker(api, "start", "new").stderr
+    shown(api, "kill", "old")
+    shown(api, "start", "new")
+    dev.until("the port to answer", lambda: dev.answers("m1", 8080))
+    shown(api, "rm", "-f", "old", "new")
 
 
 @pytest.mark.campaign

@@ -11,7 +11,7 @@ from covey.derived.container_limits import with_limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Endpoint, Service, Task
-from covey.model.one_offs import as_one_off, connected, deciding_task, disconnected, with_restart
+from covey.model.one_offs import as_one_off, connected, deciding_task, disconnected, on_node, with_restart
 from covey.model.specs import (
     ContainerSpec,
     EndpointSpec,
@@ -22,7 +22,7 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.stacks import NAMESPACE_LABEL
-from covey.model.states import Availability, NodeState, RestartCondition, SilenceState, TaskState
+from covey.model.states import Availability, NodeState, PublishMode, RestartCondition, SilenceState, TaskState
 from manager.control.one_offs import changes, updates
 from manager.control.one_offs.leases import Leases
 from manager.control.services import changes as service_changes
@@ -276,6 +276,39 @@ def test_a_port_is_taken_at_the_start_and_free_after_the_end() -> None:
     world.report(first, S.COMPLETE)
     start(world, second)
     assert [len(world.service(each.service_id).ports) for each in (first, second)] == [0, 1]
+
+
+@pytest.mark.parametrize("mode", [PublishMode.HOST, PublishMode.INGRESS])
+def test_a_port_of_the_node_is_taken_at_the_start(mode: PublishMode) -> None:
+    world = cluster_of("a", "b")
+    world.network("ingress", ingress=True)
+
+    def container(name: str, node: str, mode: PublishMode = PublishMode.HOST) -> Task:
+        ports = (PortConfig(target_port=80, published_port=8080, publish_mode=mode),)
+        spec = replace(PLAIN, name=name, endpoint=EndpointSpec(ports=ports))
+        task = create(world, on_node(as_one_off(spec, as_docker=True), node))
+        world.run(1)
+        assert now(world, task).status.state is S.READY
+        return task
+
+    first, second = start(world, container("once", "a", mode)), container("second", "a")
+    with pytest.raises(ResourceExhausted, match="covey stop once"):
+        start(world, second)
+    world.report(first, S.COMPLETE)
+    assert start(world, second).status.state is S.RUNNING
+    assert start(world, container("third", "b")).status.state is S.RUNNING
+
+
+def test_a_new_leader_gives_no_container_the_dynamic_port_of_another() -> None:
+    world, numbers = cluster_of("a"), set[int]()
+    endpoint = EndpointSpec(ports=(PortConfig(target_port=80, publish_mode=PublishMode.HOST),))
+    for name in ("first", "second"):
+        task = start(
+            world, create(world, as_one_off(replace(PLAIN, name=name, endpoint=endpoint), as_docker=True))
+        )
+        numbers.add(world.service(task.service_id).ports[0].published_port)
+        world.new_leader()
+    assert len(numbers) == 2
 
 
 def test_one_that_was_never_started_frees_its_port_at_the_upgrade() -> None:
