@@ -6,11 +6,13 @@ number, on every Python: there is no second way that only some hosts would take.
 """
 
 import ctypes
+import errno
 import os
 import struct
 from typing import Any
 
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434  # on every architecture
+_BPF = {"x86_64": 321, "aarch64": 280, "riscv64": 280}  # all little-endian
 _MFD_CLOEXEC = 1
 _FALLOC_FL_KEEP_SIZE = 1
 _RENAME_EXCHANGE = 2
@@ -33,6 +35,13 @@ def pidfd_open(pid: int) -> int:
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Send a signal to a process. Raises `ProcessLookupError` if it has ended."""
     _checked(_libc.syscall(_PIDFD_SEND_SIGNAL, pidfd, int(number), None, 0))
+
+
+def bpf(command: int, attributes: bytes) -> int:
+    """Give the kernel a command for BPF programs, and return its result."""
+    if (number := _BPF.get(os.uname().machine)) is None:
+        raise OSError(errno.ENOSYS, os.strerror(errno.ENOSYS))
+    return _checked(_libc.syscall(number, command, ctypes.create_string_buffer(attributes), len(attributes)))
 
 
 def allocate(descriptor: int, offset: int, size: int) -> None:

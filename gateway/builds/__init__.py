@@ -6,5 +6,5 @@
 * `job`: what these processes are told, and what they answer.
 * `supervisor` waits for its turn, watches the disk, and cleans up, also after the gateway was killed.
 * `worker` unpacks the `context`, builds, and loads the image into the cluster. Of buildx it asks for `client_inputs`.
-* `cgroup` has the limits, and `folders` the cache and the lock.
+* `cgroup` has the limits, and `folders` the cache and the lock. `egress_filter` enforces `block-subnet`.
 """

@@ -12,6 +12,8 @@ from covey.errors import FailedPrecondition
 from covey.io.trees import remove_folders
 from covey.model.node_config import NodeConfig
 
+from .egress_filter import block_subnets
+
 _CONTROLLERS = ("cpu", "memory")
 
 
@@ -29,6 +31,10 @@ class BuildCgroup:
         self._root, self._memory_bytes = root, memory_limit(config)
         self._is_v2 = (root / "cgroup.controllers").exists()
         self._cpu, self._memory = (root / ("" if self._is_v2 else each) / self._name for each in _CONTROLLERS)
+        self._blocked = config.blocked_subnets
+        self._unified = (
+            root / ("" if self._is_v2 else "unified") / self._name
+        )  # beside v1, systemd mounts it there
         self.of_steps = f"/{self._name}/step"
 
     def create(self) -> None:
@@ -57,9 +63,24 @@ class BuildCgroup:
                 "memory controllers, or use `covey build`"
             ) from error
 
+    def block_subnets(self) -> None:
+        """Keep the build from the subnets that tasks must not reach. Raises `FailedPrecondition` if it cannot."""
+        if not self._blocked:
+            return
+        try:
+            if not self._is_v2:
+                (self._root / "unified/cgroup.procs").stat()
+            (self._unified / "builder").mkdir(parents=True, exist_ok=True)
+            block_subnets(self._unified, self._blocked)
+        except OSError as error:
+            raise FailedPrecondition(
+                f"cannot keep the build from the addresses of block-subnet: {error.strerror}; that needs cgroup v2 and "
+                "BPF. Use `covey build`, or set block-subnet = [] in this manager's coveyd.toml"
+            ) from error
+
     def join(self) -> None:
         """Move this process into it."""
-        for each in {self._cpu, self._memory}:
+        for each in {self._cpu, self._memory, *([self._unified] if self._blocked else [])}:
             (each / "builder/cgroup.procs").write_text("0")
 
     def has_run_out_of_memory(self) -> bool:

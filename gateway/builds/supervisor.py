@@ -62,6 +62,7 @@ class BuildSupervisor:
         mounts = ExitStack()
         try:
             self._cgroup.create()
+            self._cgroup.block_subnets()
             if self._job.options.session is not None:
                 mounts.enter_context(_in_memory(self._folders.containers))
             is_built = self._run_worker(environment)
