@@ -34,6 +34,7 @@ from agent.images.store.skopeo_images import SkopeoImages
 from agent.local_server import LocalServer
 from agent.metrics.agent_metrics import usage_reader
 from agent.mount_watcher import MountWatcher
+from agent.network.io.routing import sysctl_root
 from agent.network.io.sysctl import has_ipv6
 from agent.network.netlink_networks import NetlinkNetworks
 from agent.network.networks import Networks
@@ -91,6 +92,8 @@ async def _open_parts(
         tunnels.address,
         config.gateway_subnet,
         config.blocked_subnets,
+        config.forward_other,
+        sysctl_root(),
     )
     overlays = NetlinkNetworks(settings)
     networks = TunnelledNetworks(overlays, tunnels)

@@ -31,6 +31,21 @@ _LABEL = re.compile(r"[A-Za-z0-9_.-]+")
 _SLICE = re.compile(r"[^/]+\.slice")
 
 _URL = re.compile(r"https?://[^/@?#\s]+/[^@?#\s]*")  # without credentials
+_METADATA_ADDRESSES = (
+    "169.254.169.254",  # most clouds
+    "169.254.170.2",  # AWS, for containers
+    "169.254.42.42",  # Scaleway
+    "169.254.0.23",  # Tencent
+    "100.100.100.200",  # Alibaba
+    "168.63.129.16",  # Azure, for its agent
+    "fd00:ec2::254",  # AWS
+    "fd20:ce::254",  # Google
+    "fd00:42::42",  # Scaleway
+    "fd00:a9fe:a9fe::1",  # Akamai
+    "fd00:c1::a9fe:a9fe",  # Oracle
+    "fe80::a9fe:a9fe",  # OpenStack
+)
+_NO_METADATA = "none"
 _FLAG_KINDS: dict[object, dict[str, Any]] = {
     str: {},
     int: {"type": int},
@@ -89,9 +104,13 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
         "Subnet of the bridge over which tasks reach the outside [a free private one].",
     )] = ""
     block_subnet: Annotated[tuple[str, ...], Setting(
-        "Address or subnet to which tasks must not connect, except for DNS, such as 169.254.169.254; repeatable.",
-        into="blocked_subnets",
-    )] = ()
+        "Address or subnet to which tasks must not connect, except for DNS; repeatable. The clouds' metadata addresses "
+        "are blocked too, unless the list is empty or has the word none.", into="blocked_subnets",
+    )] = _METADATA_ADDRESSES
+    forward_other: Annotated[bool, Setting(
+        "Let this host route between its other links, as a router or VPN gateway does [only if its sysctl files turn "
+        "forwarding on].",
+    )] = False
     docker_socket: Annotated[str, Setting(
         "Socket on which this host serves Docker's clients, such as /run/covey-docker/docker.sock [none].",
         is_path=True,
@@ -243,9 +262,12 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
 
     @property
     def blocked_subnets(self) -> tuple[str, ...]:
-        """The subnets of `block_subnet`, in their usual form."""
+        """The subnets of `block_subnet`, in their usual form. To block one more does not open the metadata addresses."""
+        given = set(self.block_subnet)
+        if given and _NO_METADATA not in given:
+            given.update(_METADATA_ADDRESSES)
         try:
-            return tuple(sorted(set(map(allowed_subnet, self.block_subnet))))
+            return tuple(sorted(set(map(allowed_subnet, given - {_NO_METADATA}))))
         except InvalidArgument as error:
             raise InvalidArgument(f"--block-subnet: {error}") from None
 

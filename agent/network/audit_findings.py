@@ -91,7 +91,7 @@ def _finding(
         case (
             ops.SetSysctl(_, path, value)
             | ops.SetLinkSysctl(_, path, value)
-            | ops.SetConntrackSysctl(_, path, value)
+            | ops.SetLateSysctl(_, path, value)
         ):
             yield Finding("sysctl", where, f"{path} is {now.sysctls.get(path, 'missing')}, not {value}")
         case ops.ReplaceTable() | ops.EditTable() | ops.RemoveTable():

@@ -114,6 +114,20 @@ class Oifname:
     negated: bool = False
 
 
+@in_digests("Iifkind(kind={})")
+class Iifkind:
+    """Match packets that arrived by a link of this kind, such as `bridge`."""
+
+    kind: str
+
+
+@in_digests("OifnamePrefix(prefix={})")
+class OifnamePrefix:
+    """Match packets that leave by a link whose name begins with `prefix`."""
+
+    prefix: str
+
+
 @in_digests("ToPort(protocol={}, port={})")
 class DestPort:
     """Match a transport protocol (`tcp`, `udp`) and destination port."""
@@ -349,12 +363,12 @@ class Accept:
     """Accept the packet: the chain ends."""
 
 
+LinkMatch = Iifname | Oifname | Iifkind | OifnamePrefix
 PacketMatch = (
     Nfproto
     | SourceAddress
     | DestAddress
-    | Iifname
-    | Oifname
+    | LinkMatch
     | DestInSet
     | DestPort
     | DestPortInSet

@@ -31,6 +31,7 @@ UNDERLAY_TABLE = "covey_underlay"
 INVALID_TABLE = "covey_invalid"
 CLOSED_TABLE = "covey_closed"
 BLOCKED_TABLE = "covey_blocked"
+TRANSIT_TABLE = "covey_transit"
 TABLES = frozenset(
     {
         VIP_TABLE,
@@ -42,6 +43,7 @@ TABLES = frozenset(
         INVALID_TABLE,
         CLOSED_TABLE,
         BLOCKED_TABLE,
+        TRANSIT_TABLE,
     }
 )
 """Tables of IPv4. IPv6 has the same, each with a `6` behind its name."""

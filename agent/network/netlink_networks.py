@@ -23,6 +23,7 @@ from covey.model.tables import NetworkTable
 from .blocked_networks import BlockedNetworks
 from .desired.cache import DesiredStateCache
 from .desired.facts import NetworkFacts, check_on_host, check_sandbox, ipv6_warnings, split_valid
+from .desired.host import HostRouting
 from .desired.macvlan import check_parents, macvlan_attachments
 from .desired.node import forwarded_port_keys, host_port_keys
 from .firewall import Family
@@ -34,6 +35,7 @@ from .io.inbound_connections import wait_drained
 from .io.netns_channels import NetnsChannels
 from .io.observe import macvlan_parents, observe_host, observe_node, with_sysctls
 from .io.port_reservations import HostPorts
+from .io.routing import observe_routing
 from .networks import NO_PROCESSES, NetworkFault, Networks, Sandbox
 from .reconcile_state import Attempt, Phase, ReconcileState, netns_of_sandboxes, require_data_address
 from .self_managed import as_built
@@ -437,11 +439,19 @@ class NetlinkNetworks:
     def _read_back(self) -> None:
         try:
             host = observe_host(self._channels, self._settings.data_address)
-            node = observe_node(self._channels)
+            node, routing = observe_node(self._channels), self._routing()
         except OSError as error:
             self._channels.close()
             raise NetworkFault(f"cannot read the node's networks: {error}") from error
-        self._state.take_node(self._settings.host(host), node.node, node.unbound, node.foreign_routes)
+        self._state.take_node(
+            self._settings.host(host, routing), node.node, node.unbound, node.foreign_routes
+        )
+
+    def _routing(self) -> HostRouting:
+        given = self._settings
+        return observe_routing(
+            self._channels, given.data_address, given.sysctl_root, forward_other=given.forward_other
+        )
 
     def _rebind(self, processes: Mapping[str, PinnedProcess]) -> None:
         """Give the namespaces of running containers their names back, if they have lost them."""
@@ -455,6 +465,8 @@ class NetlinkNetworks:
         damaged: bool = False,
     ) -> None:
         """Adapt the networks to what the host is like now."""
+        facts = self._state.facts
+        damaged = damaged or (facts is not None and facts.host.routing != self._routing())
         if self._state.host_changed(interfaces, bridge_filtered, damaged=damaged):
             self._converge(None)
 

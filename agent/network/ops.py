@@ -58,8 +58,8 @@ class SetLinkSysctl:
 
 
 @dataclass(frozen=True, slots=True)
-class SetConntrackSysctl:
-    """Write a setting of conntrack, which exists once a firewall table has made the kernel load that."""
+class SetLateSysctl:
+    """Write a setting after the firewall tables. Those of conntrack exist only then, and forwarding is safe only then."""
 
     netns: str
     path: str
@@ -239,7 +239,7 @@ NetworkOperation = (
     | CreateNetns
     | SetSysctl
     | SetLinkSysctl
-    | SetConntrackSysctl
+    | SetLateSysctl
     | CreateLink
     | SetLink
     | SetBridgePort
@@ -277,7 +277,7 @@ PHASES: tuple[tuple[type[NetworkOperation], ...], ...] = (
     (AddRoutingRule,),
     (AddBridgeFdbEntry, SetVxlanFdbEntry, SetNeighbour),
     (ReplaceTable, EditTable, RemoveTable),
-    (SetConntrackSysctl,),
+    (SetLateSysctl,),
     (RemoveBridgeFdbEntry, RemoveVxlanFdbEntry, RemoveNeighbour),
 )
 

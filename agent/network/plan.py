@@ -19,7 +19,7 @@ from . import names, ops
 from .delta_dict import difference
 from .firewall import NftTable, NftTableState
 from .ops import NetworkOperation
-from .state import NEW_NETNS, Link, LinkKind, Namespaces, Netns, Route
+from .state import FORWARDING, NEW_NETNS, Link, LinkKind, Namespaces, Netns, Route
 
 _CONNTRACK = "net/netfilter/"
 _PHASE = {kind: number for number, kinds in enumerate(ops.PHASES) for kind in kinds}
@@ -172,11 +172,12 @@ def _change_all_but_tables(name: str, have: Netns, node: Namespaces) -> Iterator
     yield from _forwarding(name, have, want)
 
 
-def _sysctl_step(path: str, want: Netns) -> type[ops.SetSysctl | ops.SetLinkSysctl | ops.SetConntrackSysctl]:
+def _sysctl_step(path: str, want: Netns) -> type[ops.SetSysctl | ops.SetLinkSysctl | ops.SetLateSysctl]:
     """The operation that writes a setting once it exists."""
     if _link_of(path) in want.links:
         return ops.SetLinkSysctl
-    return ops.SetConntrackSysctl if path.startswith(_CONNTRACK) else ops.SetSysctl
+    is_late = path.startswith(_CONNTRACK) or path in FORWARDING.values()
+    return ops.SetLateSysctl if is_late else ops.SetSysctl
 
 
 _CREATION_ORDER = {

@@ -33,6 +33,7 @@ from .desired.facts import NetworkHostInfo, overlay_attachments
 from .desired.gone_addresses import GoneAddresses
 from .desired.macvlan import parent_interfaces
 from .desired.task import uses_gateway
+from .desired.transit import forwarding_families
 from .firewall import Family
 from .host_problems import HostRequirements, host_requirements
 from .networks import NetworkFault, Sandbox
@@ -178,6 +179,7 @@ class ReconcileState:
         self._excluded_tasks = attempt.excluded_tasks
         if NODE in attempt.names:
             self._remote_vteps = self.facts.remote_vteps()
+            self.facts = _after_settings(self.facts, attempt.want[NODE].sysctls)
         self.phase = Phase.CURRENT
 
     def fail(self, error: BaseException, now_ms: int) -> str | None:
@@ -249,6 +251,14 @@ class ReconcileState:
     def _all_networks(self) -> list[Network]:
         attached = (each.network for box in self.sandboxes.values() for each in box.attachments)
         return [*self.networks.values(), *attached]
+
+
+def _after_settings(facts: NetworkFacts, sysctls: Mapping[str, str]) -> NetworkFacts:
+    """The facts once the host has these settings. Forwarding stays on when no network needs it any more."""
+    routing = replace(facts.host.routing, forwarding=forwarding_families(facts.host.routing, sysctls))
+    return (
+        facts if routing == facts.host.routing else replace(facts, host=replace(facts.host, routing=routing))
+    )
 
 
 def require_data_address(host: NetworkHostInfo) -> None:

@@ -6,6 +6,7 @@ from pathlib import Path
 from covey import limits
 
 from .desired.facts import NetworkHostInfo
+from .desired.host import HostRouting
 from .io.observe import HostConditions
 
 
@@ -15,7 +16,8 @@ class NetworkSettings:
 
     `netns_dir` has the files that namespaces are bound to. VXLAN packets come from `data_address`, or from
     `tunnel_address` on encrypted networks ("": this node cannot encrypt). `io/client_address_probe` finds out
-    `keeps_client_address`. `gateway_subnet` is that of the gateway bridge, "" to choose one.
+    `keeps_client_address`. `gateway_subnet` is that of the gateway bridge, "" to choose one. The host routes for
+    others with `forward_other`, or if the sysctl files below `sysctl_root` say so.
     """
 
     netns_dir: Path
@@ -26,8 +28,10 @@ class NetworkSettings:
     tunnel_address: str = ""
     gateway_subnet: str = ""
     blocked_subnets: tuple[str, ...] = ()
+    forward_other: bool = False
+    sysctl_root: Path | None = None
 
-    def host(self, conditions: HostConditions) -> NetworkHostInfo:
+    def host(self, conditions: HostConditions, routing: HostRouting) -> NetworkHostInfo:
         """What the networks need to know of the host: these settings, and what was read of it now."""
         return NetworkHostInfo(
             node_id=self.node_id,
@@ -43,4 +47,5 @@ class NetworkSettings:
             bridge_filtered=conditions.bridge_filtered,
             matches_sockets=conditions.matches_sockets,
             blocked_subnets=self.blocked_subnets,
+            routing=routing,
         )

@@ -13,6 +13,7 @@ from .firewall import Family, NftTable, NftTableState
 NODE = ""
 MAIN_TABLE = 254  # the routing table that is used unless a rule names another
 LOCAL_TABLE = 255  # the routing table of the namespace's own addresses
+FORWARDING = {Family.IPV4: "net/ipv4/ip_forward", Family.IPV6: "net/ipv6/conf/all/forwarding"}
 
 
 class LinkKind(StrEnum):

@@ -67,6 +67,7 @@ class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     trash_retention_ns: int = limits.trash_retention_ns
     blocked_subnets: tuple[str, ...] = ()
     usage_history_ns: int = limits.usage_history_ns
+    forward_other: bool = False
 
     @property
     def control_address(self) -> str:

@@ -103,7 +103,7 @@ class Kernel:
                 if isinstance(step, ops.SetLinkSysctl):
                     assert path.split("/")[3] in here.links
                 return replace(here, sysctls={**here.sysctls, path: value})
-            case ops.SetConntrackSysctl(_, path, value):
+            case ops.SetLateSysctl(_, path, value):
                 assert here.nft_states, "no table needs conntrack yet"
                 return replace(here, sysctls={**here.sysctls, path: value})
             case ops.SetLink(_, link):

@@ -20,6 +20,7 @@ CHAINS = {  # by the digests of the released code, unless a statement is new or 
     "cac8e9b5b21f5560": _chain(f.SourceAddress("10.0.0.0/24"), f.DestAddress("fd00::/64", True)),
     "938c2d2723ed96c2": _chain(f.SourceAddress("10.0.0.0/24", negated=True), f.DestAddress("fd00::/64")),
     "2836d8c4781d41b5": _chain(f.Iifname("eth0"), f.Oifname("eth1", negated=True)),
+    "d1e8ae299311351d": _chain(f.Iifkind("bridge"), f.OifnamePrefix("virbr")),
     "33d4e04f45088429": _chain(f.DestPort("udp", 4789), f.VniInSet("encrypted")),
     "616d3f7ba550d554": _chain(f.IsTcp(), f.TcpReset()),
     "56a8dfafefecf25f": _chain(f.IsUdp(), f.Reject(f.RejectCode.PORT_UNREACHABLE)),

@@ -6,7 +6,7 @@
 - `task`: `<task id>`, one for each task, with the firewall table `covey_vip`. `macvlan` has its interfaces on a LAN, and
   `return_path` adds the tables `covey_return` and `covey_egress`.
 - `node`: the node's own, with the table `covey_gateway`. `mesh` has `covey_mesh`, `underlay` has `covey_underlay`, and
-  `invalid_segments` has `covey_invalid`. `blocked_subnets` has `covey_blocked`.
+  `invalid_segments` has `covey_invalid`. `blocked_subnets` has `covey_blocked`, and `transit` has `covey_transit`.
 
 Who may connect is in the node's tables too: `closed_ingress` keeps tasks apart, and `allow_lists` limits published ports.
 Both have a chain for each service (`service_chains`), and rely on `bridge_filter`, which has `covey_bridges`.

@@ -6,6 +6,20 @@ from covey import limits
 
 from ..firewall import Family
 
+ALL_LINKS = "all"
+
+
+@dataclass(frozen=True, slots=True)
+class HostRouting:
+    """What decides whether the host routes for others: see `transit`."""
+
+    # the families that its kernel forwards
+    forwarding: frozenset[Family] = frozenset()
+    # the links from which its owner wants everything forwarded, or `ALL_LINKS`
+    asked: frozenset[tuple[Family, str]] = frozenset()
+    # bridges that lead to other machines, and not only to guests
+    lan_bridges: tuple[str, ...] = ()
+
 
 @dataclass(frozen=True, slots=True)
 class NetworkHostInfo:
@@ -32,3 +46,4 @@ class NetworkHostInfo:
     matches_sockets: bool = False
     # the subnets to which its tasks must not connect
     blocked_subnets: tuple[str, ...] = ()
+    routing: HostRouting = HostRouting()

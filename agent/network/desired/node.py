@@ -5,6 +5,7 @@ settings are those without which no packet would be forwarded.
 """
 
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
 from functools import lru_cache
 from itertools import product
 
@@ -40,7 +41,7 @@ from ..firewall import (
     family_of,
 )
 from ..networks import Sandbox
-from ..state import Address, Link, LinkKind, LinkMac, Netns, Vxlan
+from ..state import FORWARDING, Address, Link, LinkKind, LinkMac, Netns, Vxlan
 from . import mesh, underlay
 from .addressing import subnet
 from .allow_lists import before_translation, host_mode_limits
@@ -67,12 +68,20 @@ from .forwarding_rules import (
 from .invalid_segments import invalid_segments_table
 from .overlay import neighbour_proxy_sysctls, task_bridge_port, vxlan_bridge_port
 from .task import gateway_mac, interfaces, uses_gateway
+from .transit import transit_tables
 
 _ALL_ADDRESSES = {Family.IPV4: "", Family.IPV6: "::"}
 
 
 def desired(facts: NetworkFacts) -> Netns:
     """What the node's namespace should hold of ours."""
+    node = _for_tasks(facts)
+    tables = {each.name: each for each in transit_tables(facts.host.routing, node.sysctls)}
+    states = {name: each.state() for name, each in tables.items()}
+    return replace(node, nft_states={**node.nft_states, **states}, nft_tables={**node.nft_tables, **tables})
+
+
+def _for_tasks(facts: NetworkFacts) -> Netns:
     parts = [_underlay(facts)]
     if any(uses_gateway(sandbox) for sandbox in facts.sandboxes.values()):
         parts.append(_gateway(facts))
@@ -80,7 +89,8 @@ def desired(facts: NetworkFacts) -> Netns:
         parts.append(ingress)
     if len(parts) == 1:
         return parts[0]
-    parts += [_invalid_segments(facts, parts), _blocked_subnets(facts)]
+    ipv6 = any(part.routes for part in parts)
+    parts += [_invalid_segments(facts, parts), _blocked_subnets(facts, ipv6=ipv6)]
     return Netns(
         links={name: link for part in parts for name, link in part.links.items()},
         addresses=frozenset(each for part in parts for each in part.addresses),
@@ -91,8 +101,8 @@ def desired(facts: NetworkFacts) -> Netns:
         nft_states={name: view for part in parts for name, view in part.nft_states.items()},
         nft_tables={name: table for part in parts for name, table in part.nft_tables.items()},
         sysctls={
-            "net/ipv4/ip_forward": "1",
-            **(_forwarding(facts) if any(part.routes for part in parts) else {}),
+            FORWARDING[Family.IPV4]: "1",
+            **(_forwarding(facts) if ipv6 else {}),
             **{path: value for part in parts for path, value in part.sysctls.items()},
         },
     )
@@ -101,7 +111,7 @@ def desired(facts: NetworkFacts) -> Netns:
 def _forwarding(facts: NetworkFacts) -> dict[str, str]:
     """Settings that forward IPv6. A link then accepts router advertisements only if its `accept_ra` is 2."""
     accepting = {f"net/ipv6/conf/{link}/accept_ra": "2" for link in facts.host.links_with_ra}
-    return accepting | {"net/ipv6/conf/all/forwarding": "1"}
+    return accepting | {FORWARDING[Family.IPV6]: "1"}
 
 
 def host_port_keys(sandbox: Sandbox, families: Collection[Family]) -> list[str]:
@@ -152,12 +162,12 @@ def _invalid_segments(facts: NetworkFacts, parts: Iterable[Netns]) -> Netns:
     )
 
 
-def _blocked_subnets(facts: NetworkFacts) -> Netns:
+def _blocked_subnets(facts: NetworkFacts, *, ipv6: bool) -> Netns:
     blocked, ingress = facts.host.blocked_subnets, ingress_network(facts)
     tables = [
         blocked_subnets_table(family, blocked, [each.cidr for each in ingress.subnets] if ingress else ())
         for family in sorted(set(map(family_of, blocked)))
-        if family is Family.IPV4 or facts.host.ipv6
+        if family is Family.IPV4 or ipv6
     ]
     return Netns(
         nft_states={table.name: table.state() for table in tables},

@@ -4,7 +4,7 @@
 - `netns_channels`: the namespaces by name, with an open netlink socket into each.
 - `apply_plan`: carries out a plan, with messages from `rtnetlink` and `nftables`.
 - `observe`: reads a whole node, with `dump` (rtnetlink) and `nftables/readback`. `audit` compares that with what should
-  be.
+  be. `routing` reads whether the host is meant to be a router.
 - `conntrack`, `conntrack_cleaner`: delete stale entries. `abort_connections`: ends their sockets.
 - `inbound_connections`: who is still connected to a task.
 - `port_reservations`: reserves the host's ports that are forwarded to tasks.

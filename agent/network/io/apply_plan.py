@@ -43,7 +43,7 @@ _ALREADY_GONE = {
     ops.RemoveNeighbour: {errno.ENOENT, errno.ENODEV},
     ops.RemoveTable: {errno.ENOENT},
 }
-_SETTINGS = (ops.SetSysctl, ops.SetLinkSysctl, ops.SetConntrackSysctl)
+_SETTINGS = (ops.SetSysctl, ops.SetLinkSysctl, ops.SetLateSysctl)
 
 # A closed connection whose last data is not acknowledged keeps its namespace, and with it the other ends of links, for
 # more than a minute. When a namespace is removed, one retry is enough.

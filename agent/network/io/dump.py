@@ -31,6 +31,7 @@ _KINDS = {kind.value: kind for kind in LinkKind}
 _MODES = {number: mode for mode, number in MODES.items()}
 _IPVLAN_FLAGS = {number: flag for flag, number in IPVLAN_FLAGS.items()}
 _IFF_LOOPBACK = 8
+_GUEST_PORTS = ("veth", "tun", "dummy", "vxlan")
 _FAMILIES = (socket.AF_INET, socket.AF_INET6)
 _ETHERNET_MTU = 1500
 _LINK_LOCAL = b"\xfe\x80"  # as the kernel makes them, of fe80::/10
@@ -130,6 +131,22 @@ def uplink(channel: NetlinkChannel) -> Interface | None:
     routes = [each for each in _routes(channel) if each.table == rt.RT_TABLE_MAIN and each.cidr in _DEFAULT]
     found = min(routes, key=lambda each: (_DEFAULT.index(each.cidr), each.metric), default=None)
     return Interface(_names(channel).get(found.index, ""), found.index) if found is not None else None
+
+
+@decoding()
+def lan_bridges(channel: NetlinkChannel, data_address: str) -> set[str]:
+    """The bridges with a port that is no guest's, such as a network card, or with the default route or this address."""
+    entries = link_entries(channel)
+    kinds = {
+        head[2]: string(attributes(each.get(rt.IFLA_LINKINFO, b"")).get(rt.IFLA_INFO_KIND, b""))
+        for head, each in entries
+    }
+    outer = {
+        _u32(each.get(rt.IFLA_MASTER, b"")) for head, each in entries if kinds[head[2]] not in _GUEST_PORTS
+    }
+    outer |= {each.number for each in (uplink(channel), interface_with(channel, data_address)) if each}
+    bridges = {index for index in outer if kinds.get(index) == LinkKind.BRIDGE}
+    return {string(each[rt.IFLA_IFNAME]) for head, each in entries if head[2] in bridges}
 
 
 def _link_entry(channel: NetlinkChannel, address: str) -> tuple[tuple[int, ...], dict[int, bytes]] | None:

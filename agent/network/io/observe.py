@@ -7,14 +7,14 @@ from ipaddress import ip_interface
 
 from .. import names
 from ..firewall import RAW, Accept, BaseChain, Chain, Family, HasSocket, Hook, NftTable, NftTableState
-from ..state import NODE, LinkKind, Namespaces, Netns
+from ..state import FORWARDING, NODE, LinkKind, Namespaces, Netns
 from . import dump, sysctl
 from .netns_channels import NetnsChannels
 from .nftables import readback
 from .nftables.transactions import is_supported
 
 _LINKS = "net/ipv6/conf"
-_FORWARDING = f"{_LINKS}/all/forwarding"
+_FORWARDING = FORWARDING[Family.IPV6]
 _NO_LINKS = ("all", "default", "lo")
 _FILTERED = {
     "net/bridge/bridge-nf-call-iptables": Family.IPV4,

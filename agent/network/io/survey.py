@@ -35,7 +35,7 @@ from ..firewall import (
 from ..frame_statements import DeliverLocally
 from ..host_problems import HostSurvey
 from ..packet_filter import FilterChain, forwarded_packets, vxlan_packets
-from ..state import NODE, Link, LinkKind, Vxlan
+from ..state import FORWARDING, NODE, Link, LinkKind, Vxlan
 from . import dump, sysctl
 from .iptables_legacy import read_legacy_chains
 from .netlink import NETLINK_NETFILTER, NetlinkChannel, NetlinkFailure
@@ -47,7 +47,7 @@ from .port_reservations import port_owner
 from .rtnetlink import bridge, veth, vxlan
 
 _SCRATCH = "scratch"
-_FORWARDING = "net/ipv4/ip_forward"
+_FORWARDING = FORWARDING[Family.IPV4]
 _MISSING = {errno.EOPNOTSUPP, errno.ENOENT, errno.EPROTONOSUPPORT, errno.EAFNOSUPPORT, errno.EINVAL}
 _ADDRESSES = {
     Family.IPV4: ("10.0.0.0/8", "127.0.0.1", "127.0.0.2"),

@@ -160,7 +160,16 @@ def test_a_saved_firewall_loads_at_any_time(dev: DevCluster, tmp_path: Path) -> 
     try:
         on_w1(save)
         tables = set(re.findall(r"table \w+ covey_(\w+)", (tmp_path / "nftables.conf").read_text()))
-        assert {"mesh", "gateway", "gateway6", "underlay", "invalid", "tunnels"} <= tables
+        assert {
+            "mesh",
+            "gateway",
+            "gateway6",
+            "underlay",
+            "invalid",
+            "tunnels",
+            "blocked",
+            "transit",
+        } <= tables
         dev.covey("service", "update", "--force", "web", timeout_s=180)  # what was saved is stale now
         on_w1(load)
         until_all_is_well()

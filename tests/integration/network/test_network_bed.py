@@ -245,7 +245,9 @@ def test_nothing_is_flooded_and_nothing_is_left(bed: Bed) -> None:
         host.call("forget", name="i" * 25)
         assert list(host.netns_dir.iterdir()) == []
         wait_until(f"our links on {host.node_id} to be gone", lambda host=host: host.own_links() == [])
-        assert "covey_" not in run_in(host.path, "nft", "list", "ruleset")
+        assert run_in(host.path, "nft", "list", "tables") == "table ip covey_transit\n", (
+            "forwarding is still on"
+        )
 
 
 def _packets(tap: socket.socket) -> list[bytes]:

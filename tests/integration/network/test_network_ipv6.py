@@ -236,7 +236,8 @@ def test_the_state_of_a_host_is_audited_and_repaired(bed: Bed) -> None:
             bed.remove(host, task)
         host.call("forget", name=bed.net.id)
         host.call("forget", name=bed.ingress.id)
-        assert "covey_" not in run_in(host.path, "nft", "list", "ruleset")
+        left = sorted(run_in(host.path, "nft", "list", "tables").splitlines())
+        assert left == ["table ip covey_transit", "table ip6 covey_transit6"], "forwarding is still on"
         wait_until("our links to be gone", lambda host=host: host.own_links() == [])  # type: ignore[misc]
 
 

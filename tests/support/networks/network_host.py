@@ -103,9 +103,16 @@ async def main() -> None:
         host_monitor.FIREWALL_CHECK_S = 0.2
     logging.basicConfig(level=logging.INFO, format=f"{node_id} %(message)s")
     can = keeps == "keeps"
+    root = Path(directory).parent  # tests put the host's files there
     driver = NetlinkNetworks(
         NetworkSettings(
-            Path(directory), node_id, address, keeps_client_address=can, blocked_subnets=tuple(blocked)
+            Path(directory),
+            node_id,
+            address,
+            keeps_client_address=can,
+            blocked_subnets=tuple(blocked),
+            forward_other=(root / "forward-other").exists(),
+            sysctl_root=root,
         )
     )
     await serve(lambda line: perform(driver, msgspec.json.decode(line, type=Call)))

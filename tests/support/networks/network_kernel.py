@@ -14,6 +14,7 @@ import pytest
 from agent.network import netlink_networks, ops
 from agent.network.desired import desired_namespaces
 from agent.network.desired.cache import DesiredStateCache
+from agent.network.desired.host import HostRouting
 from agent.network.io import sysctl
 from agent.network.io.netns_channels import NetnsChannels
 from agent.network.io.observe import HostConditions, ObservedNode
@@ -21,7 +22,7 @@ from agent.network.netlink_networks import NetlinkNetworks
 from agent.network.networks import NetworkFault
 from agent.network.ops import NetworkOperation
 from agent.network.settings import NetworkSettings
-from agent.network.state import NODE
+from agent.network.state import FORWARDING, NODE
 from tests.properties.test_network_plan import EMPTY_NODE, Kernel, settled
 
 NODE_ID, VTEP = "n1", "192.0.2.1"
@@ -91,6 +92,11 @@ class Host:
         """As `observe_host`."""
         return HostConditions(self.mtu, self.ipv6, False, self.interfaces)
 
+    def observe_routing(self, *_given: object, **_named: object) -> HostRouting:
+        """As `observe_routing`."""
+        known = self.kernel.node[NODE].sysctls
+        return HostRouting(frozenset(family for family, path in FORWARDING.items() if path in known))
+
     def read(self, place: Path | None, paths: Collection[str]) -> dict[str, str]:
         """As `sysctl.read`."""
         known = self.kernel.node[place.name if place else NODE].sysctls
@@ -111,6 +117,7 @@ def networks(host: Host, *, keeps_client_address: bool = True) -> Iterator[Netli
         patch.setattr(netlink_networks, "apply_plan", host.apply_plan)
         patch.setattr(netlink_networks, "observe_node", host.observe)
         patch.setattr(netlink_networks, "observe_host", host.observe_host)
+        patch.setattr(netlink_networks, "observe_routing", host.observe_routing)
         patch.setattr(netlink_networks, "macvlan_parents", lambda _places: host.interfaces)
         patch.setattr(netlink_networks, "now_ms", lambda: host.now_ms)
         patch.setattr(sysctl, "read", host.read)

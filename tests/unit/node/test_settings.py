@@ -157,6 +157,18 @@ def test_labels_come_from_the_file_or_the_flags(tmp_path: Path) -> None:
         load(file, {"label": tuple(f"k{number}={'v' * 40}" for number in range(60))})
 
 
+def test_the_metadata_addresses_are_blocked_unless_the_list_is_empty_or_says_none(tmp_path: Path) -> None:
+    def blocked(text: str, *flags: str) -> set[str]:
+        (tmp_path / "c.toml").write_text(text)
+        return set(host_config(load(tmp_path / "c.toml", {"block_subnet": flags})).blocked_subnets)
+
+    usual = blocked("")
+    assert usual >= {"169.254.169.254/32", "fd00:ec2::254/128"}
+    assert blocked('block-subnet = ["192.0.2.0/24"]') == {*usual, "192.0.2.0/24"}
+    assert blocked("block-subnet = []") == blocked("", "none") == set()
+    assert blocked('block-subnet = ["none", "192.0.2.0/24"]') == {"192.0.2.0/24"}
+
+
 def test_registries_have_mirrors_and_a_ca_file(tmp_path: Path) -> None:
     file = tmp_path / "ca.pem"
     file.touch()
@@ -185,8 +197,9 @@ def test_systemd_does_not_repeat_a_start_with_a_wrong_setting(monkeypatch: pytes
 
 
 def test_processes_have_the_same_defaults_as_coveyd() -> None:
+    """Except for the blocked subnets: an earlier coveyd leaves out an empty list."""
     """They go by their own for a setting that an older coveyd does not know."""
-    assert host_config(DaemonSettings()) == NodeConfig("/var/lib/covey", "/run/covey")
+    assert host_config(DaemonSettings(block_subnet=())) == NodeConfig("/var/lib/covey", "/run/covey")
 
 
 def test_flags_reach_the_processes_under_their_names_there() -> None:
@@ -196,7 +209,7 @@ def test_flags_reach_the_processes_under_their_names_there() -> None:
     )
     flags = main.make_context("coveyd", words.split()).params
     del flags["config"], flags["stop_tasks"], flags["wait"]
-    assert host_config(load(None, flags)) == NodeConfig(
+    assert host_config(load(None, {**flags, "block_subnet": ("none",)})) == NodeConfig(
         "/var/lib/covey",
         "/run/covey",
         node_name="n1",

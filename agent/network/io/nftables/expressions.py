@@ -32,6 +32,7 @@ from ...firewall import (
     Drop,
     Family,
     HasSocket,
+    Iifkind,
     Iifname,
     InSubnets,
     IsDnatted,
@@ -42,10 +43,12 @@ from ...firewall import (
     IsUdp,
     Jump,
     KeyKind,
+    LinkMatch,
     Masquerade,
     Nfproto,
     Notrack,
     Oifname,
+    OifnamePrefix,
     OriginalDest,
     Reject,
     RejectCode,
@@ -92,7 +95,7 @@ _DESTINATION_PORT_OFFSET = 2
 _LOOKUP_INVERTED = 1
 _UPDATE = 1
 _META_IIFNAME, _META_OIFNAME, _META_NFPROTO, _META_L4PROTO = 6, 7, 15, 16
-_META_MARK, _META_PKTTYPE, _PACKET_HOST = 3, 19, 0
+_META_MARK, _META_PKTTYPE, _META_IIFKIND, _PACKET_HOST = 3, 19, 26, 0
 _MAC_BYTES, _ETHER_TYPE_OFFSET, _ARP_SENDER_OFFSET = 6, 12, 14
 _ICMP = {4: 1, 6: 58}
 _SOLICITATION, _ADVERTISEMENT, _TARGET_OFFSET = 135, 136, 8
@@ -151,10 +154,8 @@ def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> b
             return _address(_LAYOUT[family_of(cidr)].source, cidr, negated)
         case DestAddress(cidr, negated):
             return _address(_LAYOUT[family_of(cidr)].destination, cidr, negated)
-        case Iifname(name, negated):
-            return _meta(_META_IIFNAME, REGISTER) + _compare(link_name_bytes(name), negated)
-        case Oifname(name, negated):
-            return _meta(_META_OIFNAME, REGISTER) + _compare(link_name_bytes(name), negated)
+        case Iifname() | Oifname() | Iifkind() | OifnamePrefix():
+            return _of_link(statement)
         case DestInSet() | DestPort() | DestPortInSet() | HasSocket():
             return _to_destination(statement, family)
         case IsTcp():
@@ -181,6 +182,19 @@ def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> b
             return _balance(len(statement.targets), statement.by_client, has_ports, map_id, family)
         case VmapJump():
             raise AssertionError("a jump by a map needs the map's kind: use `vmap`")
+
+
+def _of_link(statement: LinkMatch) -> bytes:
+    """Go on only with packets that arrive or leave by certain links."""
+    match statement:
+        case Iifname(name, negated):
+            return _meta(_META_IIFNAME, REGISTER) + _compare(link_name_bytes(name), negated)
+        case Oifname(name, negated):
+            return _meta(_META_OIFNAME, REGISTER) + _compare(link_name_bytes(name), negated)
+        case Iifkind(kind):
+            return _meta(_META_IIFKIND, REGISTER) + _compare(link_name_bytes(kind))
+        case OifnamePrefix(prefix):
+            return _meta(_META_OIFNAME, REGISTER) + _compare(prefix.encode())
 
 
 def _to_destination(statement: DestInSet | DestPort | DestPortInSet | HasSocket, family: Family) -> bytes:
