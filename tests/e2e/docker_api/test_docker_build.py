@@ -3,7 +3,7 @@
 import os
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -17,6 +17,7 @@ from tests.support.docker_api.docker_command import docker, environment_for, sho
 from tests.support.docker_api.unix_http import get
 from tests.support.images.buildah import private_buildah
 from tests.support.images.loaded_images import listed, remove_name
+from tests.support.networks.network_traffic import Server
 from tests.support.waiting import TIMEOUT_S
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
@@ -97,6 +98,25 @@ def test_docker_builds_an_image_of_the_cluster(site: Site) -> None:
     assert "root with Docker's API: Build names=app:latest,app:2: ok" in log
     assert "hush" not in log
     site.until_clean()
+
+
+@pytest.mark.campaign
+def test_a_step_does_not_reach_a_blocked_subnet(site: Site) -> None:
+    dev = site.dev
+    settings = (dev.paths.home("m1") / "coveyd.toml").read_text()
+    dev.restart_with("m1", f'{settings}block-subnet = ["127.0.0.9"]\n')
+    try:
+        dev.until_gateways_answer()
+        site.write(
+            "RUN for n in 8 9; do echo $n:$(timeout 2 nc 127.0.0.$n 80 </dev/null | cut -c1-4); done >/got"
+        )
+        with closing(Server("node", dev.paths.netns("m1"))):
+            image = site.build("-q")
+        assert site.inside(image, "cat /got") == ["8:node", "9:"]
+        site.until_clean()
+    finally:
+        dev.restart_with("m1", settings)
+        dev.until_gateways_answer()
 
 
 @pytest.mark.campaign
