@@ -7,7 +7,7 @@ from ipaddress import ip_interface
 
 from .. import names
 from ..firewall import RAW, Accept, BaseChain, Chain, Family, HasSocket, Hook, NftTable, NftTableState
-from ..state import NODE, LinkKind, Namespaces, Netns
+from ..state import FORWARDING, NODE, LinkKind, Namespaces, Netns
 from . import dump, sysctl
 from .netns_channels import NetnsChannels
 from .nftables import readback
@@ -15,7 +15,7 @@ from .nftables.transactions import is_supported
 from .vpn_links import vpn_links
 
 _LINKS = "net/ipv6/conf"
-_FORWARDING = f"{_LINKS}/all/forwarding"
+_FORWARDING = FORWARDING[Family.IPV6]
 _NO_LINKS = ("all", "default", "lo")
 _FILTERED = {
     "net/bridge/bridge-nf-call-iptables": Family.IPV4,
