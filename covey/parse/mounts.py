@@ -19,7 +19,7 @@ _KEYS = (
 )
 _WITHOUT_EFFECT = {
     "consistency": ("default", "consistent", "cached", "delegated"),
-    "bind-recursive": ("enabled",),
+    "bind-recursive": ("enabled", "readonly"),
     "volume-driver": ("local",),
 }
 """What Docker has for other systems, and what holds anyway."""

@@ -263,7 +263,10 @@ class Preparation:
         if mount.kind is MountKind.VOLUME:
             source = str(self._volume(mount, number, bundle))
         recursive = "bind" if mount.not_recursive else "rbind"
-        return BoundMount(mount.target, "bind", source, (recursive, mount.propagation or "rprivate", access))
+        below = ("rro",) if mount.read_only else ()  # "ro" leaves the mounts below the source writable
+        return BoundMount(
+            mount.target, "bind", source, (recursive, mount.propagation or "rprivate", access, *below)
+        )
 
     def _volume(self, mount: Mount, number: int, bundle: Bundle) -> Path:
         """The directory to mount for a volume. With options, the volume has been mounted before."""

@@ -48,7 +48,7 @@ def test_options_of_run_and_their_events(dev: DevCluster, api: Path) -> None:
     )
     check = ("--health-cmd=echo slow; sleep 600", "--health-timeout=1s", "--health-interval=1s")
     made = docker(api, "run", "-d", *options, *check, dev.tools, "sh", "-c", "echo hello; exec idle")
-    assert "--memory-swappiness) has no effect" in made.stderr
+    assert "no effect: MemorySwappiness or --memory-swappiness" in made.stderr
     assert docker(api, "exec", "Box", "cat", "/etc/hosts").stdout.startswith(Path("/etc/hosts").read_text())
     dev.until("the timeout", lambda: "exceeded timeout (1s): slow" in docker(api, "inspect", "Box").stdout)
     assert shown(api, "logs", "--details", "Box")[0] == "tag=Box hello"

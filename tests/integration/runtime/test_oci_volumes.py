@@ -130,6 +130,17 @@ def test_mounts_below_a_bound_directory(bed: ContainerBed) -> None:
         assert said(bed, "ls /data/sub", mounts=(bound,)) == seen
 
 
+@pytest.mark.parametrize("read_only", [True, False])
+def test_read_only_holds_for_the_mounts_below_a_bound_directory(bed: ContainerBed, read_only: bool) -> None:
+    source = bed.directory / "srv"
+    (source / "sub").mkdir(parents=True)
+    mounts.mount("tmpfs", source / "sub", "tmpfs")
+    bound = Mount(MountKind.BIND, str(source), "/data", read_only=read_only)
+    said(bed, "touch /data/sub/file 2>/dev/null || true", mounts=(bound,))
+    assert (source / "sub/file").exists() is not read_only
+    (source / "sub/of the node").touch()
+
+
 def test_a_server_that_does_not_answer_holds_nothing_up(
     bed: ContainerBed, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

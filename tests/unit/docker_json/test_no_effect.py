@@ -6,10 +6,12 @@ from typing import Any
 import pytest
 
 from covey.docker_json.parse import decode, no_effect
+from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import InvalidArgument
 from covey.feature_level import needed_by_managers
 from covey.model.specs import ServiceSpec
+from covey.validation.networks import check_network
 
 BIND = {"Type": "bind", "Source": "/a", "Target": "/a", "ReadOnly": True}
 BASE = {"Memory": 1 << 26, "Mounts": [BIND], "DeviceRequests": [{"Count": 1, "Capabilities": [["gpu"]]}]}
@@ -25,7 +27,7 @@ ASKING: list[dict[str, Any]] = [
     *({name: [""]} for name in ("Links", "VolumesFrom", "DeviceCgroupRules")),
     *({"MemorySwap": each} for each in (-1, 1 << 27)),
     *({name: 0} for name in ("MemorySwappiness", "memoryswappiness")),
-    {"Mounts": [BIND | {"BindOptions": {"ReadOnlyForceRecursive": True}}]},
+    {"Mounts": [BIND | {"BindOptions": {"ReadOnlyNonRecursive": True}}]},
     {"Mounts": [BIND | {"TmpfsOptions": {"SizeBytes": 1}}]},
     {"DeviceRequests": [{"Count": 1, "Capabilities": [["gpu", "video"]]}]},
 ]
@@ -54,14 +56,27 @@ def test_defaults_get_no_warning() -> None:
 
 
 def test_what_a_release_took_only_gets_a_warning() -> None:
-    assert "--memory-swappiness) has no effect" in outcome({"MemorySwappiness": 0})[1][0]
-    assert "MemorySwappiness" in next(no_effect.of_update(b'{"MemorySwappiness": 0}'))
+    assert "--memory-swappiness" in outcome({"MemorySwappiness": 0})[1][0]
+    assert "MemorySwappiness" in no_effect.of_update(b'{"MemorySwappiness": 0}')[0]
     assert "network front" in outcome({"NetworkMode": "front"}, NetworkDisabled=True)[1][0]
     assert "alias" in outcome({}, NetworkingConfig={"EndpointsConfig": {"bridge": {"Aliases": ["a"]}}})[1][0]
     task = {"ContainerSpec": {"Mounts": [BIND | {"BindOptions": {"CreateMountpoint": True}}]}}
-    assert "mount /a: CreateMountpoint" in next(
-        no_effect.of_service(json.dumps({"TaskTemplate": task}).encode())
-    )
+    (warning,) = no_effect.of_service(json.dumps({"TaskTemplate": task}).encode())
+    assert "CreateMountpoint of mount /a" in warning
+
+
+def test_all_that_changes_nothing_shares_one_line() -> None:
+    (warning,) = outcome({"MemorySwappiness": 0, "KernelMemory": 2, "Annotations": {"a": ""}})[1]
+    assert all(each in warning for each in ("MemorySwappiness", "KernelMemory", "Annotations"))
+
+
+@pytest.mark.parametrize(
+    "option", ["enable_icc=false", "host_binding_ipv4=127.0.0.1", "enable_ip_masquerade=false"]
+)
+def test_an_option_that_would_protect_a_network_is_refused(option: str) -> None:
+    name, value = f"com.docker.network.bridge.{option}".split("=")
+    with pytest.raises(InvalidArgument, match=name):
+        check_network(network_spec(DockerNetworkCreate("a", "bridge", Options={name: value})))
 
 
 def test_older_managers_get_what_they_took_before() -> None:

@@ -116,7 +116,7 @@ def test_an_open_input_does_nothing_and_is_only_missed_without_a_terminal() -> N
     )
     assert new_service(with_terminal, {}).task.container.tty
     assert not list(of_service(docker_json.encode(with_terminal)))
-    assert "services have no stdin; use TTY" in next(of_service(docker_json.encode(without)))
+    assert "services have no stdin; use TTY" in of_service(docker_json.encode(without))[0]
 
 
 def test_what_docker_completes_or_takes_in_any_case() -> None:

@@ -200,7 +200,7 @@ def test_mounts() -> None:
         ("target=/b,readonly=maybe", "true or false"),
         ("target=/b,volume-driver=rexray", "'rexray' is not supported; use local"),
         ("type=bind,source=/a,target=/b,volume-opt=type=nfs", "type=volume only"),
-        ("type=bind,source=/a,target=/b,bind-recursive=readonly", "use enabled or disabled"),
+        ("type=bind,source=/a,target=/b,bind-recursive=writable", "use enabled or disabled"),
         ("target=/b,size=1", "unknown key 'size'"),
         ('target=/b,"source=a', "quotes"),
     ],
