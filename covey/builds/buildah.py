@@ -9,7 +9,7 @@ import sys
 import tarfile
 import tempfile
 import tomllib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -25,7 +25,8 @@ from .buildah_mounts import LINK_PREFIX
 from .buildah_output import DONE_LINE, BuildahOutput
 from .buildah_removals import mount_targets, removed_targets
 from .buildah_steps import BuildahSteps
-from .buildah_syntax import KEEPS_TARGETS, NEWER_BUILDAH, OTHER_BUILDER, Version, lacking
+from .buildah_syntax import KEEPS_TARGETS, KEEPS_VOLUMES, OTHER_BUILDER, Version, lacking
+from .buildah_volumes import without_volumes
 from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, tell
 from .cache_generations import CacheGenerations
 from .cache_lock import cache_lock
@@ -74,6 +75,7 @@ class Buildah:
         self._images, self._stage_ids = dict[tuple[str, str], StageBase](), dict[str, str]()
         self._version, self._lock_file, self._output = "", folder / "lock", BuildahOutput(parse(""))
         self._version_number: Version = (0, 0)
+        self._generations = CacheGenerations(folder, renews=False)
 
     def build(self) -> str:
         """Build the image, and return its id."""
@@ -84,29 +86,51 @@ class Buildah:
         dockerfile = parse(self._build.read_dockerfile())
         index = dockerfile.target("".join(self._build.values("target")))
         self._build, dockerfile = _with_labels_as_steps(self._build, dockerfile, index)
-        build, path = self._build, self._build.find_dockerfile()
         found = re.search(r"(\d+)\.(\d+)\S*", self._ask("--version"))
         self._version, version = (found[0], (int(found[1]), int(found[2]))) if found else ("", (0, 0))
         store = json.loads(self._ask("info"))["store"]
         self._version_number, self._output = version, BuildahOutput(dockerfile)
         self._lock_file = Path(store["GraphRoot"], "covey-caches.lock")
-        generations = CacheGenerations(
-            Path(store["GraphRoot"], "covey-generations"), renews=bool(build.flags.get("no_cache"))
+        self._generations = CacheGenerations(
+            Path(store["GraphRoot"], "covey-generations"), renews=bool(self._build.flags.get("no_cache"))
         )
+        covered = set[str]()
+        while True:
+            steps, target = self._steps(dockerfile, index, covered)
+            for each in () if covered else steps.warnings:
+                tell(f"Warning: the Dockerfile of {self._what}, {each}")
+            image_id = self._build_stage(self._build, steps, target)
+            if not (removed := self._removed(store, image_id.removeprefix("sha256:"), steps) - covered):
+                self._generations.save()
+                return image_id
+            covered |= removed
+            self._output = BuildahOutput(dockerfile)
+            if not self._quiet:
+                tell(
+                    f"Note: building again, as this buildah has removed {listed(sorted(removed), 20)} after a mount"
+                )
+
+    def _steps(
+        self, dockerfile: Dockerfile, index: int, covered: Collection[str]
+    ) -> tuple[BuildahSteps, str]:
+        """Return what buildah gets, and its name for the target."""
+        build, path = self._build, self._build.find_dockerfile()
         try:
             rules = ignore_rules(
                 build.context, "" if path == STANDARD_INPUT else path, only_dockers=build.for_docker_client
             )
+            copy = self._folder / f"context{len(covered) or ''}"
             steps = BuildahSteps(
                 dockerfile,
-                ContextCopy(build.context, rules, self._folder / "context", build.named_paths),
+                ContextCopy(build.context, rules, copy, build.named_paths),
                 build.contexts(),
                 build.build_arguments(self._environment),
                 "".join(build.values("platform")),
                 self,
-                version,
-                generations,
+                self._version_number,
+                self._generations,
                 for_docker_client=build.for_docker_client,
+                covered=covered,
             )
             target = steps.add(index)
         except OSError as error:
@@ -114,38 +138,23 @@ class Buildah:
                 f"cannot copy {error.filename or build.context} for the build of {self._what}: {error.strerror}; add "
                 "it to .dockerignore if the image does not need it, or set TMPDIR if the disk is full"
             ) from error
-        self._warn_of_steps(steps)
-        image_id = self._build_stage(build, steps, target)
-        generations.save()
-        if version < KEEPS_TARGETS and mount_targets(steps.text()):
-            self._warn_of_removals(store, image_id.removeprefix("sha256:"), steps)
-        return image_id
-
-    def _warn_of_steps(self, steps: BuildahSteps) -> None:
-        for each in steps.warnings:
-            tell(f"Warning: the Dockerfile of {self._what}, {each}")
-        for each in steps.disputed_paths():
-            tell(
-                f"Warning: in the .dockerignore of {self._what}, the last line that matches {each} names a folder above "
-                "it. Covey obeys that line, and BuildKit does the opposite; end it with /** if you mean it, or remove it"
+        if disputed := steps.disputed_paths():
+            raise InvalidArgument(
+                f"in the .dockerignore of {self._what}, the last line that matches {listed(disputed)} names a folder "
+                "above it. Builders differ on such a line; end it with /** if you mean it, or remove it"
             )
+        return steps, target
 
-    def _warn_of_removals(self, store: Mapping[str, Any], image_id: str, steps: BuildahSteps) -> None:
-        history = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])["history"]
+    def _removed(self, store: Mapping[str, Any], image_id: str, steps: BuildahSteps) -> set[str]:
+        """Return the targets of mounts that buildah has removed from an image; all of them if that is not known."""
         own = {each for each in mount_targets(steps.text()) if not each.startswith(f"/{LINK_PREFIX}")}
+        if not own or self._version_number >= KEEPS_TARGETS:
+            return set()
+        history = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])["history"]
         try:
-            removed = sorted(own.intersection(removed_targets(store, image_id, history)))
-        except OSError as error:
-            tell(
-                f"Warning: cannot check whether buildah has kept the files under the mounts of {self._what}: {error}"
-            )
-            return
-        if removed:
-            tell(
-                f"Warning: buildah {self._version} has removed {listed(removed, 20)} from {self._what} after a mount "
-                f"there, and Docker keeps it; if the image needs it, mount elsewhere, {NEWER_BUILDAH}, "
-                f"or {steps.other_builder}"
-            )
+            return own.intersection(removed_targets(store, image_id, history))
+        except OSError:
+            return own
 
     def image(self, name: str, platform: str) -> StageBase:
         """Return an image of buildah's store, which is pulled if it is missing or the build says so."""
@@ -159,19 +168,28 @@ class Buildah:
             image_id = given or self._pull(name, options)
             described = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])
             config = {key: value for key, value in (described.get("config") or {}).items() if value}
+            volumes = tuple(config.get("Volumes", ())) if self._version_number < KEEPS_VOLUMES else ()
             self._images[name, platform] = StageBase(
                 image_id,
                 {key: value for key, _, value in (each.partition("=") for each in config.get("Env", ()))},
                 config.get("WorkingDir", "/"),
-                tuple(config.get("Volumes", ())),
+                volumes,
                 tuple(config.get("OnBuild", ())),
                 has_history=bool(described.get("history")),
-                alias=given,
+                alias=self._twin(described) if volumes else given,
                 user=config.get("User", ""),
                 shell=tuple(config.get("Shell", ())),
                 start_interval_ns=start_interval_of(config),
             )
         return self._images[name, platform]
+
+    def _twin(self, described: Mapping[str, Any]) -> str:
+        """Return the id of an image like the described one, but without volumes."""
+        image_id, archive = without_volumes(described)
+        if self.has(image_id):
+            return image_id
+        (self._folder / "twin.tar").write_bytes(archive)
+        return self.load(self._folder / "twin.tar")
 
     def _pull(self, name: str, options: list[str]) -> str:
         failure = FailedPrecondition(
@@ -221,6 +239,12 @@ class Buildah:
             )
             errors.seek(0)
             said = errors.read().decode(errors="replace")
+        if missing := self._output.missing_mount:
+            self._generations.discard()
+            raise FailedPrecondition(
+                f"the build of {self._what} failed, so nothing was changed in the cluster; line {missing.step.line} of "
+                "the Dockerfile mounts a source that does not exist; check the path"
+            )
         if code:
             raise self._failure(steps, code, said)
         if build.for_docker_client:

@@ -2,7 +2,7 @@
 
 import hashlib
 import posixpath
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from covey.model.quantity import size_bytes
 
@@ -51,12 +51,12 @@ def cache_id(name: str) -> str:
 
 
 def through_links(
-    mounts: Sequence[Mapping[str, str]], stage: StageBase
+    mounts: Sequence[Mapping[str, str]], stage: StageBase, covered: Collection[str]
 ) -> tuple[list[dict[str, str]], dict[str, str]]:
     """Return mounts that reach existing targets through links in the root, and the targets of those links by their names.
 
     After a step, buildah 1.28 removes the target of each mount from the image, in their order, with all that was in it
-    before. Of a link it removes only the link.
+    before. Of a link it removes only the link. `covered` are further targets that are known to exist.
     """
     links, changed = (
         dict[str, str](),
@@ -67,7 +67,7 @@ def through_links(
             continue
         name = next((name for name, above in links.items() if is_within(target, above)), "")
         is_usual = any(is_within(each, target) for each in (stage.directory, *_USUAL_FOLDERS))
-        if not name and (is_usual or any(made(target) for made in stage.made)):
+        if not name and (is_usual or target in covered or any(made(target) for made in stage.made)):
             links[name := f"{LINK_PREFIX}{len(links)}"] = target
         if name:
             options["target"] = f"/{name}{target.removeprefix(links[name])}"

@@ -26,7 +26,7 @@ _OF_COMMIT = re.compile(
     r"|Writing manifest |Storing signatures"
 )
 _UNUSED = re.compile(r"\[Warning\] one or more build args were not consumed: \[(.*)\]\n")
-_NO_SOURCE = re.compile(r"""time="\S+" level=warning msg="couldn't find \\"(.*)\\" on host to bind mount""")
+_NO_SOURCE = re.compile(r"""time="\S+" level=warning msg="couldn't find \\".*\\" on host to bind mount""")
 # An ARG needs no value, and buildah overlooks those that it sets itself. It repeats the second as its error.
 _NEEDLESS = re.compile(r'time="\S+" level=\w+ msg="(missing \\"\S+\\" build argument|\+\(UNHANDLED LOGLEVEL)')
 _WHERE = re.compile(
@@ -47,7 +47,10 @@ class WrittenStep:
 
 
 class BuildahOutput:
-    """The output of all runs of buildah for one Dockerfile. `current` is the step that runs, or has failed."""
+    """The output of all runs of buildah for one Dockerfile. `current` is the step that runs, or has failed.
+
+    `missing_mount` is the first one that buildah has run without a mount, because its source does not exist.
+    """
 
     def __init__(self, dockerfile: Dockerfile) -> None:
         self._stages = [
@@ -77,6 +80,7 @@ class BuildahOutput:
         self._heading = self._trigger = self._cut = self._commit = ""
         self._is_at_start = self._is_committed = self._is_repeated = False
         self.current: WrittenStep | None = None
+        self.missing_mount: WrittenStep | None = None
 
     def add(self, text: str) -> str:
         """Take a piece of buildah's log, and return what is to be shown now."""
@@ -139,10 +143,8 @@ class BuildahOutput:
         elif not self._waiting and (found := _COMMIT.search(line)):
             self._print(line[: found.start()])
             self._commit = found[0]  # a step may print this too; the next line tells whose it is
-        elif found := _NO_SOURCE.match(line):
-            self._say(
-                f"Warning: the step runs without its mount of {self._own_paths(found[1])}, which does not exist"
-            )
+        elif _NO_SOURCE.match(line):
+            self.missing_mount = self.missing_mount or self.current
         elif not _NEEDLESS.match(line):
             self._print(self._own_paths(line))
 

@@ -1,6 +1,7 @@
 """Finds what buildah 1.28 has removed from an image because a step had a mount there.
 
-`buildah_mounts` prevents that for known paths. No command lists the files of a layer, so this reads the store.
+`buildah_mounts` prevents that for known paths, and for these in a second run.
+No command lists the files of a layer, so this reads the store.
 """
 
 import gzip

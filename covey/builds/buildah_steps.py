@@ -6,11 +6,12 @@ inputs gets `ARG COVEY_KEY_<their digest>=` before it.
 
 Steps read copies of the contexts. `buildah_copies` and `buildah_mounts` rewrite what buildah would read in another way.
 Beyond that, `--link` is dropped, WORKDIR creates its folder at once, EXPOSE names single ports, VOLUME goes to the end of
-its stage, a stage repeats the ARGs of the one that it is built on, and stages that the target does not need are left out.
+the build, a stage repeats the ARGs of the one that it is built on, and stages that the target does not need are left out.
 CMD and ENTRYPOINT name the stage's SHELL, and an ARG wins over an earlier ENV until its stage ends.
 
 A value that cannot be worked out for certain keeps a `$`. A step whose mount or base depends on one is left as it was
 written, and gets a random key: it is built without the cache.
+A step that would give other files than in Docker is refused.
 """
 
 import hashlib
@@ -19,13 +20,13 @@ import os
 import posixpath
 import re
 import uuid
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Protocol
 
-from covey.errors import InvalidArgument, Refused
+from covey.errors import FailedPrecondition, InvalidArgument, Refused
 from covey.io.architecture import architecture
 from covey.model.names import listed
 from covey.parse.exposed_ports import single_ports
@@ -39,6 +40,7 @@ from .buildah_syntax import (
     GIT_SOURCE,
     KEEPS_START_INTERVAL,
     KEEPS_TARGETS,
+    KEEPS_VOLUMES,
     NEWER_BUILDAH,
     OTHER_BUILDER,
     OTHER_BUILDER_ON_MANAGER,
@@ -60,7 +62,6 @@ from .dockerfile import (
 from .patterns import has_wildcards, is_within
 from .stage_state import StageBase, StageState
 
-_KEEPS_VOLUMES: Version = (1, 37)
 _IMAGE_PREFIXES = ("docker-image://", "container-image://", "docker://")
 _PORTS_PER_STEP = 5000  # buildah reads lines of up to 64 KiB
 _NEEDS_ESCAPE = re.compile(r'[$"\\`\r\n]')
@@ -85,7 +86,8 @@ class BuildahSteps:
     `contexts` are paths or addresses by their names in `from=`; the main one has the empty name, and its copy is `main`.
     `warnings` say where the image may not be Docker's, and `lacks` why the build may fail. So it does if the wildcards
     of one of the `wildcard_lines` match nothing. `given` has the steps by the names of their stages, each with the line
-    that it comes from, or 0. With `locks_caches`, the build needs `cache_lock`.
+    that it comes from, or 0. With `locks_caches`, the build needs `cache_lock`. `covered` are targets of mounts that are
+    known to exist in the image.
     """
 
     def __init__(
@@ -100,8 +102,9 @@ class BuildahSteps:
         generations: CacheGenerations | None = None,
         *,
         for_docker_client: bool = False,
+        covered: Collection[str] = (),
     ) -> None:
-        self._for_docker_client = for_docker_client
+        self._for_docker_client, self._covered = for_docker_client, covered
         self.other_builder = OTHER_BUILDER_ON_MANAGER if for_docker_client else OTHER_BUILDER
         self._remedies = f"{NEWER_BUILDAH}, or {self.other_builder}"
         self._file, self._store, self._version, self._platform = dockerfile, store, version, platform
@@ -111,7 +114,7 @@ class BuildahSteps:
         self._lines = [f"# escape={dockerfile.escape}", *map(str, dockerfile.head)]
         self._added = dict[int, StageBase]()
         self._copies = {"": main}
-        self._prepared = PreparedFiles(main.path.with_name("prepared"))
+        self._prepared = PreparedFiles(main.path.with_name(f"{main.path.name}-prepared"))
         self.warnings, self.lacks, self.wildcard_lines = list[str](), list[str](), list[str]()
         # `add` refuses those of a stage that is needed. buildah never sees the other stages.
         for steps in (dockerfile.head, *(each.steps for each in dockerfile.stages)):
@@ -140,7 +143,10 @@ class BuildahSteps:
         return sorted({each.disputed for each in self._copies.values()} - {""})
 
     def add(self, index: int) -> str:
-        """Add a stage after those that it needs, and return its name. Raises `OSError` if a file cannot be copied."""
+        """Add the target after the stages that it needs, and return its name. Raises `OSError` if a copy fails."""
+        return self._add(index, is_target=True)
+
+    def _add(self, index: int, *, is_target: bool = False) -> str:
         stage = self._file.stages[index]
         is_last_of_name = self._stage_called(stage.name, len(self._file.stages)) == index
         name = stage.name if is_last_of_name else f"covey-{index}"
@@ -166,7 +172,7 @@ class BuildahSteps:
         for trigger in read_steps(triggers):
             self._trigger(replace(trigger, line=stage.start.line), state)
         self.can_use_cache &= len(state.inputs) == known  # no key can stand before an ONBUILD step
-        steps, last = list[BuildStep](), list[BuildStep]()
+        steps = list[BuildStep]()
         for step in (*inherited, *stage.steps):
             if step in inherited:  # it does not win over an ENV again
                 self._declare(step, state)
@@ -175,14 +181,13 @@ class BuildahSteps:
                 digest = hashlib.sha256(ascii(state.inputs).encode()).hexdigest()
                 steps.append(BuildStep(step.line, "ARG", rest=f"COVEY_KEY_{digest[:24]}="))
                 state.inputs.clear()
-            (last if step.instruction == "VOLUME" and "$" not in step.rest else steps).extend(changed)
-        last += _set_environment(0, state.overridden, state)
+            steps += changed
+        last = _set_environment(0, state.overridden, state)
+        if is_target and state.has.volumes:
+            last.append(BuildStep(0, "VOLUME", rest=json.dumps(state.has.volumes, ensure_ascii=False)))
         if self._version < KEEPS_START_INTERVAL and (interval_ns or state.has.start_interval_ns):
             last.append(label_step(state.has.start_interval_ns))
-        volumes = (word for step in stage.steps if step.instruction == "VOLUME" for word in step.words())
-        self._added[index] = replace(
-            state.has, id="", volumes=(*state.has.volumes, *map(state.expand, volumes))
-        )
+        self._added[index] = replace(state.has, id="")
         self._give(stage.start.line, start, name, *steps, *last)
         self.lacks += lacking(steps, self._version)
         return name
@@ -210,17 +215,17 @@ class BuildahSteps:
         )
         if "$" in name:  # it may be any stage, or any image
             for earlier in range(index):
-                self.add(earlier)
+                self._add(earlier, is_target=True)  # so with its volumes
             names = _VARIABLE_NAME.findall(" ".join(str(s) for each in self._file.stages for s in each.steps))
             self.lacks += lacking([start], self._version)
             name, state.has = written, StageBase(unknown=tuple(names))
             state.inputs.append(uuid.uuid4())
         elif (parent := self._stage_called(name, index)) is not None:
-            name, state.has = self.add(parent), self._added[parent]
+            name, state.has = self._add(parent), self._added[parent]
         elif image := self._image_called(name):
             state.has = self._image(image, platform, start.line)
             name = state.has.alias or name
-            state.inputs.append(state.has.id)
+            state.inputs += (state.has.id, *state.has.volumes)  # a cache may have steps that ran with them
             if not state.has.has_history and self._version < (1, 29):
                 self.lacks.append(
                     f"support for a base image without history (line {start.line}: {NEWER_BUILDAH})"
@@ -236,17 +241,19 @@ class BuildahSteps:
             if context := self._source(step, state)[1]:
                 take_sources(step, context, state)
         elif step.instruction == "ARG":
-            self._warn_overridden(step, self._declare(step, state), state)
+            _refuse_overridden(step, self._declare(step, state))
+        elif step.instruction == "VOLUME":
+            state.has = replace(state.has, declared_volumes=(*state.has.declared_volumes, *step.words()))
         else:
             self._step(step, state)
-        self._warn_unchanged(step, state, "it is an ONBUILD step of the base; move it to this stage")
+        self._check_unchanged(step, state, "it is an ONBUILD step of the base; move it to this stage")
         self.lacks += lacking([step], self._version)
 
     def _step(self, step: BuildStep, state: StageState) -> list[BuildStep]:
         """Note what a step reads and sets, and return it as buildah gets it."""
         has, values = state.has, state.values()
         if step.instruction == "RUN":
-            self._warn_of_volumes(step, state)
+            self._check_volumes(step, state)
             return self._run(step, state)
         if step.instruction == "ARG":
             return [step, *self._override(step, self._declare(step, state), state)]
@@ -270,8 +277,8 @@ class BuildahSteps:
             return _exposing(step, state)
         elif step.instruction == "ONBUILD":
             state.has = replace(has, triggers=(*has.triggers, step.rest))
-        elif step.instruction == "VOLUME" and "$" in step.rest:
-            state.has = replace(has, volumes=(*has.volumes, *map(state.expand, step.words())))
+        elif step.instruction == "VOLUME":
+            return _postponed(step, state)
         elif step.instruction in ("COPY", "ADD"):
             step, context = self._source(step.without("link"), state)
             steps = self._copy(step, context, state)
@@ -292,18 +299,9 @@ class BuildahSteps:
         """Return the steps that let an ARG win over an earlier ENV, as in BuildKit. `add` restores the ENV."""
         before = state.has.environment
         plain = {name: each for name, each in values.items() if not _NEEDS_ESCAPE.search(each + before[name])}
-        self._warn_overridden(step, {name: each for name, each in values.items() if name not in plain}, state)
+        _refuse_overridden(step, values.keys() - plain.keys())
         state.overridden = {name: before[name] for name in plain} | state.overridden
         return _set_environment(step.line, plain, state)
-
-    def _warn_overridden(self, step: BuildStep, values: Mapping[str, str], state: StageState) -> None:
-        """Say that an ENV wins over these values of an ARG, and treat them as uncertain."""
-        both = {name: f"$({each},{state.has.environment[name]})" for name, each in values.items()}
-        state.has = replace(state.has, environment={**state.has.environment, **both})
-        self.warnings += (
-            f"line {step.line}: buildah uses the earlier ENV {name}, and Docker the ARG of that name; rename the ARG"
-            for name in values
-        )
 
     def _copy(self, step: BuildStep, context: ContextCopy | None, state: StageState) -> list[BuildStep]:
         if context:
@@ -317,13 +315,17 @@ class BuildahSteps:
             can_exclude = step.flag("exclude") and self._version >= EXCLUDES
             if can_exclude and (split := through_stage(step, own, state, self._version)):
                 self._give(0, "FROM scratch", own, split[0])
-                if any(state.expand(each).startswith("!") for each in step.flag_values("exclude")):
-                    self.warnings.append(
-                        f"line {step.line}: buildah may miss the files of --exclude=! in an excluded folder of a stage; "
-                        f"copy them in a step of their own, or {self.other_builder}"
+                if any(
+                    re.match(r"!.*(\*\*|[^/]/+[^/])", state.expand(each))
+                    for each in step.flag_values("exclude")
+                ):
+                    raise _refusal(
+                        step,
+                        "buildah may miss the files of --exclude=! in an excluded folder of a stage; "
+                        f"copy them in a step of their own, or {self.other_builder}",
                     )
                 return [split[1]]
-        self._warn_unchanged(
+        self._check_unchanged(
             step, state, "Covey cannot work out its files; write it without variables and --parents"
         )
         return [step]
@@ -332,30 +334,27 @@ class BuildahSteps:
         """Return a COPY or an ADD with the `--from` that buildah knows, and its context if it reads a folder."""
         name, context = expand(step.flag("from"), {**self._globals, **state.arguments}), None
         if (index := self._stage_called(name, state.index)) is not None:
-            name = self.add(index)
+            name = self._add(index)
         elif not (context := self._context_called(name)) and (image := self._image_called(name)):
             name = self._image(image, state.platform, step.line).alias or name
         flags = (f"--from={name}" if f.startswith("--from=") and "$" not in name else f for f in step.flags)
         if step.instruction == "ADD" and self._version < ADDS_GIT and re.search(GIT_SOURCE, str(step)):
-            self.warnings.append(
-                f"line {step.line}: this buildah downloads the address, where Docker clones the repository; "
-                f"{self._remedies}"
+            raise _refusal(
+                step,
+                "this buildah would download the address, where Docker clones the repository; "
+                f"run git clone, {self._remedies}",
             )
         return replace(step, flags=tuple(flags)), context
 
-    def _warn_unchanged(self, step: BuildStep, state: StageState, reason: str) -> None:
-        """Say how buildah may misread a step that cannot be rewritten."""
+    def _check_unchanged(self, step: BuildStep, state: StageState, reason: str) -> None:
+        """Refuse a step that cannot be rewritten, if buildah may give other files for it."""
+        why = f"as {reason}, or {self.other_builder}"
         if step.flag("exclude") and self._version >= EXCLUDES:
-            result = "copy what --exclude names"
-        elif step.instruction != "RUN" and any(
-            each.expands and "\\" in each.text for each in step.documents()
-        ):
-            result = "keep the backslashes of the here-document"
-        elif step.instruction == "WORKDIR" and state.has.user not in ("", "0", "root"):
-            result = "give a new WORKDIR to root"
-        else:
-            return
-        self.warnings.append(f"line {step.line}: buildah may {result}, as {reason}, or {self.other_builder}")
+            raise _refusal(step, f"buildah may copy what --exclude names, {why}")
+        if step.instruction != "RUN" and any(each.expands and "\\" in each.text for each in step.documents()):
+            raise _refusal(step, f"buildah may keep the backslashes of the here-document, {why}")
+        if step.instruction == "WORKDIR" and state.has.user not in ("", "0", "root"):
+            self.warnings.append(f"line {step.line}: buildah may give a new WORKDIR to root, {why}")
 
     def _run(self, step: BuildStep, state: StageState) -> list[BuildStep]:
         found = [(flag, self._mount(flag, step.line, state)) for flag in step.flags]
@@ -364,7 +363,7 @@ class BuildahSteps:
             self._prepared.folder(step.line, each, state.has.user)
             for each in parent_folders(mounts, state.has)
         ]
-        changed, links = through_links(mounts, state.has)
+        changed, links = through_links(mounts, state.has, self._covered)
         if links and self._version < KEEPS_TARGETS:
             mounts, before = changed, [*before, self._prepared.links(step.line, links)]
         others = (flag for flag, options in found if not options)
@@ -387,11 +386,16 @@ class BuildahSteps:
             name, writes = options.pop("from", ""), bool(options.pop("rw", ""))
             source = self._bound(name, options.get("source", ""), writes, line, state)
             if (context := self._copies.get(source)) and "source" in options:
-                for match in context.find(options["source"], is_literal=True):
+                for match in (matches := context.find(options["source"], is_literal=True)):
                     options["source"] = match.path or "."
                 if context.leads_out(options["source"]):  # 1.28 would mount the host's files
                     raise InvalidArgument(
                         f"the source {options['source']} of a mount points outside the build context; name a path in it"
+                    )
+                if not matches:  # and run the step without this one
+                    raise InvalidArgument(
+                        f"line {line} of the Dockerfile mounts {options['source']}, which is not in the build context; "
+                        "check the path and .dockerignore"
                     )
             options |= ({"from": source} if source else {}) | ({"rw": "true"} if writes else {})
         elif (index := self._stage_called(options.get("from", ""), state.index)) is not None:
@@ -423,16 +427,16 @@ class BuildahSteps:
 
     def _built(self, index: int) -> str:
         """Return the id of a stage, to mount it by. By its name, 1.28 mounts it without the steps that were cached."""
-        name = self.add(index)
+        name = self._add(index)
         return self._store.stage_id(self, name) or name
 
-    def _warn_of_volumes(self, step: BuildStep, state: StageState) -> None:
-        if state.has.volumes and self._version < _KEEPS_VOLUMES:
-            self.warnings.append(
-                f"line {step.line}: this buildah drops what RUN steps change in the VOLUME {listed(state.has.volumes)}, "
-                f"and Docker keeps it; if they change something there, {self._remedies}"
+    def _check_volumes(self, step: BuildStep, state: StageState) -> None:
+        if (volumes := state.has.declared_volumes) and self._version < KEEPS_VOLUMES:
+            raise _refusal(
+                step,
+                f"this buildah would drop what the step changes in the VOLUME {listed(volumes)}; declare that after "
+                f"the last RUN, or outside ONBUILD and without variables, {self._remedies}",
             )
-            state.has = replace(state.has, volumes=())  # once is enough
 
     def _stage_called(self, name: str, before: int) -> int | None:
         return self._file.stage_called(name, before, self._named)
@@ -450,7 +454,29 @@ class BuildahSteps:
         return context.partition("://")[2] if context.startswith(_IMAGE_PREFIXES) else ""
 
     def _new_folder(self) -> Path:
-        return self._copies[""].path.with_name(f"context-{len(self._copies)}")
+        main = self._copies[""].path
+        return main.with_name(f"{main.name}-{len(self._copies)}")
+
+
+def _refusal(step: BuildStep, text: str) -> FailedPrecondition:
+    return FailedPrecondition(f"the Dockerfile, line {step.line}: {text}")
+
+
+def _refuse_overridden(step: BuildStep, names: Collection[str]) -> None:
+    if names:
+        raise _refusal(
+            step, f"buildah would use the earlier ENV {min(names)}, and Docker the ARG; rename the ARG"
+        )
+
+
+def _postponed(step: BuildStep, state: StageState) -> list[BuildStep]:
+    """Note a VOLUME for the end of the build. Returns it if its paths are not certain, or need escapes."""
+    has, paths = state.has, tuple(map(state.expand, step.words()))
+    if not all(paths) or not paths or _NEEDS_ESCAPE.search("".join(paths)):
+        state.has = replace(has, declared_volumes=(*has.declared_volumes, *paths))
+        return [step]
+    state.has = replace(has, volumes=(*has.volumes, *paths))
+    return []
 
 
 def _note_arguments(step: BuildStep, state: StageState) -> None:

@@ -15,6 +15,7 @@ ADDS_GIT: Version = (1, 38)
 EXCLUDES: Version = (1, 38)
 KEEPS_START_INTERVAL: Version = (1, 38)
 KEEPS_TARGETS: Version = (1, 29)
+KEEPS_VOLUMES: Version = (1, 37)
 _OF_DEBIAN_13: Version = (1, 39)
 _NONE: Version = (2, 0)
 _EXPRESSION = r"(?!CMD|ENTRYPOINT|HEALTHCHECK).*(?<!\\)\$\{\w+"  # those three leave it to the shell

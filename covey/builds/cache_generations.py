@@ -16,14 +16,20 @@ class CacheGenerations:
 
     def __init__(self, folder: Path, *, renews: bool) -> None:
         self._folder, self._renews = folder, renews
-        self._new = dict[Path, str]()
+        self._new, self._used = dict[Path, str](), set[Path]()
 
     def of(self, beginning: str) -> str:
         """Return the generation of the stages that begin so; empty if they were never renewed."""
         path = self._folder / hashlib.sha256(beginning.encode()).hexdigest()
+        self._used.add(path)
         if self._renews:
             return self._new.setdefault(path, uuid.uuid4().hex)
         return path.read_text() if path.exists() else ""
+
+    def discard(self) -> None:
+        """Keep later builds from the steps that this one has cached."""
+        self._new = {path: uuid.uuid4().hex for path in self._used}
+        self.save()
 
     def save(self) -> None:
         """Keep the new generations, once their build has succeeded."""

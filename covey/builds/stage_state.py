@@ -14,6 +14,7 @@ class StageBase:
 
     An image that buildah does not know by its name is called by its `alias`. If only buildah can tell which image it is,
     `unknown` are the variables that it may set. Each of `made` says whether a step has created a path.
+    buildah learns of the `volumes` only at the end of the build, and knows the `declared_volumes` already.
     """
 
     id: str = ""
@@ -29,6 +30,7 @@ class StageBase:
     unknown: tuple[str, ...] = ()
     made: tuple[Callable[[str], bool], ...] = ()
     start_interval_ns: int = 0
+    declared_volumes: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)

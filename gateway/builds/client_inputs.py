@@ -11,7 +11,7 @@ from typing import IO, Any
 
 import msgspec
 
-from covey.builds.builder_process import Build, tell
+from covey.builds.builder_process import Build
 from covey.builds.dockerfile import mount_options, parse
 from covey.builds.named_paths import named_paths
 from covey.builds.patterns import name_pattern
@@ -134,8 +134,10 @@ class ClientInputs:
         """Return `--secret` for what these steps mount and the client has. The files are in this process's memory."""
         for kind, id in mounted_ids(steps):
             if "$" in id:
-                tell(f"Warning: the {kind} {id} is not asked for, as its id is not certain; write it out")
-            elif kind == "ssh":
+                raise InvalidArgument(
+                    f"cannot work out the id of the {kind} {id}; write it without variables"
+                )
+            if kind == "ssh":
                 if self._value(AskAgent(id), bool):
                     raise InvalidArgument(
                         "--ssh is not supported by Covey's managers; use --secret, or `covey build`"

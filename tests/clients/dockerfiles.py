@@ -163,7 +163,6 @@ CASES = {
     "volume of the base": Case(
         "FROM parent\nRUN echo x >/data/added\nCOPY a /",
         base="FROM base\nRUN mkdir /data\nVOLUME /data",
-        says="drops what RUN steps change in the VOLUME /data",
     ),
     "link": Case("FROM base\nCOPY --link a /to/"),
     "here-documents": Case(
@@ -228,7 +227,6 @@ CASES = {
     "unknown files under mounts": Case(
         "FROM base\nRUN mkdir -p /x/y /tmp\nRUN --mount=type=cache,target=/x/y --mount=type=tmpfs,target=/new "
         "--mount=type=tmpfs,target=/tmp true\nCOPY a /",
-        says="has removed /x/y from app",
     ),
     "copied here-document": argument("FROM base\nARG V\nCOPY <<EOF /f\n\\$HOME '$V' \\\\\nEOF"),
     "what Debian 13 lacks": Case(

@@ -150,7 +150,7 @@ def test_a_random_dockerfile_gives_the_image_of_buildkit(
 
 
 def what_is_said(builder: Builder, case: Case, context: Path) -> str:
-    """Return the error of a build; nothing if it only warns."""
+    """Return the error of a build; nothing if it succeeds."""
     try:
         by_covey(builder, case, context, case.flags)
     except FailedPrecondition as error:

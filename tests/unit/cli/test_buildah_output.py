@@ -73,13 +73,6 @@ def test_the_output_of_steps_stays_and_that_of_buildah_goes(machine: Machine) ->
     ]
 
 
-def test_a_missing_source_of_a_mount_is_named_by_the_users_path(machine: Machine) -> None:
-    said = 'time="now" level=warning msg="couldn\'t find \\"/copy/context/no\\" on host to bind mount into container"\n'
-    assert shown(machine, "FROM a\nRUN --mount=source=no,target=/a true", {"RUN": said})[0][-1] == (
-        "Warning: the step runs without its mount of ./no, which does not exist"
-    )
-
-
 def test_a_line_without_an_end_is_shown_at_once_unless_it_begins_a_step(machine: Machine) -> None:
     text = "FROM a\nRUN make"
     output = BuildahOutput(parse(text))

@@ -10,7 +10,7 @@ from covey.builds.buildah_steps import BuildahSteps
 from covey.builds.dockerfile import expand, parse
 from covey.builds.patterns import IgnoreRules
 from covey.builds.stage_state import StageBase
-from covey.errors import InvalidArgument
+from covey.errors import FailedPrecondition, InvalidArgument
 from tests.support.images.fake_store import Machine
 
 
@@ -111,6 +111,7 @@ def test_a_wrong_pattern_is_named() -> None:
 
 def test_the_plain_cases_are_rewritten(machine: Machine) -> None:
     machine.base = StageBase("1", directory="/srv")
+    machine.write("a")
     text = (
         "FROM a AS unused\nRUN <<EOF\nFROM x\nEOF\nFROM a AS One\nARG V=1\nFROM ONE\nVOLUME /v\nWORKDIR app\n"
         "COPY --link --from=1 a /\nRUN --mount=src=a,dst=a echo $((1<<2))"
@@ -118,21 +119,19 @@ def test_the_plain_cases_are_rewritten(machine: Machine) -> None:
     assert machine.plain(text) == [
         *("FROM a AS one", "ARG V=1", "FROM one AS covey-2", "ARG V=1", "WORKDIR app"),
         *("COPY --from=covey-files empty /", "COPY --from=one a /"),
-        *("RUN --mount=type=bind,source=a,target=/srv/app/a echo $((1<<2))", "VOLUME /v"),
+        *("RUN --mount=type=bind,source=a,target=/srv/app/a echo $((1<<2))", 'VOLUME ["/v"]'),
     ]
     assert not machine.steps(text).lacks
     assert not machine.steps(text).warnings
 
 
-def test_what_an_old_buildah_lacks_or_drops_is_said(machine: Machine) -> None:
-    machine.base = StageBase("1", volumes=("/data",))
+def test_what_an_old_buildah_lacks_is_said(machine: Machine) -> None:
     text = "FROM a\nRUN tool --network=x\nRUN <<-'A'\n\techo\n\tA\nCOPY --from=b --parents a /\n"
     old, new = machine.steps(text), machine.steps(text, (1, 43))
     assert old.lacks == [
         "a here-document (line 3: put the text into a file, or use the buildah of Debian 13)",
         "--parents for this source (line 6: write a COPY for each folder)",
     ]
-    assert ["line 2" in each and "VOLUME /data" in each for each in old.warnings] == [True]
     assert new.lacks == new.warnings == []
     secret = machine.steps("FROM a\nRUN --mount=type=secret,id=a,env=A true", (1, 43))
     assert secret.lacks == ["a secret with env= (line 2: write NAME=$(cat /run/secrets/ID) in the command)"]
@@ -156,7 +155,6 @@ def test_an_env_sees_only_the_values_from_before_its_line(machine: Machine) -> N
     [
         "FROM a\nENV V=${W%x}",
         "FROM a\nENV W=${U%x}\nENV V=${W:+y}",
-        "FROM a\nENV V=1\nARG V=${W%x}",
         "# escape=`\nFROM a\nENV V=a\\b",
     ],
 )
@@ -236,12 +234,31 @@ def test_a_copied_here_document_is_expanded(machine: Machine) -> None:
         ("COPY --exclude=${V%x} . /", "copy what --exclude names"),
         ("COPY --from=b --exclude=* --exclude=!*/a /s /", "miss the files of --exclude=!"),
         ("ONBUILD COPY --exclude=x . /\nFROM one", "ONBUILD step"),
-        ("USER node\nONBUILD WORKDIR /app\nFROM one", "WORKDIR to root"),
     ],
 )
-def test_a_step_that_cannot_be_rewritten_gets_a_warning(machine: Machine, step: str, says: str) -> None:
-    (warning,) = machine.steps(f"FROM a AS one\n{step}", (1, 39)).warnings
-    assert says in warning
+def test_a_step_that_may_give_other_files_is_refused(machine: Machine, step: str, says: str) -> None:
+    with pytest.raises(FailedPrecondition, match=says):
+        machine.steps(f"FROM a AS one\n{step}", (1, 39))
+
+
+@pytest.mark.parametrize(
+    ("step", "says"),
+    [
+        ("ADD https://example.com/a.git /a", "run git clone"),
+        ("ONBUILD VOLUME /v\nFROM one\nRUN true", "VOLUME /v"),
+        ("VOLUME /${V%x}\nRUN true", "after the last RUN"),
+    ],
+)
+def test_what_only_an_old_buildah_gets_wrong_is_refused(machine: Machine, step: str, says: str) -> None:
+    machine.steps(f"FROM a AS one\n{step}", (1, 39))
+    with pytest.raises(FailedPrecondition, match=says):
+        machine.steps(f"FROM a AS one\n{step}")
+
+
+def test_a_step_that_loses_no_file_is_built(machine: Machine) -> None:
+    assert not machine.steps("FROM a\nCOPY --from=b --exclude=*.md --exclude=!a.md /s /", (1, 39)).warnings
+    (warning,) = machine.steps("FROM a AS one\nUSER node\nONBUILD WORKDIR /app\nFROM one").warnings
+    assert "WORKDIR to root" in warning
 
 
 @pytest.mark.parametrize(
@@ -294,8 +311,8 @@ def test_an_argument_wins_over_an_earlier_env_until_its_stage_ends(machine: Mach
         *('ENV V="3.12"', 'ENV W="new"', "ENV W=$W", mount("3.12"), 'ENV V="3.12.1"', mount("3.12.1"))
     ]
     assert not machine.steps(text).warnings
-    (warning,) = machine.steps(text, V="two\nlines").warnings
-    assert "line 2: buildah uses the earlier ENV V" in warning
+    with pytest.raises(FailedPrecondition, match="line 2: buildah would use the earlier ENV V"):
+        machine.steps(text, V="two\nlines")
 
 
 def test_commands_in_the_shell_form_use_the_shell(machine: Machine) -> None:
