@@ -15,6 +15,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import Availability, MountKind, RestartCondition, ServiceModeKind
+from covey.validation.host_names import slot_host_name
 
 from .exported import MountedVolume, SwarmService
 from .history import changed_settings
@@ -173,6 +174,7 @@ def decide(facts: StartFacts) -> Verdict:
     rules = constraint.parse_all(facts.spec.task.placement.constraints)
     allowed = [node for node in facts.nodes if all(rule.holds(node) for rule in rules)]
     obstacles = [*_swarm_obstacles(facts), *_spec_obstacles(facts, allowed), *_mount_obstacles(facts)]
+    obstacles += _host_name_obstacles(facts)
     for mount in (each for each in facts.source.volumes if each.name in facts.volumes):
         obstacles += _volume_obstacles(facts, mount, allowed)
     for folder in facts.folders:
@@ -289,6 +291,18 @@ def _mount_obstacles(facts: StartFacts) -> Iterator[Obstacle]:
                 f"Docker has ignored the options of its mount at {mount.target}, as the volume existed, and Covey would "
                 f"not; remove them from your files, and here: `{_mount_command(facts.spec, mount)}`"
             )
+
+
+def _host_name_obstacles(facts: StartFacts) -> Iterator[Obstacle]:
+    """Yield an obstacle if the swarm's RabbitMQ had the id of its container as its name, and managers gave it another."""
+    spec, name = facts.spec, facts.spec.task.container.hostname
+    if name == slot_host_name(spec) and not facts.source.spec["TaskTemplate"]["ContainerSpec"].get(
+        "Hostname"
+    ):
+        yield Obstacle(
+            "RabbitMQ has its data under the host name of its last task, in mnesia/rabbit@NAME; use "
+            f"`covey service update --hostname NAME {spec.name}`, or to start empty, {facts.last_resort}"
+        )
 
 
 def _mount_command(spec: ServiceSpec, mount: Mount) -> str:

@@ -1,7 +1,7 @@
 """Creates, changes, rolls back, stops, starts and removes services, as people ask.
 
 * `changes` does this in a draft. Its functions are called again if what they read has changed in the meantime, so they
-  must do nothing else.
+  must do nothing else. `host_names` adds the host name that a server needs to find its data.
 * `change_warnings` collects the warnings of updates, deploys and rollbacks. `image_volumes` says which of an image's
   volumes they are about.
 * `volume_notes` warns of tasks that write to the same files, and of volumes that get several copies; `member_notes`

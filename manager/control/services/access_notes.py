@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from covey.derived.stable_revision import current_revision
 from covey.model import network_options
-from covey.model.access import ALLOW_FROM_LABEL, ROUTE_LOGIN_LABEL, Access, access_of, admitted_anew
+from covey.model.access import Access, access_of, admitted_anew
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Network, Node, Service
 from covey.model.routes import route_key, uses_ingress
@@ -27,17 +27,6 @@ def access_warnings(
     gaps += [text for text in _gaps(view, spec) if text not in known]
     gaps += _unaware_nodes(view, spec, before) if before is not None else ()
     return warnings + [f"service {spec.name}: {text}" for text in gaps]
-
-
-def misplaced_label_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Warn of a limit that is only a new label of the containers. Nothing else would show that the service is open."""
-    labels, known = spec.task.container.labels, before.task.container.labels if before is not None else {}
-    return [
-        f"label {label} has no effect on containers; use --{label.removeprefix('covey.')}, or make it a label of "
-        "the service (deploy.labels)"
-        for label, limit in zip((ALLOW_FROM_LABEL, ROUTE_LOGIN_LABEL), access_of(spec), strict=True)
-        if label in labels and label not in known and not limit
-    ]
 
 
 def _restored_login(restored: ServiceSpec, before: ServiceSpec) -> list[str]:

@@ -4,12 +4,11 @@ from collections.abc import Iterable, Iterator
 
 from covey.backups.dumped_files import dumped_mounts, saved_mounts
 from covey.feature_level import BASELINE, DATABASES, Feature, needed_for_dumps
-from covey.model.backups import ONLY_SERVICES, has_dump, policy_text
+from covey.model.backups import has_dump, policy_text
 from covey.model.names import listed
 from covey.model.objects import Node, VolumeLocation
 from covey.model.project_data import anonymous_targets
 from covey.model.specs import Mount, ServiceSpec
-from covey.parse.labelled_options import BACKUP_OPTIONS, misspelled_labels
 from covey.version_gate import require_nodes
 from manager.backups.destination import settings_of
 from manager.store.lookup import name_of_node
@@ -34,21 +33,6 @@ def backup_warnings(
             "backup: nothing is saved until the cluster has a destination: covey backup destination SECRET"
         )
     return warnings
-
-
-def backup_label_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Warn of new labels that ask for backups, but are on containers, where they have no effect."""
-    labels, known = spec.task.container.labels, before.task.container.labels if before is not None else {}
-    meant = dict(misspelled_labels(labels))
-    values = (spec.backup, spec.backup_command, spec.backup_database)
-    unset = {each.label: each for each, value in zip(BACKUP_OPTIONS, values, strict=True) if not value}
-    return [
-        f"label {label} has no effect: {ONLY_SERVICES}"
-        if spec.one_off
-        else f"label {label} has no effect on containers; use --{option.name}, or make it a label of the service"
-        for label in labels
-        if label not in known and (option := unset.get(meant.get(label, label)))
-    ]
 
 
 def require_able_nodes(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> None:

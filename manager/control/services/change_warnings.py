@@ -13,13 +13,13 @@ from covey.validation.validate import doubts_about
 from manager.control.files.references import variable_warnings
 from manager.store.view import View
 
-from .access_notes import access_warnings, misplaced_label_warnings
-from .backup_notes import backup_label_warnings, backup_warnings
+from .access_notes import access_warnings
+from .backup_notes import backup_warnings
 from .image_volumes import used_volumes
 from .notes import dependency_warnings, port_warnings
 from .route_notes import route_warnings
 from .sidecars import joining_warnings, sidecar_warnings
-from .standby_notes import standby_label_warnings, standby_warnings
+from .standby_notes import standby_warnings
 from .volume_notes import volume_warnings
 
 
@@ -89,12 +89,9 @@ def _of_service(view: View, origin: SpecOrigin, change: SpecChange) -> Iterator[
 
 
 def _of_spec_alone(change: SpecChange) -> Iterator[str]:
-    spec, before, own = change.spec, change.before, change.own_before
+    spec, before = change.spec, change.before
     known_doubts = [] if before is None else doubts_about(before)
     yield from (": ".join(each) for each in doubts_about(spec) if each not in known_doubts)
     new_labels = (label for label in spec.labels if before is None or label not in before.labels)
     for label, meant in misspelled_labels(new_labels):
         yield f"label {label} has no effect; did you mean {meant}?"
-    yield from backup_label_warnings(spec, own)
-    yield from standby_label_warnings(spec, own)
-    yield from misplaced_label_warnings(spec, own)

@@ -46,6 +46,7 @@ from covey.older_nodes import require_upgraded_nodes
 from covey.validation.errors import invalid
 from covey.validation.macvlan import check_macvlan_ports
 from covey.validation.networks import check_predefined
+from covey.validation.void_settings import check_effective
 from covey.version_gate import require_nodes
 from manager.allocator.address_claims import check_in_network, claim_addresses, older_nodes
 from manager.allocator.ports import claimed_ports, services_naming
@@ -73,6 +74,7 @@ from manager.store.lookup import find_network
 from manager.store.route_logins import require_login
 from manager.store.view import BY_INGRESS, BY_NAME, BY_SERVICE, View
 
+from .host_names import with_lasting_host_name
 from .sidecars import check_pair
 
 
@@ -86,7 +88,7 @@ def create_service(
     docker_wording: str = "",
 ) -> Service:
     """Store a new service with its first revision. The spec has been validated."""
-    spec = with_kept_replicas(spec)
+    spec = with_lasting_host_name(draft, with_kept_replicas(spec), None)
     if spec.one_off is not None:
         raise InvalidArgument("one-off: a single container cannot be created as a service; use `covey run`")
     return put_service(draft, spec, rng, author, together=together, docker_wording=docker_wording)
@@ -103,6 +105,7 @@ def put_service(
 ) -> Service:
     """Store a new service of any kind."""
     check_no_container_named(draft, spec.name)
+    check_effective(spec, None)
     check_feasible(draft, spec)
     claim_endpoint(draft, spec, None, together)
     require_login(draft, spec, None)
@@ -170,6 +173,7 @@ def update_service(
         elif (after := resume(service)) != service:
             draft.put(after)
         return
+    check_effective(spec, current.spec)
     check_feasible(draft, spec, current.spec)
     claim_endpoint(draft, spec, current.spec, together)
     require_login(draft, spec, current.spec)
@@ -239,7 +243,7 @@ def requested_spec(draft: Draft, current: Revision, spec: ServiceSpec, *, force:
     spec = with_files(draft, spec, files_of(current.spec))
     if force:
         spec = replace(spec, task=replace(spec.task, force_update=current.spec.task.force_update + 1))
-    return spec
+    return with_lasting_host_name(draft, spec, current)
 
 
 def roll_back_service(

@@ -5,7 +5,6 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node, Revision, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import covered_mounts, uncovered_mounts
-from covey.parse.labelled_options import STANDBY
 from manager.store.view import BY_NAME, BY_SERVICE, View
 from manager.volumes.claims import satisfied
 from manager.volumes.sharing import VolumeSharing
@@ -33,14 +32,6 @@ def standby_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) 
             )
             break
     return [f"standby: {text}" for text in texts]
-
-
-def standby_label_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Warn of a new label that asks for a standby, but is on containers."""
-    had = before.task.container.labels if before else {}
-    if STANDBY.label not in spec.task.container.labels or spec.standby_ns or STANDBY.label in had:
-        return []
-    return [f"standby: label {STANDBY.label} has no effect on containers; make it a label of a service"]
 
 
 def _of_new_standby(view: View, spec: ServiceSpec) -> list[str]:

@@ -187,12 +187,12 @@ def test_a_stricter_limit_names_the_nodes_that_cannot_be_told(cluster: FakeClust
         assert (said in covey(cluster, *UPDATE, "--allow-from", subnets, "web")[1]) is is_stricter
 
 
-def test_a_limit_that_is_only_a_label_of_containers_gets_a_warning(cluster: FakeCluster) -> None:
-    label, said = f"covey.allow-from={OFFICE}", "has no effect on containers; use --allow-from"
-    assert said in covey(cluster, *CREATE, "--publish", "8080:80", "--container-label", label, "web")[1]
-    assert said not in covey(cluster, *UPDATE, "--label-add", "a=b", "web")[1]
-    # The simulated agents cannot start it.
-    assert said in covey(cluster, "run", "-d", "-p", "8081:80", "--label", label, "web", code=125)[1]
+def test_a_limit_that_is_only_a_label_of_containers_is_refused(cluster: FakeCluster) -> None:
+    label = f"covey.allow-from={OFFICE}"
+    said = covey(cluster, *CREATE, "--publish", "8080:80", "--container-label", label, "web", code=1)[1]
+    assert "no effect on containers; use --allow-from" in said
+    said = covey(cluster, "run", "-d", "-p", "8081:80", "--label", label, "web", code=125)[1]
+    assert "use `covey run --allow-from`" in said
 
 
 def test_a_one_off_task_like_a_service_has_its_list_for_the_ports_that_it_publishes(

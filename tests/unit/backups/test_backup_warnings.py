@@ -7,14 +7,13 @@ from msgspec.structs import replace
 
 from covey.images.registry import ResolvedImage
 from covey.model.objects import BackupSettings, Cluster, Service, VolumeLocation, location_id
-from covey.model.specs import OneOff, ServiceSpec
+from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker
 from covey.parse.backup import backup_policy
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
-from manager.control.services.change_warnings import SpecChange, SpecOrigin, change_warnings
 from manager.control.services.service_server import ServiceServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
@@ -111,20 +110,6 @@ async def test_an_update_names_the_volumes_of_the_image_and_a_rollback_the_end_o
     back = pb.RollBackServiceRequest(service_id=id, version=version())
     assert list((await server._roll_back_service(back, caller)).warnings) == [ENDED]
     await store.close()
-
-
-@pytest.mark.parametrize("label", ["covey.backup", "covey.backups", "covey.backup-database"])
-def test_a_label_on_containers_is_warned_of(project: Project, label: str) -> None:
-    def warned(spec: ServiceSpec, before: ServiceSpec | None = None) -> str:
-        said = change_warnings(project.tables, SpecOrigin.UPDATE, [SpecChange(spec, before)])
-        return "".join(each for each in said if label in each)
-
-    spec = replace(
-        PLAIN, task=replace(PLAIN.task, container=replace(PLAIN.task.container, labels={label: "x"}))
-    )
-    assert "has no effect on containers; use --backup" in warned(spec)
-    assert warned(spec, spec) == ""
-    assert "single containers are not backed up" in warned(replace(spec, one_off=OneOff()))
 
 
 def with_container(spec: ServiceSpec, **fields: object) -> ServiceSpec:

@@ -351,3 +351,13 @@ def test_the_way_back_has_the_data_of_a_removed_service_and_revives_a_silent_swa
         outcome(SwarmActivity(unknown="no answer"), db, record=record).way_back("ssh://h1").commands()
     )
     assert (lines.count("copy-back"), lines.count("docker.socket"), lines.count("--force db")) == (1, 2, 1)
+
+
+def test_rabbitmq_waits_for_the_name_under_which_its_data_is() -> None:
+    def named(name: str) -> StartFacts:
+        given = facts(service(DATA))
+        container = replace(given.spec.task.container, hostname=name)
+        return with_facts(given, spec=replace(given.spec, task=replace(given.spec.task, container=container)))
+
+    assert "`covey service update --hostname NAME db`" in said(named("db-{{.Task.Slot}}"))
+    assert not said(named("0123456789ab"))

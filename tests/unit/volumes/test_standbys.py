@@ -15,7 +15,7 @@ from covey.model.states import Availability, MountKind, NodeState
 from covey.parse.labelled_options import STANDBY
 from covey.validation.validate import check_service, doubts_about
 from manager.control.nodes import remove_node
-from manager.control.services.standby_notes import standby_label_warnings, standby_warnings
+from manager.control.services.standby_notes import standby_warnings
 from manager.control.volumes.empty_start import start_empty
 from manager.metrics.manager_metrics import ManagerFacts, manager_families
 from tests.fakes.fake_standbys import Committed, FakeVolume, Snapshot
@@ -83,13 +83,10 @@ def test_a_service_that_is_pinned_to_its_node_is_told_that_it_gets_no_standby() 
     assert standby_warnings(view, with_constraints(COVERED, "node.hostname!=c"), None) == []
 
 
-def test_a_standby_that_ends_or_is_asked_of_a_container_gets_a_warning() -> None:
+def test_a_standby_that_ends_gets_a_warning() -> None:
     view, without = StandbyCluster().tables, replace(COVERED, standby_ns=0)
     assert "no longer asks for one" in standby_warnings(view, without, COVERED)[0]
-    container = replace(without.task.container, labels={STANDBY.label: "on"})
-    labelled = replace(without, task=replace(without.task, container=container))
-    assert "no effect on containers" in standby_label_warnings(labelled, without)[0]
-    assert standby_warnings(view, labelled, labelled) == []
+    assert standby_warnings(view, without, without) == []
 
 
 # --- passes ---
