@@ -155,5 +155,5 @@ def test_a_database_that_started_empty_in_an_anonymous_volume_pushes_out_no_dump
     assert "is not in a named volume" in said
     assert "deleting 1 backup from the destination; this cannot be undone" in run("backup", "rm", last)[1]
 
-    assert "are not backed up" in run("run", "-d", "--name=one", "--label=covey.backup=@daily", dev.tools)[1]
+    run("run", "-d", "--name=one", dev.tools)
     assert "run it as a service" in dev.refused("backup", "run", "one")

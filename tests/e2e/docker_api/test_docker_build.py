@@ -100,6 +100,14 @@ def test_docker_builds_an_image_of_the_cluster(site: Site) -> None:
 
 
 @pytest.mark.campaign
+def test_a_step_changes_the_volume_of_its_base(site: Site) -> None:
+    site.write("VOLUME /data")
+    site.build("-t=with-volume")
+    site.write("RUN mkdir -p /data && echo kept >/data/file", base="with-volume")
+    assert site.inside(site.build("-q"), "cat /data/file; grep -c ' /data ' /proc/mounts") == ["kept", "1"]
+
+
+@pytest.mark.campaign
 def test_deep_folders_stop_no_build_and_no_removal(site: Site) -> None:
     deep = f"mkdir -p /deep{'/a' * 1100}"
     site.write(f"RUN {deep}")

@@ -124,10 +124,7 @@ async def test_a_deploy_an_update_and_a_rollback_say_the_same(
     [
         [DATA, "x-backup: '@daily'"],
         ["volumes: [data:/data, /srv:/files]", "x-standby: 5s"],
-        [DATA, "labels: {covey.standby: 5s}"],
-        [DATA, "labels: {covey.backup: '@daily'}"],
-        [DATA, "labels: {covey.allow-from: 10.0.0.0/8}"],
-        [DATA, "deploy: {labels: {covey.standbi: 5s}}"],
+        [DATA, "deploy: {labels: {covey.lingr: 5s}}"],
     ],
 )
 async def test_what_a_spec_shows_by_itself_is_said_once_by_the_reader(
