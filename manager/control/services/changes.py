@@ -105,17 +105,22 @@ def put_service(
 ) -> Service:
     """Store a new service of any kind."""
     check_no_container_named(draft, spec.name)
-    check_effective(spec, None)
-    check_feasible(draft, spec)
-    claim_endpoint(draft, spec, None, together)
-    require_login(draft, spec, None)
-    refer_to_image(draft, spec)
+    _admit(draft, spec, None, together)
     service_id = new_id(rng)
     revision = first_revision(service_id, with_files(draft, with_networks(draft, spec)), rng, author=author)
     service = adopt(Service(id=service_id, name=spec.name), None, revision)
     draft.put(with_wording(draft, revision, docker_wording))
     draft.put(service)
     return service
+
+
+def _admit(draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str]) -> None:
+    """Check a new spec, and claim what it needs."""
+    check_effective(spec, before)
+    check_feasible(draft, spec, before)
+    claim_endpoint(draft, spec, before, together)
+    require_login(draft, spec, before)
+    refer_to_image(draft, spec)
 
 
 def check_no_container_named(view: View, name: str, own_id: str = "") -> None:
@@ -173,11 +178,7 @@ def update_service(
         elif (after := resume(service)) != service:
             draft.put(after)
         return
-    check_effective(spec, current.spec)
-    check_feasible(draft, spec, current.spec)
-    claim_endpoint(draft, spec, current.spec, together)
-    require_login(draft, spec, current.spec)
-    refer_to_image(draft, spec)
+    _admit(draft, spec, current.spec, together)
     revision = next_revision(service, current, spec, rng, author=author)
     revision = with_wording(draft, revision, docker_wording)
     mark_abandoned(draft, service, revision)

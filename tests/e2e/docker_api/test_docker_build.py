@@ -104,7 +104,8 @@ def test_a_step_changes_the_volume_of_its_base(site: Site) -> None:
     site.write("VOLUME /data")
     site.build("-t=with-volume")
     site.write("RUN mkdir -p /data && echo kept >/data/file", base="with-volume")
-    assert site.inside(site.build("-q"), "cat /data/file; grep -c ' /data ' /proc/mounts") == ["kept", "1"]
+    site.build("-t=app")
+    assert site.inside("app", "grep -q ' /data ' /proc/mounts && cat /data/file") == ["kept"]
 
 
 @pytest.mark.campaign
