@@ -120,6 +120,15 @@ def test_a_step_does_not_reach_a_blocked_subnet(site: Site) -> None:
 
 
 @pytest.mark.campaign
+def test_a_step_changes_the_volume_of_its_base(site: Site) -> None:
+    site.write("VOLUME /data")
+    site.build("-t=with-volume")
+    site.write("RUN mkdir -p /data && echo kept >/data/file", base="with-volume")
+    site.build("-t=app")
+    assert site.inside("app", "grep -q ' /data ' /proc/mounts && cat /data/file") == ["kept"]
+
+
+@pytest.mark.campaign
 def test_deep_folders_stop_no_build_and_no_removal(site: Site) -> None:
     deep = f"mkdir -p /deep{'/a' * 1100}"
     site.write(f"RUN {deep}")
