@@ -162,11 +162,8 @@ def update_service(
     """
     service = _get_unchanged(draft, service_id, version)
     current = current_revision(draft, service)
-    if (
-        service.trial is not None
-        and force
-        and requested_spec(draft, current, spec, force=False) == current.spec
-    ):
+    restarts_trial = force and service.trial is not None
+    if restarts_trial and requested_spec(draft, current, spec, force=False) == current.spec:
         draft.put(trials.adopt_renewal(draft, without_hold(service), _restarted, rng, author))
         return
     mode = spec.mode
