@@ -7,9 +7,7 @@ import logging
 import time
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
 
 import msgspec
 
@@ -23,27 +21,18 @@ from agent.calls.kept_collector import KeptCollector
 from agent.calls.node_events import NodeEvents
 from agent.calls.node_parts import NodeParts
 from agent.calls.operations import all_operations
-from agent.calls.received_call import Operation, Operations
-from agent.condition_reporter import ConditionSource, KnownConditions, report_conditions
-from agent.disk_watcher import DiskWatcher
-from agent.dns.names import Names
+from agent.condition_reporter import KnownConditions, report_conditions
 from agent.health.health_checks import Probe
 from agent.health_ports.active_tasks import ActiveTasks
 from agent.health_ports.health_port_server import HealthPortServer
-from agent.history.recorder import HistoryRecorder
 from agent.host_changes import report_reboot_need, report_resolv_conf, report_resources
-from agent.images.blobs import BlobStore
 from agent.images.cluster_blobs import ClusterBlobs
-from agent.images.image_collector import CollectorSettings, ImageCollector
-from agent.images.images import Images
-from agent.local_server import LocalServer
+from agent.images.image_collector import ImageCollector
 from agent.logs.forwarding.forwarder import LogForwarder
 from agent.logs.log_publisher import LogPublisher
 from agent.metrics.agent_metrics import agent_families, read_agent, usage_reader
-from agent.network.networks import Networks
-from agent.proxy.proxy import Proxy
+from agent.parts import Parts
 from agent.proxy.route_watcher import RouteWatcher
-from agent.runtime.runtime import Runtime
 from agent.session.events import RouteFaultsChanged, RoutesAnswered
 from agent.session.manager_session import ManagerSession, SessionPhase
 from agent.session.manager_streams import ManagerStreams
@@ -54,11 +43,10 @@ from agent.statemachine import AgentStateMachine, Effect, Event
 from agent.tasks import table_queue
 from agent.tasks.container_files import NodeFacts
 from agent.tasks.io.action_runner import ActionRunner
-from agent.tasks.io.database import KEPT_VOLUMES, Database, SavedAgentState, SavedSession
+from agent.tasks.io.database import KEPT_VOLUMES, SavedAgentState, SavedSession
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate, UpdateRequested
-from agent.tunnels.tunnels import Tunnels
 from agent.usage_sampler import UsageSampler
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.io import call_errors
@@ -68,58 +56,16 @@ from covey.io.waiting import aligned_s
 from covey.metrics.family import MetricFamily
 from covey.model.audit import AuditReport, summary
 from covey.model.error_limits import RouteAnswers
-from covey.model.host_files import HostFile
 from covey.model.objects import ClusterVersion, Revision
-from covey.model.registries import DEFAULTS, RegistrySettings
-from covey.model.specs import Resources
 from covey.wire.channel import Channel
 from covey.wire.metadata import relayed_to_leader
 
 from .tasks.io.file_fetcher import FileFetcher
-from .volumes.standbys import Standbys
 
 NETWORK_REMARKS_S = 5.0  # how soon managers learn of network problems on a host
 AGENT_EVENTS_PER_TURN = 256
 
 log = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True, slots=True)
-class Parts:
-    """What an agent is made of.
-
-    `connect` opens a channel to the manager at an address. `apply_membership` has coveyd change this node's role as the
-    managers want it, and raises the error that coveyd answers. `local` serves the socket by which root on this host
-    reaches the agent. `resolv_conf` names the servers that tasks ask for names outside the cluster. `describe_host`
-    returns files for a report of a problem, with at most so many bytes. `collection` says which images are removed.
-    `disks` and `condition_sources` find out what is wrong with the node, and `read_resources` what it offers now.
-    `note_clone` tells coveyd why the managers refuse this host as a clone, or with "" that they accept it.
-    """
-
-    runtime: Runtime
-    images: Images
-    networks: Networks
-    tunnels: Tunnels
-    names: Names
-    database: Database
-    connect: Callable[[str], Channel]
-    apply_membership: Callable[[NodeMembership], Coroutine[None, None, None]]
-    local: LocalServer = field(default_factory=LocalServer)
-    resolv_conf: Path = Path("/dev/null")
-    describe_host: Callable[[int], tuple[HostFile, ...]] = lambda _bytes_max: ()
-    collection: CollectorSettings = field(default_factory=CollectorSettings)
-    condition_sources: Sequence[ConditionSource] = ()
-    read_resources: Callable[[], Resources] | None = None
-    needs_reboot: Callable[[], bool] | None = None
-    note_clone: Callable[[str], None] = lambda _reason: None
-    disks: DiskWatcher | None = None
-    blobs: BlobStore | None = None
-    registries: RegistrySettings = DEFAULTS
-    proxy: Proxy | None = None
-    standbys: Standbys | None = None
-    history: HistoryRecorder | None = None
-    operations: Operations = field(default_factory=dict[str, Operation])  # of calls that concern no task
-
 
 _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {
     task_events.PullImage: ActionKind.PULL,
@@ -203,41 +149,43 @@ class Agent:
             }
             self._spawn(self._kept.run(), "files of single containers")
             self._spawn(self.auditor.run_periodically(self.session.rng, self._report_audit), "audits")
-            volumes, trash = self._parts.runtime.volumes, self._parts.runtime.trash
+            trash = self._parts.runtime.trash
             self._spawn(self.collector.run(self.session.rng, trash.collect), "collection of images")
             self._spawn(trash.run(), "trash")
             if self._parts.standbys:
                 self._spawn(self._parts.standbys.run(), "space of snapshots")
             if self._cluster_blobs:
                 self._spawn(self._cluster_blobs.run(self._is_connected), "blobs of the cluster's images")
-            self._spawn(self._report_remarks(), "remarks")
-            disks = () if self._parts.disks is None else (self._parts.disks,)
-            proxy = () if self._parts.proxy is None else (self._parts.proxy,)
-            clock = KnownConditions(self.session.clock.conditions)
-            relay = KnownConditions(self.session.check_ins.conditions)
-            sources = (clock, relay, *disks, *proxy, *self._parts.condition_sources, self._forwarder)
-            for source in sources:
-                self._spawn(source.run(self._is_connected), type(source).__name__)
-            self._spawn(report_conditions(sources, self._inbox.put_nowait), "conditions")
-            post = self._inbox.put_nowait
-            for each in proxy:
-                routes = RouteWatcher(each, self.session.tables.values, self._count_answers)
-                self._spawn(routes.run(lambda faults: post(RouteFaultsChanged(faults))), "routes")
-            if (read := self._parts.read_resources) is not None:
-                told = self.session.description.resources
-                self._spawn(report_resources(told, read, self._inbox.put_nowait), "resources")
-            if self._parts.needs_reboot is not None:
-                self._spawn(report_reboot_need(self._parts.needs_reboot, post), "need of a reboot")
-            self._spawn(self._report_tunnel_keys(), "keys of tunnels")
-            self._spawn(
-                report_volumes(volumes, self._inbox.put_nowait, lambda: self.session.epoch), "volumes"
-            )
-            self._spawn(UsageSampler(self.tasks, self._inbox.put_nowait).run(), "samples")
-            self._spawn(StarvationWatcher(self.tasks, usage_reader()).run(self._inbox.put_nowait), "limits")
             self._spawn(self._health_ports.run(), "health ports")
-            self._spawn(report_resolv_conf(self._parts.resolv_conf, post), "resolv.conf")
+            self._spawn_reporters()
             while True:
                 await self._process_events()
+
+    def _spawn_reporters(self) -> None:
+        """Start what watches the node, and posts what the managers must learn of it."""
+        post = self._inbox.put_nowait
+        self._spawn(self._report_remarks(), "remarks")
+        disks = () if self._parts.disks is None else (self._parts.disks,)
+        proxy = () if self._parts.proxy is None else (self._parts.proxy,)
+        clock = KnownConditions(self.session.clock.conditions)
+        relay = KnownConditions(self.session.check_ins.conditions)
+        sources = (clock, relay, *disks, *proxy, *self._parts.condition_sources, self._forwarder)
+        for source in sources:
+            self._spawn(source.run(self._is_connected), type(source).__name__)
+        self._spawn(report_conditions(sources, post), "conditions")
+        for each in proxy:
+            routes = RouteWatcher(each, self.session.tables.values, self._count_answers)
+            self._spawn(routes.run(lambda faults: post(RouteFaultsChanged(faults))), "routes")
+        if (read := self._parts.read_resources) is not None:
+            told = self.session.description.resources
+            self._spawn(report_resources(told, read, post), "resources")
+        if self._parts.needs_reboot is not None:
+            self._spawn(report_reboot_need(self._parts.needs_reboot, post), "need of a reboot")
+        self._spawn(self._report_tunnel_keys(), "keys of tunnels")
+        self._spawn(report_volumes(self._parts.runtime.volumes, post, lambda: self.session.epoch), "volumes")
+        self._spawn(UsageSampler(self.tasks, post).run(), "samples")
+        self._spawn(StarvationWatcher(self.tasks, usage_reader()).run(post), "limits")
+        self._spawn(report_resolv_conf(self._parts.resolv_conf, post), "resolv.conf")
 
     def _count_answers(self, answers: tuple[RouteAnswers, ...]) -> None:
         self._inbox.put_nowait(RoutesAnswered(answers))

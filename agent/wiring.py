@@ -16,7 +16,7 @@ from random import SystemRandom
 
 from msgspec.structs import replace
 
-from agent.agent import Agent, Parts
+from agent.agent import Agent
 from agent.calls.tunnel_operations import TunnelOperations
 from agent.calls.usage_operations import fullest_disk
 from agent.condition_reporter import KnownConditions
@@ -40,6 +40,7 @@ from agent.network.io.sysctl import has_ipv6
 from agent.network.netlink_networks import NetlinkNetworks
 from agent.network.networks import Networks
 from agent.network.settings import NetworkSettings
+from agent.parts import Parts
 from agent.paths.path_prober import PathProber
 from agent.proxy.io.haproxy_process import HaproxyProcess
 from agent.proxy.node_proxy import NodeProxy

@@ -10,8 +10,9 @@ from random import Random
 import pytest
 
 import covey.wire  # noqa: F401  before grpc
-from agent.agent import Agent, Parts
+from agent.agent import Agent
 from agent.local_server import LocalServer
+from agent.parts import Parts
 from agent.session.manager_session import ManagerSession
 from agent.session.messages import NodeMembership
 from agent.tasks.io.database import Database
