@@ -9,8 +9,7 @@ the cluster's own series, the leader writes the snapshot; `own` is the data then
 import asyncio
 import logging
 import time
-from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import aclosing
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from msgspec.structs import replace
@@ -37,7 +36,7 @@ from covey.model.objects import BackupFinding, BackupSeries, Cluster
 from covey.model.quantity import data_size, duration_text
 from covey.model.specs import BackupPolicy
 from covey.v1 import backups_pb2 as pb
-from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.codec import to_message
 from manager.backups.known_series import unknown_loss
 from manager.backups.planner import (
@@ -56,6 +55,7 @@ from manager.backups.sources import (
     was_replaced,
     without_covered,
 )
+from manager.dispatcher.call_node import CallNode, last_response
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster, name_of_node
 from manager.store.store import Store
@@ -63,18 +63,7 @@ from manager.store.store import Store
 from .cluster_series import ClusterData, ClusterSeries
 from .destination_access import DestinationAccess
 
-CallNode = Callable[[NodeCallRequest], AsyncGenerator[NodeCallResponse, None]]
-
 log = logging.getLogger(__name__)
-
-
-async def last_response(call_node: CallNode, request: NodeCallRequest) -> NodeCallResponse:
-    """Call a node, read all its responses, and return the last one."""
-    last = NodeCallResponse()
-    async with aclosing(call_node(request)) as responses:
-        async for each in responses:
-            last = each
-    return last
 
 
 class Attempts:

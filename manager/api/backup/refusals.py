@@ -8,8 +8,7 @@ from covey.errors import FailedPrecondition, Unavailable
 from covey.model.names import node_name
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from manager.backups.restore_plan import NodeHasData
-
-from .attempts import CallNode, last_response
+from manager.dispatcher.call_node import CallNode, last_response
 
 NODE_PROBE_S = 5.0
 

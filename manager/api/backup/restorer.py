@@ -42,12 +42,11 @@ from manager.backups.restore_plan import (
 )
 from manager.backups.sources import has_data
 from manager.control.services.changes import start_service
+from manager.dispatcher.call_node import CallNode, last_response
 from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.volumes.inventory import mounted_volumes
 from manager.volumes.unfinished_restores import clear_unfinished, mark_unfinished, unfinished_text
-
-from .attempts import CallNode, last_response
 
 TASK_POLL_S = 0.2
 # For the node to report a restored volume, and for a waiting task to be assigned there.

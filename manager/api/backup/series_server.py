@@ -58,11 +58,12 @@ from manager.control.node_recovery import (
 from manager.control.paging import split_pages
 from manager.control.volumes.switch_plan import awaits_retirement
 from manager.control.volumes.switch_records import with_ids
+from manager.dispatcher.call_node import CallNode
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, find_service, get_cluster
 from manager.store.store import Store
 
-from .attempts import Attempts, CallNode
+from .attempts import Attempts
 from .backup_loop import BackupLoop
 from .cluster_series import ClusterSeries
 from .destination_access import DestinationAccess

@@ -26,11 +26,12 @@ from manager.control.networks.encryption import (
     require_able_nodes,
     set_protection,
 )
+from manager.dispatcher.call_node import CallNode
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster, is_single_node
 from manager.store.store import Store
 
-from .tunnel_trial import CallNode, TunnelTrial, call_nodes
+from .tunnel_trial import TunnelTrial, call_nodes
 
 VPN_CHECK_S = 2.0
 CHECKED_PEERS_MAX = 16  # of a new node: its firewall shows with any of them

@@ -3,8 +3,7 @@
 # shell: calls nodes
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
-from contextlib import aclosing
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Self
 
 from msgspec.structs import replace
@@ -20,9 +19,8 @@ from covey.v1 import encryption_pb2 as pb
 from covey.v1 import objects_pb2, tables_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.codec import from_message, to_message
+from manager.dispatcher.call_node import CallNode, last_response
 from manager.dispatcher.network_table import peer_row
-
-CallNode = Callable[[NodeCallRequest], AsyncGenerator[NodeCallResponse, None]]
 
 
 class TunnelTrial:
@@ -76,17 +74,15 @@ async def call_nodes(
     """Call nodes at the same time, by id; return the response of each, or its error."""
 
     async def call(node_id: str, request: NodeCallRequest) -> NodeCallResponse | CoveyError:
-        addressed, last = NodeCallRequest(node_id=node_id), NodeCallResponse()
+        addressed = NodeCallRequest(node_id=node_id)
         addressed.MergeFrom(request)
         try:
-            async with asyncio.timeout(limits.tunnel_trial_s), aclosing(call_node(addressed)) as responses:
-                async for response in responses:
-                    last = response
+            async with asyncio.timeout(limits.tunnel_trial_s):
+                return await last_response(call_node, addressed)
         except TimeoutError:
             return Unavailable(f"it has not answered within {limits.tunnel_trial_s:g} s; see its agent's log")
         except CoveyError as error:
             return error
-        return last
 
     answers = await asyncio.gather(*(call(*each) for each in requests.items()))
     return dict(zip(requests, answers, strict=True))

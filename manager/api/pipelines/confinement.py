@@ -14,7 +14,7 @@ from covey.model.states import NodeState
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import ListVolumes
 from covey.wire.method import Bidirectional, Binding, Caller, Role, ServedBy, Unary
-from manager.api.backup.attempts import CallNode
+from manager.dispatcher.call_node import CallNode
 from manager.store.store import Store
 
 from .access_to_node import is_of_node, volume_copies
