@@ -14,7 +14,7 @@ from covey.parse.labelled_options import LABELLED_OPTIONS, PROTECTING_OPTIONS, R
 
 from .layers import Layer, Layers
 from .problems import Path, Place, Problem, Problems, StackError, in_order
-from .read_service import NO_EFFECT
+from .read_service import NO_EFFECT, UNSUPPORTED
 from .stack import DEFAULT_NETWORK, ComposeService, Stack
 from .tree import YamlNode
 from .variable_sources import VariableSources
@@ -176,7 +176,7 @@ def _is_deployed(section: str, at: Path) -> bool:
     key = at[0] if at else ""
     if key.startswith("x-"):
         return section == "services" and key in _OWN_KEYS
-    is_ignored = key == "develop" or (key in NO_EFFECT and (key,) not in _MATTERING[section])
+    is_ignored = key == "develop" or (key in (*NO_EFFECT, *UNSUPPORTED) and (key,) not in _MATTERING[section])
     return section != "services" or not is_ignored
 
 
