@@ -24,6 +24,8 @@ from .host import Host
 if TYPE_CHECKING:
     from covey.wire.channel import Channel
 
+_FOUNDING_S = limits.membership_timeout_s + limits.manager_starting_ms / 1000
+
 
 class Initialised(Part, frozen=True):
     """A new cluster, the token for workers, and with autolock the unlock key."""
@@ -138,12 +140,10 @@ class DaemonClient:
         """Create a cluster with this host as its first manager. Empty values and None mean the defaults.
 
         A host with several addresses advertises `preferred_address`, unless another argument chooses one.
-        The networks are encrypted, unless the data path is a VPN or `plain_networks` is set; with `encrypt_networks`
-        also in a VPN.
+        The networks are encrypted, unless `plain_networks` is set, or they use a VPN and `encrypt_networks` is not.
         """
         is_default = not encrypt_networks and not plain_networks
         await self._require("encryption by default", ENCRYPTION_SWITCH.level, is_used=is_default)
-        await self._require("--encrypt-networks", 1, is_used=encrypt_networks)
         await self._require(RISKY_CHANGES.name, RISKY_CHANGES.level, is_used=refuse_risky_changes)
         request = pb.InitRequest(
             advertise_address=advertise_address,
@@ -164,8 +164,7 @@ class DaemonClient:
             refuse_risky_changes=refuse_risky_changes,
             plain_networks=plain_networks,
         )
-        timeout_s = limits.membership_timeout_s + limits.manager_starting_ms / 1000
-        answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=timeout_s)
+        answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=_FOUNDING_S)
         return from_message(answer, Initialised)
 
     async def _require(self, option: str, level: int, *, is_used: bool) -> None:

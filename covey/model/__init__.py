@@ -29,7 +29,7 @@ Begin with the first row. The other modules are pure functions and small types t
 | backups | `backups`, `chosen_backups` |
 | volumes of several tasks | `volume_sharing`, `database_files` |
 | where files are kept, and what a change does to them | `storage`, `risks`, `rewinds` |
-| networks | `addressing`, `network_options`, `predefined`, `fixed_addresses`, `tunnels`, `changes` |
+| networks | `addressing`, `network_options`, `predefined`, `fixed_addresses`, `tunnels`, `encryption`, `changes` |
 | routes | `routes`, `route_certificates`, `route_logins`, `route_faults`, `access`, `address_records` |
 | nodes | `node_config`, `conditions`, `address_conditions`, `node_troubles`, `refused_nodes` |
 | the cluster | `bootstrap`, `recovery`, `pause`, `store_access`, `root_rotation` |

@@ -26,6 +26,7 @@ from tests.fuzz.target import Target, as_text
 
 # One word for HAProxy's runtime API: no space, line end, semicolon, backslash, quote or `<<`.
 WORD = re.compile(r"[A-Za-z0-9*/._~:|@?-]+")
+MAP_WORD = re.compile(r"[A-Za-z0-9*/._~:|@?!,-]+")  # Covey itself writes ! and , into the readings of paths
 TASK = EndpointRow("e1", addresses=("10.0.0.5",), state=EndpointState.ACTIVE, service_id="s")
 
 
@@ -66,7 +67,7 @@ def check_commands(service: ServiceRow) -> dict[str, str]:
                 line = step.line.removesuffix(SERVER_OPTIONS["https"])
                 assert all(map(WORD.fullmatch, line.split(" "))), step
             elif isinstance(step, ReplaceMap):
-                assert all(map(WORD.fullmatch, (*step.entries, *step.entries.values()))), step
+                assert all(map(MAP_WORD.fullmatch, (*step.entries, *step.entries.values()))), step
                 options |= {key: each.options for key, each in route_entries(step.entries).items()}
     assert all(each.count("|") in (0, 6) for each in options.values())
     return options

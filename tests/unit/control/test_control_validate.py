@@ -35,7 +35,7 @@ UNSOUND = {
     ),
     "replicas: -1 is out of range; use 0 to 100000": replace(VALID, mode=ServiceMode(replicas=-1)),
     "demo/Web": container(image="demo/Web"),
-    "env: '=x' is not NAME=value": container(env=("=x",)),
+    "env: '=...' is not NAME=value": container(env=("=x",)),
     "workdir: 'srv' is not an absolute path; start it with /": container(workdir="srv"),
     "hostname: '-' is not a host name": container(hostname="-"),
     "stop-signal: 'SIGNOPE' is not a signal": container(stop_signal="SIGNOPE"),

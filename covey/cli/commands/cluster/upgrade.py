@@ -119,9 +119,7 @@ def upgrade(
     local = _local_backup(backup_dir, passphrase, unencrypted=unencrypted)
     with one_login_per_host(), sigterm_interrupts(), package_supply(packages) as supply:
         hosts = run(lambda: find_hosts(host, logins, skipped))
-        packaged = [each for each in hosts if each[1].runs_from_package]
-        left_out = [node_name(node) for node, remote in hosts if not remote.runs_from_package]
-        print_warnings(f"{name} was not installed from the package, and is skipped" for name in left_out)
+        packaged, left_out = _from_package(hosts)
         has_changes = not is_newer(CHANGED_IN, supply.version)
         if has_changes:
             _confirm_changes(host, packaged, asks=not yes, stays_plain=plain_networks)
@@ -144,6 +142,15 @@ def upgrade(
     if left_out:
         print_warnings([f"upgrade {listed(left_out)} the same way that Covey was installed there"])
     return REFUSED if left_out else OK
+
+
+def _from_package(
+    hosts: Sequence[tuple[Node, RemoteHost]],
+) -> tuple[list[tuple[Node, RemoteHost]], list[str]]:
+    """Return the hosts that run from the package, and the names of the others, of which it warns."""
+    left_out = [node_name(node) for node, remote in hosts if not remote.runs_from_package]
+    print_warnings(f"{name} was not installed from the package, and is skipped" for name in left_out)
+    return [each for each in hosts if each[1].runs_from_package], left_out
 
 
 def _local_backup(folder: Path, passphrase: str | None, *, unencrypted: bool) -> tuple[Path, str] | None:
