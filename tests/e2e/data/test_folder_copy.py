@@ -44,7 +44,7 @@ def test_a_folder_becomes_a_volume(dev: DevCluster, quick_commands, tmp_path: Pa
     dev.covey("service", "start", "notes_app")
     dev.until("a second row", lambda: (folder / "rows").read_text().count("start") == 2)
     dev.covey("service", "stop", "notes_app")
-    write("data")
+    write("data", "x-backup: none")
     said = dev.refused(*up)
     assert (REFUSAL in said, f"{folder} notes_data)" in said) == (True, True)
 

@@ -24,7 +24,7 @@ services:
   web:
     image: library/nginx:${TAG}
     command: sh -c "a \\"b\\"" # c
-    environment: {B: 2.50, A: "x=y", GONE: , EMPTY: ""}
+    environment: {B: 2.5, A: "x=y", GONE: , EMPTY: ""}
     labels: {in: container}
     hostname: "{{.Node.Hostname}}"
     ports: ["443:443", "80-81:80-81/udp", 3000, {target: 9, published: 9, mode: host}]

@@ -30,7 +30,7 @@ from covey.model.objects import (
     TaskStatus,
 )
 from covey.model.reference import Reference
-from covey.model.specs import IpamConfig, NetworkSpec, NodeSpec, RegistryAuth, Resources
+from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec, RegistryAuth, Resources
 from covey.model.states import NodeRole, NodeState, TaskState
 from covey.v1 import control_pb2, node_pb2
 from covey.wire import server as wire
@@ -195,7 +195,8 @@ class FakeCluster:
 
 
 def _first_content(draft: Draft) -> None:
-    draft.put(Cluster(id="c" * 25, epoch=1, feature_level=3, root_ca=RootCa(digest="d" * 50)))
+    plain, root = ClusterSpec(encrypt_networks=False), RootCa(digest="d" * 50)
+    draft.put(Cluster(id="c" * 25, spec=plain, epoch=1, feature_level=3, root_ca=root))
     ingress = NetworkSpec(name="ingress", ingress=True, ipam=(IpamConfig(subnet="10.255.0.0/16"),))
     draft.put(Network(id="0" * 25, spec=ingress))
     for name in NODES:
@@ -282,6 +283,7 @@ async def _follow_membership(
 async def _info(request: node_pb2.InfoRequest, caller: Caller) -> node_pb2.InfoResponse:
     return node_pb2.InfoResponse(
         version="9.9",
+        feature_level=FEATURE_LEVEL,
         node_id="m1".ljust(25, "0"),
         cluster_id="c" * 25,
         node_name="m1",
