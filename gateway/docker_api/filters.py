@@ -57,6 +57,12 @@ def _found(pattern: str, value: str) -> bool:
         return pattern in value
 
 
+def may_prune(filters: DockerFilters, labels: Mapping[str, str]) -> bool:
+    """Return whether an object has all labels of the filter `label`, and none of `label!`."""
+    excluded = (labelled({"label": [each]}, "label", labels) for each in filters.get("label!", ()))
+    return labelled(filters, "label", labels) and not any(excluded)
+
+
 def labelled(filters: DockerFilters, key: str, labels: Mapping[str, str]) -> bool:
     """Return whether there are all labels that are wanted, each as `KEY` or `KEY=VALUE`."""
     for wanted in filters.get(key, ()):

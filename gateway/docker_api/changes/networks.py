@@ -17,7 +17,7 @@ from covey.parse.amounts import since_ns
 
 from ..compose_guard import check_network, check_project, is_compose
 from ..docker_request import DockerRequest
-from ..filters import labelled
+from ..filters import may_prune
 from .request import ChangeRequest, DockerAnswer, Routes
 
 GATEWAY_RETRY_S = 0.2  # between attempts
@@ -85,8 +85,7 @@ def _unused(read: DockerRequest) -> Sequence[Network]:
         network
         for network in read.present_networks.values()
         if network.id not in used
-        and labelled(filters, "label", network.spec.labels)
-        and not ("label!" in filters and labelled(filters, "label!", network.spec.labels))
+        and may_prune(filters, network.spec.labels)
         and (created_before_ns is None or network.meta.created_at_ns < created_before_ns)
     ]
 

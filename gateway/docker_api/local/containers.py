@@ -45,7 +45,7 @@ from covey.v1.types_pb2 import RESTART_CONDITION_NONE
 from ..docker_request import is_set
 from ..errors import NotServed, WrongState
 from ..events import time_ns
-from ..filters import DockerFilters, labelled, parse_filters
+from ..filters import may_prune, parse_filters
 from ..http_answers import HEADERS, json_answer, stream_answer
 from ..log_frames import LogFormat, encode_line, log_attributes, log_format, log_options
 from ..membership import why_no_manager
@@ -304,7 +304,8 @@ async def _prune(request: LocalRequest) -> web.StreamResponse:
     if await why_no_manager(request.host):  # only managers remove one-off tasks
         found = [each for each in found if not is_one_off(each)]
     for details, each in zip(found, node_containers(found), strict=True):
-        if each.created_ns <= before and _is_labelled(each, filters) and await _pruned(request, details):
+        is_chosen = each.created_ns <= before and may_prune(filters, docker_json.container_labels(each))
+        if is_chosen and await _pruned(request, details):
             removed.append(docker_json.container_id(each))
             freed += 0 if is_one_off(details) else each.written_bytes  # its files go to the trash
     return json_answer(200, {"ContainersDeleted": removed or None, "SpaceReclaimed": freed})
@@ -326,12 +327,6 @@ async def _pruned(request: LocalRequest, container: ContainerDetails) -> bool:
         await request.perform(NodeCallRequest(task_id=container.id, remove_container=RemoveContainer()))
         return True
     return False
-
-
-def _is_labelled(container: NodeContainer, filters: DockerFilters) -> bool:
-    labels = docker_json.container_labels(container)
-    excluded = (labelled({"label": [each]}, "label", labels) for each in filters.get("label!", ()))
-    return labelled(filters, "label", labels) and not any(excluded)
 
 
 # --- logs ------------------------------------------------------------------------------------------

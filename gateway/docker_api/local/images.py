@@ -41,7 +41,7 @@ from covey.wire.codec import to_message
 from ...builds.job import UNNAMED_LABEL
 from ..compose_guard import check_image_removal, is_compose
 from ..docker_request import TRUE, is_set
-from ..filters import DockerFilters, check_values, labelled, parse_filters
+from ..filters import DockerFilters, check_values, labelled, may_prune, parse_filters
 from ..http_answers import error_line, json_answer, json_line, stream_answer
 from .cluster_images import (
     LIST_WAIT_S,
@@ -349,8 +349,7 @@ def _is_prunable(image: ClusterImage, filters: DockerFilters, before_ns: int) ->
     return (
         bool(image.untagged_ns or (image.nameless and UNNAMED_LABEL in image.labels))
         and image.created_ns <= before_ns
-        and labelled(filters, "label", image.labels)
-        and not any(labelled({"label": [each]}, "label", image.labels) for each in filters.get("label!", ()))
+        and may_prune(filters, image.labels)
     )
 
 

@@ -1,7 +1,16 @@
 import pytest
 
 from covey.errors import InvalidArgument, NotFound
-from gateway.docker_api.filters import begins, check_values, contains, find, labelled, one_of, parse_filters
+from gateway.docker_api.filters import (
+    begins,
+    check_values,
+    contains,
+    find,
+    labelled,
+    may_prune,
+    one_of,
+    parse_filters,
+)
 
 
 @pytest.mark.parametrize("text", ['{"name":{"web":true,"db":true}}', '{"name":["web","db"]}'])
@@ -62,3 +71,10 @@ def test_an_object_is_found_by_id_then_name_then_beginning_of_the_id() -> None:
     for missing in ("z", ""):
         with pytest.raises(NotFound, match=f"service {missing} not found"):
             find("service", items, str, missing)
+
+
+def test_a_prune_spares_what_has_any_of_the_excluded_labels() -> None:
+    filters = {"label": ["a", "b"], "label!": ["s=1", "s=2"]}
+    verdicts = [may_prune(filters, {"a": "", "b": "", "s": value}) for value in "123"]
+    assert verdicts == [False, False, True]
+    assert not may_prune(filters, {"a": ""})
