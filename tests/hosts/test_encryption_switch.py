@@ -97,11 +97,20 @@ def test_an_encrypting_host_serves_after_a_reboot(hosts: Hosts) -> None:
     assert is_encrypted(hosts[3])
 
 
-def test_node_add_names_a_blocked_port(hosts: Hosts, package: Path) -> None:
+def test_node_add_names_a_blocked_port_and_holds_tasks_back(hosts: Hosts, package: Path) -> None:
+    hosts[1].run("covey node demote h3")
+    hosts[3].run("covey leave")
+    hosts[1].until("covey node rm --force h3")
     add = f"covey node add --package {package} root@{hosts[3].address} --role manager"
     hosts[3].run(WALL)
     done = hosts.outside.attempt(add)
     assert done.returncode == 1
     assert "open 4793/udp and 4794/udp" in done.stderr
+    show = "covey node inspect --format '{{.Spec.Availability}} {{len .Spec.Labels}}' h3"
+    assert hosts[1].run(show).strip() == "pause 1"
     hosts[3].run(NO_WALL)
     hosts.outside.run(add)
+    assert hosts[1].run(show).strip() == "active 0"
+    hosts[1].run("covey node update --availability pause h3")
+    hosts.outside.run(add)
+    assert hosts[1].run(show).strip() == "pause 0"

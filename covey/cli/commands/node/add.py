@@ -21,11 +21,11 @@ from covey.cli.hosts.options import LOGIN, PackageCommand, package_option, retur
 from covey.cli.hosts.package_file import PackageFile, is_newer
 from covey.cli.hosts.package_supply import PackageSupply, package_supply
 from covey.cli.hosts.remote_host import RemoteHost
+from covey.cli.hosts.tunnel_check import check_and_activate, mark_unchecked
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import EnumChoice, ParsedType, example, given_options
 from covey.client.cluster import connect
 from covey.client.daemon import DaemonInfo, connect_daemon
-from covey.client.encryption import check_tunnels
 from covey.client.host import Host
 from covey.client.node_info import node_info
 from covey.client.remote_address import RemoteAddress
@@ -176,19 +176,34 @@ async def _join(
             f"{info.node_name} is a {enum_text(info.role)} of this cluster already, with Covey {info.version}."
         )
         await _warn_of_unused(host, remote, info, options)
-        await _check_tunnels(host, info)
+        await check_and_activate(host, info)
         await _refuse_differences(remote, info, supply.version, btrfs_bytes)
         return
     _warn_of_namesake(nodes, info.node_name)
-    async with connect_daemon(remote.host) as daemon:
-        joined = await daemon.join(token, join_address(manager), **options)
-        info = await daemon.info()
+    info = await _become_node(host, remote, token, join_address(manager), options)
     if role is NodeRole.MANAGER:
         supply.keep(remote)
     print_notes([*address_notes(info), *nat_notes(remote, info)])
     await wait_until_back(host, remote, info.version, timeout_ns)
-    echo(f"{info.node_name} joined the cluster as a {enum_text(joined.role)}, and is ready.")
-    await _check_tunnels(host, info)
+    echo(f"{info.node_name} joined the cluster as a {enum_text(role or NodeRole.WORKER)}, and is ready.")
+    await check_and_activate(host, info)
+
+
+async def _become_node(
+    host: Host, remote: RemoteHost, token: str, address: str, options: dict[str, Any]
+) -> DaemonInfo:
+    """Join the cluster; paused, if its tunnels have to be checked before it gets tasks."""
+    async with connect(host) as cluster:
+        encrypts = (await cluster.cluster()).spec.encrypt_networks
+    waits = encrypts and options["availability"] is Availability.ACTIVE
+    async with connect_daemon(remote.host) as daemon:
+        await daemon.join(
+            token, address, **{**options, "availability": Availability.PAUSE} if waits else options
+        )
+        info = await daemon.info()
+    if waits:
+        await mark_unchecked(host, info.node_id)
+    return info
 
 
 async def _manager_info(host: Host) -> DaemonInfo:
@@ -256,19 +271,6 @@ async def _warn_of_unused(host: Host, remote: RemoteHost, info: DaemonInfo, opti
                 f"change them, see `covey -H {remote.login} node set-address`, `node update` and `cluster update`"
             ]
         )
-
-
-async def _check_tunnels(host: Host, info: DaemonInfo) -> None:
-    """Raise an error if the cluster encrypts, and the tunnels of a node do not work."""
-    async with connect(host) as cluster:
-        try:
-            if (await cluster.cluster()).spec.encrypt_networks:
-                await check_tunnels(cluster.channel, info.node_id)
-        except FailedPrecondition as error:
-            raise FailedPrecondition(
-                f"{info.node_name} is in the cluster, but its tunnels do not work. {error}. Then run this command "
-                "again, which repeats the check"
-            ) from error
 
 
 async def _install(
