@@ -66,6 +66,9 @@ S = TypeVar("S", bound=Struct)
 FEATURE_LEVEL = 9
 """The level of this release."""
 
+OLDEST_LEVEL = FEATURE_LEVEL - 1
+"""That of the release before it. Hosts and commands of a lower level are refused."""
+
 KINDS_SINCE: dict[type[Struct], int] = {
     StoredFile: 2,
     FileContent: 2,
