@@ -29,12 +29,12 @@ Begin with the first row. The other modules are pure functions and small types t
 | backups | `backups`, `chosen_backups` |
 | volumes of several tasks | `volume_sharing`, `database_files` |
 | where files are kept, and what a change does to them | `storage`, `risks`, `rewinds` |
-| networks | `addressing`, `network_options`, `predefined`, `fixed_addresses`, `tunnels`, `changes` |
+| networks | `addressing`, `network_options`, `predefined`, `fixed_addresses`, `tunnels`, `encryption`, `changes` |
 | routes | `routes`, `route_certificates`, `route_logins`, `route_faults`, `access`, `address_records` |
 | nodes | `node_config`, `conditions`, `address_conditions`, `node_troubles`, `refused_nodes` |
 | the cluster | `bootstrap`, `recovery`, `pause`, `store_access`, `root_rotation` |
 | diagnosis | `problem`, `audit`, `host_files` |
 
-Programs import the modules that `tests/compat/surface.txt` lists, so these are never moved or renamed. The others are
+Programs import the types that `tests/compat/surface.txt` lists, so these stay in their modules. All else is
 private. Put a new private module beside its users, or into `covey.derived`, unless the model itself needs it.
 """

@@ -180,8 +180,8 @@ _REASONS_INTRO = """\
 
 In `--format json` and the API, `status.reason` is a code for the text in `status.err` of a task, or in `status.message`
 of a node. In `covey service runs`, `reason` is the code for the text in `error`. Scripts should use the code.
-The code is empty if none of those below applies, while the cluster has a manager of release 0.3.0 or older, and in what
-an agent of such a release reports. Later releases may add codes.
+The code is empty if none of those below applies, or if release 0.3.0 or older stored the status.
+Later releases may add codes.
 """
 
 
@@ -343,8 +343,8 @@ _SIGNALS = (
 
 def rpcs_page() -> str:
     """Every RPC, and who may call it, from covey/wire/services.py."""
-    from covey.wire.method import Method
-    from covey.wire.services import SERVICES
+    from covey.wire.method import ANYONE, NODES
+    from covey.wire.services import all_methods
 
     lines = ["# The RPCs, and who may call them", "", _NOTE.format(source="covey/wire/services.py"), ""]
     lines += ["Every call is checked before its handler runs (`covey/wire/authorization.py`).", ""]
@@ -356,14 +356,19 @@ def rpcs_page() -> str:
     ]
     lines += ["| pipeline | the same, [for the images of one stack](../how-to/deploy-from-a-pipeline.md) |"]
     lines += ["| anyone | hosts without a certificate, on the port for joining |", ""]
-    lines += ["| Service | Method | Kind | Roles |", "|---|---|---|---|"]
-    for service in SERVICES:
-        for method in vars(service).values():
-            if isinstance(method, Method):
-                roles = ", ".join(sorted(role.value for role in method.roles))
-                lines.append(
-                    f"| {method.service.rpartition('.')[2]} | {method.name} | {_kind(method)} | {roles} |"
-                )
+    public, internal = list[str](), list[str]()
+    for method in all_methods():
+        roles = ", ".join(sorted(role.value for role in method.roles))
+        row = f"| {method.service.rpartition('.')[2]} | {method.name} | {_kind(method)} | {roles} |"
+        (public if method.roles - NODES - ANYONE else internal).append(row)
+    head = ["", "| Service | Method | Kind | Roles |", "|---|---|---|---|"]
+    lines += [
+        "## Public",
+        "",
+        "These and their messages in `proto/covey/v1` [stay](compatibility.md#what-stays).",
+    ]
+    lines += [*head, *public, "", "## Internal", ""]
+    lines += ["Only nodes, and hosts that join, call these. Any release can change them.", *head, *internal]
     return "\n".join(lines) + "\n"
 
 

@@ -1,4 +1,4 @@
-"""What a release offered is still offered: tests/compat/surface.txt has all of it, a line each."""
+"""What the user docs show is still offered: tests/compat/surface.txt has all of it, a line each."""
 
 import pkgutil
 import re
@@ -6,9 +6,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 import covey.model
 from tests.compat.surface import python_api
-from tests.compat.surface.__main__ import LIST, demands, public
+from tests.compat.surface.__main__ import LIST, demands
 
 ROOT = Path(__file__).parents[2]
 
@@ -30,35 +32,38 @@ def test_a_new_argument_needs_a_default() -> None:
     assert demands(listed, listed | new) == ["takes covey.client.f * y"]
 
 
-def test_a_python_name_is_public_only_once_it_is_listed() -> None:
-    everything, items = set(LIST.read_text().splitlines()), list(python_api.items())
-    for name in (
-        "covey.client.actions.plan_scaling",
-        "covey.client.views.StoredKind",
-        "covey.client.volume_moves.RENEW_S",
-        "covey.client.volume_moves.VolumeMover.run",
-    ):
-        its = {line for line in everything if re.search(rf" {name}\b", line)}
-        assert its
-        assert not its & public(everything - its, items)
-        assert its <= public(everything - its, items, [name])
+def test_a_page_makes_public_what_it_names_and_the_types_of_that() -> None:
+    lines = set(python_api.items("`covey.client.cluster.connect` gives a client, which has `get_node`."))
+    assert lines >= {
+        "takes covey.client.cluster.connect 1 host",
+        "python covey.client.host.Host",
+        "python covey.client.cluster.ClusterClient.get_node",
+        "python covey.model.objects.Node.spec",
+        "python covey.model.specs.NodeSpec.availability",
+        "python covey.errors.NotFound",
+    }
+    private = ("ClusterClient.get_service", "ServiceSpec", "connect_daemon", "Channel")
+    assert not [line for line in lines if any(name in line for name in private)]
 
 
-def test_fields_and_arguments_of_what_is_listed_are_public() -> None:
-    everything = set(LIST.read_text().splitlines())
-    new = {"python covey.client.views.StoredKind.count", "python covey.client.actions.plan_scaling(replicas)"}
-    assert new <= public(everything - new, python_api.items())
+def test_a_page_cannot_name_what_does_not_exist() -> None:
+    with pytest.raises(AttributeError, match="no_such_call"):
+        list(python_api.items("from covey.client.actions import scale_service, no_such_call"))
 
 
-def test_the_page_of_the_client_names_only_what_is_public() -> None:
-    page = (ROOT / "docs/reference/python-client.md").read_text()
-    names = re.findall(r"`(covey\.\w+\.[\w.]+)`", page)
-    for module, imported in re.findall(r"(?m)^from (covey\S+) import (.+)", page):
-        names += [f"{module}.{name}" for name in imported.split(", ")]
-    methods = re.findall(r"`(\w+)`", page.partition("| Of | Read | Change |")[2].partition("\n\n")[0])
+def test_the_calls_in_the_table_of_the_client_exist() -> None:
+    table = python_api.PAGE.read_text().partition("| Of | Read | Change |")[2].partition("\n\n")[0]
+    methods = {f"python covey.client.cluster.ClusterClient.{name}" for name in re.findall(r"`(\w+)`", table)}
     assert methods
-    names += [f"covey.client.cluster.ClusterClient.{name}" for name in methods]
-    assert {f"python {name}" for name in names} - set(LIST.read_text().splitlines()) == set()
+    assert methods <= set(LIST.read_text().splitlines())
+
+
+def test_the_page_of_rpcs_calls_internal_what_is_not_listed() -> None:
+    listed = set(re.findall(r"(?m)^rpc covey\.v1\.(\w+)\.(\w+)$", LIST.read_text()))
+    parts = (ROOT / "docs/reference/rpcs.md").read_text().split("## Internal")
+    public, internal = (set(re.findall(r"(?m)^\| (\w+) \| (\w+) \| (?:one|stream)", part)) for part in parts)
+    assert public == listed
+    assert ("Raft", "Replicate") in internal - listed
 
 
 def test_the_description_of_the_model_lists_each_of_its_modules_once() -> None:

@@ -1,32 +1,34 @@
-"""What programs send: RPCs, who may call them, messages and enumerations, from the generated code."""
+"""What programs send: the RPCs that users may call, who may call them, and the messages and enumerations in them."""
 
-import pkgutil
 from collections.abc import Iterator
-from importlib import import_module
 
-from google.protobuf.descriptor import Descriptor, FieldDescriptor, MethodDescriptor
+from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor, MethodDescriptor
+from google.protobuf.descriptor_pool import Default
 
-import covey.v1
 from covey.wire import services
+from covey.wire.method import ANYONE, NODES
 
 
 def items() -> Iterator[str]:
     """Yield all of it."""
-    for module in pkgutil.iter_modules(covey.v1.__path__):
-        if module.name.endswith("_pb2"):
-            file = import_module(f"covey.v1.{module.name}").DESCRIPTOR
-            for service in file.services_by_name.values():
-                for method in service.methods:
-                    yield f"rpc {method.full_name}"
-                    yield f"wire {method.full_name} {_method(method)}"
-            for message in file.message_types_by_name.values():
-                yield from _fields(message)
-            for enumeration in file.enum_types_by_name.values():
-                yield from (
-                    f"enum {enumeration.full_name}.{each.name}={each.number}" for each in enumeration.values
-                )
-    for method in services.all_methods():
-        yield from (f"caller {method.service}.{method.name} {role.value}" for role in method.roles)
+    waiting, seen = list[Descriptor | EnumDescriptor](), set[str]()
+    for each in services.all_methods():
+        if users := each.roles - NODES - ANYONE:
+            method = Default().FindServiceByName(each.service).FindMethodByName(each.name)
+            yield f"rpc {method.full_name}"
+            yield f"wire {method.full_name} {_method(method)}"
+            yield from (f"caller {method.full_name} {role.value}" for role in users)
+            waiting += (method.input_type, method.output_type)
+    while waiting:
+        kind = waiting.pop()
+        if kind.full_name in seen or not kind.full_name.startswith("covey."):
+            continue
+        seen.add(kind.full_name)
+        if isinstance(kind, EnumDescriptor):
+            yield from (f"enum {kind.full_name}.{value.name}={value.number}" for value in kind.values)
+        else:
+            yield from _fields(kind)
+            waiting += (used for field in kind.fields if (used := field.message_type or field.enum_type))
 
 
 def _method(method: MethodDescriptor) -> str:
@@ -39,8 +41,6 @@ def _fields(message: Descriptor) -> Iterator[str]:
         yield f"field {message.full_name}.{field.name}={field.number}:{field.type}"
         if words := " ".join(_notes(field)):
             yield f"wire {message.full_name}.{field.name} {words}"
-    for nested in message.nested_types:
-        yield from _fields(nested)
 
 
 def _notes(field: FieldDescriptor) -> Iterator[str]:

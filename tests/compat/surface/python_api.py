@@ -1,69 +1,95 @@
-"""What programs can import from `covey.client`, `covey.model` and `covey.errors`.
+"""The Python names that are public, derived from the page of the client.
 
-Each item comes with its owner: the name that must be listed for the item to be public.
+* What the page imports, or names with its module, and all errors.
+* The types of `MODULES` that these take and return, and those of their fields and properties.
+* Of each class: its bases, fields, properties and members of an enumeration, and the methods that the page names.
 """
 
 import inspect
 import pkgutil
+import re
 from collections.abc import Callable, Iterator
 from enum import Enum
-from importlib import import_module
-from types import ModuleType
-from typing import Any
+from pathlib import Path
+from typing import Any, get_args, get_origin, get_type_hints
 
 import msgspec
 
+import covey.errors
+from covey.client.remote_address import RemoteAddress
+from covey.wire.channel import Channel
+
+PAGE = Path(__file__).parents[3] / "docs/reference/python-client.md"
 MODULES = ("covey.client", "covey.errors", "covey.model")
-Item = tuple[str, str]  # owner, line
+
+_IMPORTED_FOR_ANNOTATIONS = {"Channel": Channel, "RemoteAddress": RemoteAddress}
 
 
-def items() -> Iterator[Item]:
-    """Yield all of it."""
-    for top in MODULES:
-        module = import_module(top)
-        yield from _names(module)
-        for each in pkgutil.iter_modules(getattr(module, "__path__", [])):
-            yield from _names(import_module(f"{top}.{each.name}"))
-
-
-def _names(module: ModuleType) -> Iterator[Item]:
-    """Yield what a module defines itself, with constants and type aliases."""
-    for name, value in vars(module).items():
-        if name.startswith("_") or name == "TYPE_CHECKING" or inspect.ismodule(value):
+def items(page: str) -> Iterator[str]:
+    """Yield what the text of a page makes public. Raises if it names something that does not exist."""
+    methods = set(re.findall(r"`(?:\w+\.)*(\w+)`", page)) | set(re.findall(r"\.(\w+)\(", page))
+    waiting, seen = [*_named(page), *map(_path, _errors())], set[str]()
+    while waiting:
+        if (path := waiting.pop()) in seen:
             continue
-        path = f"{module.__name__}.{name}"
-        home = getattr(value, "__module__", None)
-        if home == module.__name__ and inspect.isclass(value):
-            yield from ((path, line) for line in _class(path, value))
-            for key, member in vars(value).items():
-                if not key.startswith("_"):
-                    yield from ((f"{path}.{key}", line) for line in _member(path, value, key, member))
-        elif home == module.__name__ and inspect.isfunction(value):
-            yield from ((path, f"python {path}({each})") for each in inspect.signature(value).parameters)
-            yield from ((path, line) for line in _call(path, value))
-        elif home in (None, module.__name__):
-            yield path, f"python {path}"
+        seen.add(path)
+        value, typed = pkgutil.resolve_name(path), list[object]()
+        if inspect.isclass(value):
+            yield from _class(path, value)
+            waiting += (_path(base) for base in value.__mro__[1:] if _is_ours(base))
+            typed += (value, value.__init__) if inspect.isfunction(value.__init__) else (value,)
+            for name, member in vars(value).items():
+                if isinstance(member, property) and not name.startswith("_"):
+                    yield f"python {path}.{name}"
+                    typed.append(member.fget)
+                elif name in methods and inspect.isroutine(method := getattr(value, name)):
+                    yield from _call(f"{path}.{name}", method)
+                    typed.append(method)
+        elif inspect.isfunction(value):
+            yield from _call(path, value)
+            typed.append(value)
+        else:
+            yield f"python {path}"
+        for each in typed:
+            hints = get_type_hints(each, localns=_IMPORTED_FOR_ANNOTATIONS)
+            waiting += _types([hint for name, hint in hints.items() if not name.startswith("_")])
+
+
+def _named(page: str) -> Iterator[str]:
+    yield from re.findall(r"`(covey\.\w+\.[\w.]+)`", page)
+    for module, names in re.findall(r"(?m)^from (covey\S+) import (.+)", page):
+        yield from (f"{module}.{name}" for name in names.split(", "))
+
+
+def _errors() -> list[type]:
+    return [each for each in vars(covey.errors).values() if inspect.isclass(each) and _is_ours(each)]
+
+
+def _types(hint: object) -> Iterator[str]:
+    """Yield our classes in an annotation, or in a list of annotations."""
+    if inspect.isclass(kind := get_origin(hint) or hint) and _is_ours(kind):
+        yield _path(kind)
+    for each in hint if isinstance(hint, list) else get_args(hint):
+        yield from _types(each)
+
+
+def _is_ours(kind: type) -> bool:
+    return kind.__module__.startswith(MODULES) and not kind.__name__.startswith("_")
+
+
+def _path(kind: type) -> str:
+    return f"{kind.__module__}.{kind.__qualname__}"
 
 
 def _class(path: str, kind: type) -> Iterator[str]:
     yield f"python {path}"
-    yield from (f"base {path} {base.__name__}" for base in kind.__mro__[1:-1] if base.__module__ in _HOMES)
+    bases = (base for base in kind.__mro__[1:-1] if _is_ours(base) or base.__module__ == "builtins")
+    yield from (f"base {path} {base.__name__}" for base in bases)
     if issubclass(kind, Enum):
         yield from (f"python {path}.{name}={member.value}" for name, member in kind.__members__.items())
     elif not issubclass(kind, Exception):
         yield from _call(path, kind)
         yield from (f"python {path}.{name}" for name in _fields(kind))
-
-
-def _member(path: str, kind: type, name: str, member: object) -> Iterator[str]:
-    if isinstance(member, property | classmethod | staticmethod):
-        yield f"python {path}.{name}"
-    if isinstance(member, classmethod | staticmethod):
-        yield from _call(f"{path}.{name}", getattr(kind, name))
-    elif inspect.isfunction(member):
-        parameters = [each for each in inspect.signature(member).parameters if each != "self"]
-        yield from (f"python {path}.{name}({parameter})" for parameter in parameters or [""])
-        yield from _call(f"{path}.{name}", member)
 
 
 def _fields(kind: type) -> tuple[str, ...]:
@@ -100,10 +126,3 @@ def _empty(kind: type[msgspec.Struct]) -> msgspec.Struct | None:
         return kind()
     except TypeError:  # it has fields without a default
         return None
-
-
-_HOMES = {"builtins", *MODULES} | {
-    f"{top}.{each.name}"
-    for top in MODULES
-    for each in pkgutil.iter_modules(getattr(import_module(top), "__path__", []))
-}
