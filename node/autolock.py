@@ -121,7 +121,7 @@ def stored_keys(setting: str) -> tuple[list[str], list[str]]:
     keys, problems = list[str](), list[str]()
     for path in paths:
         try:
-            lines = [line for line in text_files.read_text(path).splitlines() if line.strip()]
+            lines = [line for line in text_files.read_stored_text(path).splitlines() if line.strip()]
         except InvalidArgument as error:
             problems.append(str(error))
             continue

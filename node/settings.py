@@ -345,7 +345,7 @@ def _read(file: Path) -> dict[str, Any]:
     if not file.exists():
         raise InvalidArgument(f"the configuration file {file} does not exist")
     try:
-        return tomllib.loads(text_files.read_text(file))
+        return tomllib.loads(text_files.read_stored_text(file))
     except tomllib.TOMLDecodeError as error:
         raise InvalidArgument(f"{file} is not valid TOML: {error}") from error
 

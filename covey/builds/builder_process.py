@@ -19,6 +19,7 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.cleanup import temporary_directory
 from covey.io.process import open_pidfd, parent_of
 from covey.io.syscalls import pidfd_send_signal
+from covey.io.text_files import decode_text
 from covey.parse.build_options import is_remote
 
 STANDARD_INPUT = "-"
@@ -88,9 +89,10 @@ class Build:
         if self.dockerfile_text or not (path == STANDARD_INPUT or os.path.isdir(self.context)):
             return self.dockerfile_text
         try:
-            return os.fsdecode(sys.stdin.buffer.read() if path == STANDARD_INPUT else Path(path).read_bytes())
+            data = sys.stdin.buffer.read() if path == STANDARD_INPUT else Path(path).read_bytes()
         except OSError as error:
             raise FailedPrecondition(f"cannot use {path}: {error.strerror}") from error
+        return decode_text(data, "the Dockerfile", "surrogateescape")
 
     def find_dockerfile(self) -> str:
         """Return the path of the Dockerfile; empty if the builder finds it. Raises `InvalidArgument` if it is missing."""

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from covey.errors import FailedPrecondition
+from covey.io.text_files import decode_text
 
 from .patterns import IgnoreRules, has_wildcards, name_pattern, path_parts
 
@@ -38,7 +39,8 @@ def ignore_rules(context: str, dockerfile: str = "", *, only_dockers: bool = Fal
     paths = [own] if dockerfile and own.is_file() else general
     paths += [Path(f"{dockerfile}.containerignore")] if dockerfile else []
     paths = paths[:1] if only_dockers else paths
-    return [IgnoreRules(os.fsdecode(path.read_bytes())) for path in paths if path.is_file()]
+    found = (path for path in paths if path.is_file())
+    return [IgnoreRules(decode_text(path.read_bytes(), path.name, "surrogateescape")) for path in found]
 
 
 class ContextCopy:

@@ -161,7 +161,7 @@ class Dockerfile:
 
 def parse(text: str) -> Dockerfile:
     """Read the text of a Dockerfile."""
-    lines = re.split(r"\r?\n", text.removeprefix("\ufeff"))
+    lines = re.split(r"\r?\n", text)
     directives = (each for each in takewhile(bool, map(_DIRECTIVE.fullmatch, lines)) if each)
     escape = next((each[2] for each in directives if each[1].lower() == "escape"), "\\")
     head, stages = list[BuildStep](), list[BuildStage]()

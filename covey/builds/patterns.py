@@ -18,7 +18,7 @@ class IgnoreRules:
         self._exact = list[tuple[re.Pattern[str], bool]]()
         self._deciding = {"": frozenset[int]()}  # by folder
         if isinstance(patterns, str):
-            patterns = [each for each in patterns.removeprefix("\ufeff").splitlines() if each[:1] != "#"]
+            patterns = [each for each in patterns.splitlines() if each[:1] != "#"]
         for line in patterns:
             if not (pattern := line.strip().removeprefix("!").strip()):
                 continue

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.io.text_files import decode_text
 from covey.parse.labelled_options import AUTOSCALE
 
 from .files import ReadFile
@@ -172,7 +171,7 @@ class Layers:
                 )
             data = self._read(source.path)
             assert data is not None
-            tree = parse_yaml(decode_text(data, source.shown), source.shown, self._problems)
+            tree = parse_yaml(data, source.shown, self._problems)
             if isinstance(tree.value, dict):
                 self.stray_keys += find_stray_keys(tree)
                 used = {name: node for name, node in tree.value.items() if not name.startswith("x-")}

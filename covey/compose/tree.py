@@ -13,9 +13,11 @@ from typing import Any
 import yaml
 from msgspec import Struct
 from msgspec.structs import replace
+from yaml.reader import ReaderError
 
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.io.text_files import not_text
 
 from .problems import Path, Place, Problems
 from .scalars import Scalar, resolve
@@ -100,10 +102,10 @@ def is_in_typographic_quotes(text: str) -> bool:
     return bool(_TYPOGRAPHIC.match(text) and _TYPOGRAPHIC.match(text[-1]))
 
 
-def parse_yaml(text: str, file: str, problems: Problems) -> YamlNode:
+def parse_yaml(data: bytes, file: str, problems: Problems) -> YamlNode:
     """Parse the first document of a file, as Docker does. What cannot be read as YAML at all raises `InvalidArgument`."""
     builder = _Builder(file, problems)
-    events = _events(text, file)
+    events = _events(data, file)
     for event in events:
         if isinstance(event, yaml.DocumentStartEvent):
             tree = builder.build(events, next(events), 0)
@@ -121,18 +123,18 @@ def _has_content(event: Any) -> bool:
     return bool(event.value) if isinstance(event, yaml.ScalarEvent) else isinstance(event, yaml.NodeEvent)
 
 
-def _events(text: str, file: str) -> Iterator[Any]:
+def _events(data: bytes, file: str) -> Iterator[Any]:
     try:
-        yield from yaml.parse(text, Loader=_LOADER)
+        yield from yaml.parse(data, Loader=_LOADER)
     except yaml.MarkedYAMLError as error:
         unclosed = "quoted scalar" in str(error.context)
         mark = error.context_mark if unclosed else error.problem_mark or error.context_mark
         line, column = (mark.line, mark.column) if mark else (0, 0)
-        before, said = ["", *text.split("\n"), ""][line : line + 2]
+        before, said = ["", *data.decode("utf-8-sig", "replace").split("\n"), ""][line : line + 2]
         cause = _cause(said, before, str(error.problem), unclosed)
         raise InvalidArgument(f"{Place(file, line + 1, column + 1)}: {cause}") from None
-    except yaml.YAMLError as error:
-        raise InvalidArgument(f"{file}: this is not YAML: {error}") from None
+    except ReaderError as error:
+        raise not_text(file, data[: error.position], error.reason) from None
 
 
 def _cause(line: str, before: str, problem: str, unclosed: bool) -> str:
@@ -142,6 +144,8 @@ def _cause(line: str, before: str, problem: str, unclosed: bool) -> str:
         return "there is a tab in the indentation; YAML needs spaces"
     if "\u00a0" in before + line:
         return "there is a no-break space in this line or the one before; write ordinary spaces"
+    if line.startswith("\ufeff"):
+        return "this line begins with a byte-order mark; save the parts of a joined file as UTF-8 without one"
     if line.startswith("```"):
         return "``` is Markdown syntax; leave it out"
     if quote := _TYPOGRAPHIC.search(line):

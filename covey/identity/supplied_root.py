@@ -86,7 +86,7 @@ def read_root_key(certificate_pem: bytes, text: str) -> bytes:
 
 
 def _bounded(flag: str, text: str) -> bytes:
-    data = text.removeprefix("\ufeff").encode()
+    data = text.encode()
     if len(data) > limits.root_file_bytes_max:
         raise InvalidArgument(
             f"{flag} has {len(data)} bytes, and at most {limits.root_file_bytes_max} are allowed; check the file"

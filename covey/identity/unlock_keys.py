@@ -30,7 +30,7 @@ def new_unlock_key() -> str:
 
 def parse_unlock_key(text: str) -> str:
     """Return a key without the white space that pasting adds. Raises `InvalidArgument` if it is none."""
-    key = "".join(text.removeprefix("\ufeff").split())
+    key = "".join(text.split())
     if not _KEY.fullmatch(key):
         raise InvalidArgument(
             f"invalid key string: an unlock key is {_PREFIX} and 43 more characters, and this has {len(key)} in all; "

@@ -38,6 +38,7 @@ class Credential(Part, frozen=True):
         if self.path:
             with suppress(OSError):  # this manager got the content from another one
                 data = Path(self.path).read_bytes()
+        data = text_files.stored_as_utf8(data)
         try:
             return text_files.decode_text(data, self.path).encode()
         except InvalidArgument:
@@ -131,6 +132,7 @@ def credential(path: str, option: str) -> Credential | None:
         raise InvalidArgument(
             f"{option} {path} has {len(contents)} bytes or more, so it is not the right file"
         )
+    text_files.decode_text(contents, f"{option} {path}", "replace")
     return Credential(path, contents)
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 
 from covey.errors import InvalidArgument
+from covey.io.text_files import decode_text
 from covey.model.seccomp import parse_profile
 
 from .pairs import flag
@@ -39,8 +40,8 @@ def security_option(text: str, read: Callable[[str], str] | None = None) -> dict
 
 def _read_file(file: str) -> str:
     try:
-        return Path(file).read_text()
-    except (OSError, UnicodeDecodeError) as error:
+        return decode_text(Path(file).read_bytes(), file)
+    except OSError as error:
         raise InvalidArgument(f"the seccomp profile {file} cannot be read: {error}; check the path") from None
 
 

@@ -17,11 +17,25 @@ _ERROR_AND_REMEDY_CHARS = 120
 def table(headers: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Format a left-aligned table. Lines have no trailing spaces, so that the last column can be long."""
     lines = [tuple(headers), *(tuple(row) for row in rows)]
-    widths = [max(len(line[column]) for line in lines) for column in range(len(headers))]
+    widths = [max(cell_width(line[column]) for line in lines) for column in range(len(headers))]
     return "\n".join(
-        _GAP.join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip()
+        _GAP.join(padded(cell, width) for cell, width in zip(line, widths, strict=True)).rstrip()
         for line in lines
     )
+
+
+def cell_width(cell: str) -> int:
+    """Return how many columns of a terminal a text takes."""
+    if cell.isascii():
+        return len(cell)
+    from rich.cells import cell_len  # late: most tables are ASCII, and commands start fast
+
+    return cell_len(cell)
+
+
+def padded(cell: str, width: int) -> str:
+    """Add spaces to a text until it takes that many columns of a terminal."""
+    return cell + " " * (width - cell_width(cell))
 
 
 def short(identifier: str, whole: bool = False) -> str:

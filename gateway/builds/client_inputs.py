@@ -17,6 +17,7 @@ from covey.builds.named_paths import named_paths
 from covey.builds.patterns import name_pattern
 from covey.errors import InvalidArgument, Unavailable
 from covey.io.syscalls import memfd_create
+from covey.io.text_files import decode_text
 from covey.io.trees import remove_tree
 from covey.model.specs import RegistryAuth
 from covey.parse.build_options import familiar_name
@@ -60,7 +61,7 @@ class ClientInputs:
         if self._session.upload:
             unpack_folder(self._ask(AskUpload("build context", self._session.upload)), context)
         dockerfile = self._dockerfile(context)
-        text = os.fsdecode(dockerfile.read_bytes())
+        text = decode_text(dockerfile.read_bytes(), dockerfile.name, "surrogateescape")
         contexts = self._contexts(text)
         if not self._session.upload:
             target = "".join(build.values("target"))
@@ -124,7 +125,8 @@ class ClientInputs:
             beside = folder.with_suffix(".ignore")
             unpack_folder(self._ask(AskFolder(_IGNORE_FILE, name, (_IGNORE_FILE,))), beside)
             ignore_file = check_inside(beside, _IGNORE_FILE)
-        ignored = ignore_patterns(ignore_file.read_text(errors="replace")) if ignore_file.is_file() else ()
+        data = ignore_file.read_bytes() if ignore_file.is_file() else b""
+        ignored = ignore_patterns(decode_text(data, ignore_file.name, "replace"))
         unpack_folder(self._ask(AskFolder(what, name, tuple(paths or ()), ignored)), folder)
         for each in (_IGNORE_FILE, ".containerignore"):
             check_inside(folder, each)
@@ -184,7 +186,7 @@ def may_lack_target(context: Path, pattern: str) -> bool:
 
 def ignore_patterns(text: str) -> tuple[str, ...]:
     """Return the lines of a `.dockerignore` as the patterns that clients take."""
-    lines = (each.strip() for each in text.removeprefix("\ufeff").splitlines() if not each.startswith("#"))
+    lines = (each.strip() for each in text.splitlines() if not each.startswith("#"))
     pairs = (("!" if each.startswith("!") else "", each.removeprefix("!").strip()) for each in lines)
     return tuple(sign + (posixpath.normpath(each).lstrip("/") or "/") for sign, each in pairs if each)
 

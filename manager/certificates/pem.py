@@ -3,7 +3,6 @@
 Messages continue a sentence that names the input, and never quote it.
 """
 
-import codecs
 import re
 from collections.abc import Iterable
 from datetime import datetime
@@ -17,6 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.identity.certificates import private_pem, utc_ns
+from covey.io.text_files import stored_as_utf8
 from covey.model.objects import KeyedCertificate
 from covey.model.route_certificates import minute_text
 
@@ -42,8 +42,7 @@ class NamedCertificate(NamedTuple):
 
 def read_keyed_certificate(data: bytes) -> NamedCertificate:
     """Read a key and certificates, in any order and with any line ends. Raises `InvalidArgument`."""
-    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = data.decode("utf-16" if is_wide else "utf-8", errors="replace")
+    text = stored_as_utf8(data).decode(errors="replace")
     certificates, key = read_certificates(text), _read_key(text)
     leaf = next((each for each in certificates if each.public_key() == key.public_key()), None)
     if leaf is None:

@@ -19,6 +19,7 @@ from covey.client.backups import BackupClient, BackupSteps
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.errors import FailedPrecondition, Interrupted, InvalidArgument, NotFound
+from covey.io.text_files import decode_text
 from covey.io.waiting import Poll
 from covey.model.backups import IMAGES, STATE, SeriesEntry, slot_name, source_text
 from covey.model.objects import BackupSeries, Cluster
@@ -94,17 +95,12 @@ def password(host: Host, file: BinaryIO) -> None:
     It is changed in every series, and only then in the destination's secret. If the command fails, run it again with the
     same password.
     """
-    try:
-        data = file.read(_PASSWORD_BYTES_MAX + 1)
-        new = data.decode("utf-8-sig").rstrip("\r\n")
-    except UnicodeDecodeError:
-        raise InvalidArgument(
-            "the new password is not valid text; generate one with `openssl rand -base64 24`"
-        ) from None
+    data = file.read(_PASSWORD_BYTES_MAX + 1)
     if len(data) > _PASSWORD_BYTES_MAX:
         raise InvalidArgument(
             f"the file has more than {_PASSWORD_BYTES_MAX} bytes; give one with only the password"
         )
+    new = decode_text(data, "the new password").rstrip("\n")
     _follow(host, lambda client: client.change_password(new))
 
 

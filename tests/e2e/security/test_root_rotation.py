@@ -118,7 +118,7 @@ def test_docker_and_covey_rotate_cancel_and_refuse(dev: SeveralManagers, tmp_pat
 
     expected, secret = root.read_text(), key.read_text().splitlines()[3]
     for file in (root, key):
-        file.write_text(file.read_text(), encoding="utf-16", newline="\r\n")
+        file.write_text(file.read_text(), encoding="utf-8-sig", newline="\r\n")
     environment = os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}
     rotated = warm_covey.run([*ROTATE, *own], environment, 180)
     assert "step 1 of 3" in rotated.stderr

@@ -39,8 +39,10 @@ def test_the_cluster_logs_in_and_out(fake_cluster: FakeCluster) -> None:
     assert (wrong.returncode, wrong.stdout) == (1, b"")
     assert b"registry r.example.com: unauthorized" in wrong.stderr
     assert b"hunter2" not in wrong.stderr
+    wide = log_in(fake_cluster, "secret".encode("utf-16-le"), "-u", "ann", "r.example.com")
+    assert b"save the file as UTF-8" in wide.stderr
     assert listed(fake_cluster, "login") == []
-    done = log_in(fake_cluster, b"secret\r\n", "--username", "ann", "https://r.example.com/")
+    done = log_in(fake_cluster, b"\xef\xbb\xbfsecret\r\n", "--username", "ann", "https://r.example.com/")
     assert done.stdout == b"The cluster is logged in to r.example.com as ann.\n", done.stderr
     (login,) = listed(fake_cluster, "login")
     assert (login["registry"], login["user"]) == ("r.example.com", "ann")

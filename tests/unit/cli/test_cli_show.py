@@ -207,6 +207,11 @@ def test_tables() -> None:
     assert table(("A", "LONG"), [("xx", ""), ("y", "z")]) == "A    LONG\nxx\ny    z"
 
 
+def test_columns_are_aligned_by_their_width_on_a_terminal() -> None:
+    lines = table(("A", "B"), [("日本語", "1"), ("e\u0301", "2")]).splitlines()
+    assert lines == ["A        B", "日本語   1", "e\u0301        2"]
+
+
 def test_ages() -> None:
     assert [age(s) for s in (0, 1, 59, 60, 3600, 86_400 * 3, 86_400 * 30, 86_400 * 800)] == [
         "less than a second",

@@ -10,6 +10,7 @@ from covey.compose.stack import (
     ComposeServiceVolume,
     ComposeTmpfsOptions,
 )
+from covey.errors import InvalidArgument
 from tests.support.stacks.stack_files import FOLDER, load, problems, refusals
 
 WEB = "services: {web: {image: nginx"
@@ -216,6 +217,19 @@ def test_services_with_a_profile_are_left_out_unless_it_is_chosen() -> None:
 def test_a_file_saved_in_another_way_gives_the_same_stack(change: object) -> None:
     text = "services:\n  web:\n    image: nginx\n    command: |\n      a\n      b\n"
     assert load(change(text)).stack == load(text).stack  # type: ignore[operator]
+
+
+@pytest.mark.parametrize(
+    ("encoding", "line"), [("utf-16-le", 1), ("utf-16-be", 1), ("utf-32", 1), ("latin-1", 2)]
+)
+def test_a_file_that_yaml_cannot_decode_is_refused_with_the_remedy(encoding: str, line: int) -> None:
+    with pytest.raises(InvalidArgument, match=f"line {line} is not text .*; save the file as UTF-8"):
+        load(f"{WEB}}}}}\n# caf\u00e9 noir\n".encode(encoding))
+
+
+def test_a_mark_inside_a_file_is_named() -> None:
+    with pytest.raises(InvalidArgument, match=r":2:\d: this line begins with a byte-order mark"):
+        load(f"{WEB}}}}}\n\ufeffvolumes: {{}}\n".encode())
 
 
 def test_a_later_file_is_laid_over_an_earlier_one() -> None:

@@ -40,7 +40,7 @@ def test_words_are_read_as_docker_reads_them(word: str, stored: str) -> None:
 
 def parse(text: str) -> tuple[YamlNode, list[str]]:
     problems = Problems()
-    tree = parse_yaml(text, "a.yml", problems)
+    tree = parse_yaml(text.encode(), "a.yml", problems)
     return tree, [str(each) for each in (*problems.errors, *problems.warnings)]
 
 

@@ -88,7 +88,7 @@ USES_P = "services: {web: {image: web, environment: {P: '${P:-}'}}}"
 
 @pytest.mark.parametrize(("text", "value"), DOTENV.items())
 def test_values_of_a_dotenv_file(text: str, value: str) -> None:
-    for saved in (text.encode(), text.replace("\n", "\r\n").encode("utf-16") + "\r\n".encode("utf-16-le")):
+    for saved in (text.encode(), text.replace("\n", "\r\n").encode("utf-8-sig") + b"\r\n"):
         assert load(USES_P, shell=DOTENV_SHELL, env=saved).stack.services["web"].environment == {"P": value}
 
 

@@ -87,7 +87,7 @@ def test_what_has_no_effect_gets_a_warning() -> None:
 
 
 def test_the_patterns_and_ids_that_a_client_is_asked_for() -> None:
-    assert ignore_patterns("\ufeff# a\n/b/./c/\r\n\n ! /d \n!\n") == ("b/c", "!d")
+    assert ignore_patterns("# a\n/b/./c/\r\n\n ! /d \n!\n") == ("b/c", "!d")
     steps = 'RUN --mount=type=secret,id=a --mount="type=secret,target=/b c" --mount=type=ssh --mount=target=/d true'
     assert mounted_ids(steps) == [("secret", "a"), ("secret", "b c"), ("ssh", "default")]
 

@@ -255,7 +255,7 @@ def test_wrong_keys_are_refused_and_never_logged(state: Path, caplog: pytest.Log
     unlock(daemon, f"    {KEY} \r\n")
     with pytest.raises(AlreadyExists, match="not locked"):
         unlock(daemon, KEY)
-    assert parse_unlock_key(f"\ufeff{KEY[:20]}\r\n{KEY[20:]}") == KEY
+    assert parse_unlock_key(f"{KEY[:20]}\r\n{KEY[20:]}") == KEY
 
 
 def test_a_damaged_lock_is_not_taken_for_a_wrong_key(state: Path) -> None:
@@ -277,6 +277,8 @@ def test_a_stored_key_unlocks_at_the_start(state: Path, monkeypatch: pytest.Monk
     assert "no key in" in autolock.find_stored_key(state, str(file))[1]
     assert "manager" not in running(restart(state, str(file)))
     file.write_bytes(f"{NEXT_KEY}\r\n\r\n {KEY}\r\n".encode())
+    assert "manager" in running(restart(state, str(file)))
+    file.write_bytes(f"{KEY}\r\n".encode("utf-16"))
     assert "manager" in running(restart(state, str(file)))
     assert "manager" not in running(restart(state))
     monkeypatch.setenv("CREDENTIALS_DIRECTORY", str(file.parent))

@@ -148,6 +148,9 @@ def test_a_credential_is_read_anew_where_its_file_is(tmp_path: Path) -> None:
     assert made.read() == b"new"
     file.write_bytes("new\r\n".encode("utf-16"))
     assert made.read() == b"new\n"
+    assert Credential(contents=file.read_bytes()).read() == b"new\n"  # as 0.8.0 stored it
+    with pytest.raises(InvalidArgument, match=r"--store-ca .* save the file as UTF-8"):
+        credential(str(file), "--store-ca")
     file.unlink()
     assert made.read() == b"old"
     with pytest.raises(InvalidArgument, match="cannot be read"):

@@ -1,6 +1,5 @@
 """`covey cluster ca`: shows the root certificate, and rotates it."""
 
-import codecs
 import time
 from pathlib import Path
 
@@ -15,6 +14,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
+from covey.io.text_files import decode_text
 from covey.io.waiting import Poll
 from covey.model.objects import Cluster
 from covey.model.quantity import duration_ns
@@ -88,7 +88,7 @@ def ca(
 
 
 def read_pem(flag: str, path: Path | None, content: str = "a PEM file") -> str:
-    """Read a file, also one in UTF-16 or with a byte order mark, as Windows saves them."""
+    """Read the file that a flag names. Comments around its PEM blocks may be in any encoding."""
     if path is None:
         return ""
     try:
@@ -96,8 +96,7 @@ def read_pem(flag: str, path: Path | None, content: str = "a PEM file") -> str:
             data = file.read(2 * limits.root_file_bytes_max + 4)  # the manager refuses what is longer
     except OSError as error:
         raise InvalidArgument(f"{flag}: cannot read {path}: {error.strerror}") from error
-    wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = data.decode("utf-16" if wide else "utf-8-sig", errors="replace")
+    text = decode_text(data, f"{flag} needs {content}, but {path}", "replace")
     if not text.strip():
         raise InvalidArgument(f"{flag}: {path} is empty; give {content}")
     return text

@@ -11,6 +11,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.daemon import connect_daemon
 from covey.client.host import Host
 from covey.errors import FailedPrecondition, Unavailable
+from covey.io.text_files import decode_text
 
 _INPUT_BYTES_MAX = 4096
 
@@ -47,7 +48,7 @@ def unlock(context: click.Context) -> None:
     if sys.stdin.isatty():
         key = click.prompt("Unlock key", hide_input=True, err=True)
     else:
-        key = sys.stdin.buffer.read(_INPUT_BYTES_MAX).decode(errors="replace")
+        key = decode_text(sys.stdin.buffer.read(_INPUT_BYTES_MAX), "standard input")
     run(work)
     echo("This manager is unlocked.")
 

@@ -14,6 +14,7 @@ from covey.cli.show.templates import ListTemplate
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.errors import InvalidArgument
+from covey.io.text_files import decode_text
 from covey.model.objects import RegistryLogin
 from covey.model.registries import registry_name
 from covey.model.specs import RegistryAuth
@@ -74,10 +75,7 @@ def _read_credentials(registry: str, user: str | None, password_stdin: bool) -> 
     data = sys.stdin.buffer.read(most + 1)
     if len(data) > most:
         raise InvalidArgument(f"standard input has more than {most} bytes, too long for a password")
-    try:
-        password = data.decode().removesuffix("\n").removesuffix("\r")
-    except UnicodeDecodeError:
-        raise InvalidArgument("the password on standard input is not valid UTF-8") from None
+    password = decode_text(data, "the password on standard input").removesuffix("\n")
     if not password:
         raise InvalidArgument("standard input is empty; write the password to it")
     return RegistryAuth(user, password)
