@@ -7,6 +7,7 @@ import pytest
 
 from covey.builds.builder_process import Build
 from covey.builds.contexts import ignore_rules
+from covey.cli.app import run_command
 from covey.cli.commands.cluster.ca import read_pem
 from covey.errors import InvalidArgument
 from covey.parse.security import security_option
@@ -46,3 +47,12 @@ def test_a_comment_may_be_in_latin_1(tmp_path: Path, name: str) -> None:
     (text, read), file = READERS[name], tmp_path / name
     file.write_text(f"# caf\u00e9\n{text}", encoding="latin-1")
     assert read(file)
+
+
+def test_a_password_for_backups_in_utf_16_is_refused(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "password"
+    file.write_text("secret", encoding="utf-16-le")
+    assert run_command(["--host", f"unix://{tmp_path}/none.sock", "backup", "password", str(file)]) == 1
+    assert "save the file as UTF-8" in capsys.readouterr().err
