@@ -35,6 +35,6 @@ Begin with the first row. The other modules are pure functions and small types t
 | the cluster | `bootstrap`, `recovery`, `pause`, `store_access`, `root_rotation` |
 | diagnosis | `problem`, `audit`, `host_files` |
 
-Programs import the modules that `tests/compat/surface.txt` lists, so these are never moved or renamed. The others are
+Programs import the types that `tests/compat/surface.txt` lists, so these stay in their modules. All else is
 private. Put a new private module beside its users, or into `covey.derived`, unless the model itself needs it.
 """
