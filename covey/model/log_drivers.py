@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.patterns import searcher
 
 from .address import is_server_name, join_host_port
 from .log_limits import LIMIT_OPTIONS, log_limits
@@ -164,16 +165,17 @@ def _one_of(*words: str) -> _Check:
 
 
 def _check_pattern(value: str) -> None:
-    """Refuse what Python cannot compile: agents of release 0.3.0 match with it."""
+    """Refuse what is no pattern at all. One that only Python reads, such as a lookbehind, gets a warning elsewhere."""
     try:
-        if "[:" in value:  # Python would read it as something else
-            raise re.error("classes such as [:alpha:] are not supported")
-        with warnings.catch_warnings(action="ignore"):  # of syntax that may change
-            re.compile(value)
-    except (re.error, RecursionError, OverflowError, ValueError) as error:
-        raise InvalidArgument(
-            f"{value!r} is not a regular expression ({error}); write it like ^(APP|TEAM)_"
-        ) from None
+        searcher(value)
+    except InvalidArgument as fault:
+        try:
+            with warnings.catch_warnings(action="ignore"):  # of syntax that may change
+                re.compile(value)
+        except (re.error, RecursionError, OverflowError, ValueError):
+            raise InvalidArgument(
+                f"{value!r} is not a regular expression ({fault}); write it like ^(APP|TEAM)_"
+            ) from None
 
 
 _ANY: _Check = str

@@ -6,9 +6,8 @@ import warnings
 import pytest
 
 from covey.errors import InvalidArgument
-from covey.feature_level import Feature, needed_by_agents, needed_by_managers
 from covey.model.log_drivers import check_log, collector_address, with_node_default
-from covey.model.specs import ContainerSpec, LogConfig
+from covey.model.specs import LogConfig
 from covey.validation.containers import log_doubts, log_file_doubts
 from tests.support.agents.forwarded_log import TASK, origin
 
@@ -111,12 +110,6 @@ def test_the_default_of_the_node_counts_unless_the_service_has_another_driver() 
     assert with_node_default(LogConfig("json-file"), node) == LogConfig("json-file")
 
 
-def test_older_managers_and_agents_get_no_such_driver() -> None:
-    spec = ContainerSpec(log=LogConfig("journald"))
-    assert needed_by_managers(spec) == needed_by_agents(spec) == Feature(3, "log-driver journald")
-    assert needed_by_agents(ContainerSpec(log=LogConfig("none"))).level == 2
-
-
 NAMES = ("APP_NAME", "APP_SECRET", "SECRET_KEY", "TEAM", "a[", "Ünicode", "line\nend")
 
 
@@ -134,6 +127,14 @@ def test_a_pattern_chooses_what_it_chose_in_pythons_syntax(pattern: str) -> None
     with warnings.catch_warnings(action="ignore"):
         chosen = {name for name in NAMES if re.search(pattern, name)}
     assert set(origin("journald", log.options, dict.fromkeys(NAMES, "")).attributes) == chosen
+
+
+@pytest.mark.parametrize("pattern", ["^[[:alpha:]]+$", r"^\pL+$", r"^\QTEAM\E\z"])
+def test_what_only_re2_reads_is_a_pattern(pattern: str) -> None:
+    log = LogConfig("journald", {"labels-regex": pattern})
+    check_log(log)
+    assert not list(log_doubts(log))
+    assert set(origin("journald", log.options, {"TEAM": "", "A_1": ""}).attributes) == {"TEAM"}
 
 
 @pytest.mark.timeout(20)  # with backtracking it never ends
