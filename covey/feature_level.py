@@ -6,20 +6,10 @@ needs a higher level is refused until all managers have been upgraded. A field t
 needs no level.
 
 Fields declare their level (`covey.option.Option.since`). Raise `FEATURE_LEVEL` in the first release that stores a new
-field, member of an enumeration, kind of object, or format of the log:
+field, member of an enumeration, kind of object, or format of the log. Release 0.N.0 has level N.
 
-* 1: release 0.1.0.
-* 2: release 0.2.0. Besides the fields with `since=2`: secrets and configs, and managers read log entries that have new
-  tasks as columns.
-* 3: release 0.3.0. Besides the fields with `since=3`: the locations of volumes, which agents of this level report,
-  the images that the cluster keeps, and the certificates of routes.
-* 4: release 0.4.0. From this level on, `storable` keeps new fields out of the store until the cluster has their level.
-* 5: release 0.5.0. Besides the fields with `since=5`: agents set aside what a restore replaces, know databases, and
-  keep the files of one-off tasks.
-* 6: release 0.6.0.
-* 7: release 0.7.0.
-* 8: release 0.8.0. Besides the fields with `since=8`: agents report and pin their trash, and stamp snapshots.
-* 9: the release after 0.8.0.
+Only the newest level has gates. No host or command below `OLDEST_LEVEL` is served, and no leader writes below it, so
+what that level has is always there. A gate refuses a new `Feature`; it never leads to a second implementation.
 """
 
 from collections.abc import Iterable, Sequence
@@ -29,8 +19,6 @@ from typing import NamedTuple, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.model.log_limits import other_file_options
-from covey.model.names import name_fault, one_off_name_fault
 from covey.model.objects import (
     BackupSeries,
     ClientCertificate,
@@ -56,9 +44,7 @@ from covey.model.objects import (
     VolumeLocation,
 )
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
-from covey.model.routes import is_wildcard
-from covey.model.specs import ClusterSpec, EndpointSpec, Placement, Resources, ServiceSpec, StoredFileSpec
-from covey.model.volume_sharing import EXCLUSIVE
+from covey.model.specs import ClusterSpec, EndpointSpec, Placement, Resources, ServiceSpec
 from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
@@ -108,7 +94,9 @@ def _feature(
     return Feature(option_of(kind, field).since, name, FeatureScope.MANAGERS | also)
 
 
-BASELINE = Feature(1, "")
+BASELINE = Feature(0, "")
+"""What every supported release has."""
+
 FILES = Feature(KINDS_SINCE[StoredFile], "secrets and configs")
 STACKS = Feature(2, "covey stack")
 STACK_ROLLBACKS = _feature(Service, "last_deploy", "covey stack rollback (unlike `covey service rollback`)")
@@ -212,67 +200,23 @@ def newest(features: Iterable[Feature]) -> Feature:
     return max(features, key=lambda feature: feature.level, default=BASELINE)
 
 
-def needed_for_dumps(setting: str) -> Feature:
-    """Return what a node needs to make and load the dumps of a value of `--backup-database`, which may be empty."""
-    kinds = dict(option_of(ServiceSpec, "backup_database").members_since)
-    if setting in kinds:
-        return DATABASES._replace(level=kinds[setting], name=f"backup-database {setting}")
-    return DATABASES if setting else BACKUPS
-
-
 def needed_by_managers(value: Struct) -> Feature:
-    """Return the newest option that is set in a spec; `BASELINE` if the first release knows them all."""
-    if isinstance(value, StoredFileSpec) and CERTIFICATE_LABEL in value.labels:
-        return STAND_INS if value.labels[CERTIFICATE_LABEL].lower() == UNTIL_ACME else ROUTE_CERTIFICATES
-    has_input = isinstance(value, ServiceSpec) and value.one_off is None and value.task.container.open_stdin
-    least = SERVICE_INPUT if has_input else BASELINE
-    if isinstance(value, ServiceSpec) and any(is_wildcard(each.host) for each in value.endpoint.routes):
-        least = WILDCARD_HOSTS
-    if (
-        isinstance(value, ServiceSpec)
-        and value.one_off
-        and name_fault(value.name)
-        and not one_off_name_fault(value.name)
-    ):
-        least = CONTAINER_NAMES
-    if isinstance(value, ServiceSpec) and "covey.drain-time" in value.labels:
-        least = DRAIN_TIME_LABEL
-    if _has_log_details(value):
-        least = LOG_DETAILS
-    return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=False)
+    """Return the newest option that is set in a spec; `BASELINE` if all supported releases know them all."""
+    return _newest_option(value, fields_of(type(value), _is_new), BASELINE, for_agents=False)
 
 
 def needed_by_agents(value: Struct) -> Feature:
     """Return the newest option in a spec that agents act on. An older agent would ignore it."""
-    lacks_entrypoint = isinstance(value, ServiceSpec) and value.task.container.command == ("",)
-    least = EMPTY_ENTRYPOINT if lacks_entrypoint else BASELINE
-    if _has_log_details(value):
-        least = LOG_DETAILS
-    if isinstance(value, ServiceSpec) and value.task.placement.volume_sharing == EXCLUSIVE:
-        least = EXCLUSIVE_VOLUMES
-    return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=True)
-
-
-def _has_log_details(value: Struct) -> bool:
-    return isinstance(value, ServiceSpec) and bool(other_file_options(value.task.container.log))
-
-
-def without_newer_fields(value: S, level: int) -> S:
-    """Return what an agent reported, with the defaults in the fields that managers of `level` cannot read."""
-    return _reset(value, fields_of(type(value), _is_new), level)
+    return _newest_option(value, fields_of(type(value), _is_new), BASELINE, for_agents=True)
 
 
 def storable(value: S, level: int) -> S:
-    """Return an object as a cluster of `level` may store it. Those who write fields of levels 2 and 3 check them."""
-    return _reset(value, fields_of(type(value), _is_held_back), max(level, 3))  # theirs may hold new fields
-
-
-def _is_held_back(option: Option) -> bool:
-    return option.since >= 4
+    """Return an object as a cluster of `level` may store it. It loses nothing that all supported releases know."""
+    return _reset(value, fields_of(type(value), _is_new), max(level, OLDEST_LEVEL))
 
 
 def _is_new(option: Option) -> bool:
-    return option.since > 1 or bool(option.members_since)
+    return option.since > OLDEST_LEVEL or any(level > OLDEST_LEVEL for _, level in option.members_since)
 
 
 def _level(field: DeclaredField, value: object) -> int:
@@ -289,7 +233,7 @@ def _newest_option(
         item = getattr(value, field.name)
         if item == field.default or (for_agents and field.option.managers_only):
             continue
-        if _is_new(field.option) and (level := _level(field, item)) > found.level:
+        if _is_new(field.option) and (level := _level(field, item)) > max(found.level, OLDEST_LEVEL):
             # The label of a list is that of one entry: `secret`.
             name = field.name.replace("_", "-") if field.container else field.label
             is_new_text = field.element is str and field.option.members_since

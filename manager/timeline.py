@@ -8,9 +8,8 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from covey.feature_level import TIMELINES, cluster_level
 from covey.model.assignments import TaskReport
-from covey.model.objects import Cluster, Endpoint, Task, Timeline
+from covey.model.objects import Endpoint, Task, Timeline
 from covey.model.states import EndpointState, HealthState, TaskState
 from covey.model.timeline import AGENT_STAGES, Stage
 from manager.store.transaction import Commit
@@ -41,15 +40,15 @@ class AssignmentTimes:
                 self.committed_at_ns.pop(change.id, None)
 
 
-def with_stage(view: View, task: Task, stage: Stage, at_ns: int) -> Task:
+def with_stage(task: Task, stage: Stage, at_ns: int) -> Task:
     """Return a task with the time at which it reached `stage`, unless it has one."""
-    if stage in task.timeline.reached_ms or not can_store(view):
+    if stage in task.timeline.reached_ms:
         return task
     return _with_times(task, {stage: _since_creation_ms(task, at_ns)})
 
 
 def planned_timeline(task: Task, why: str, at_ns: int) -> Timeline:
-    """Return the time line of a task that gets its node now, and why it gets that one. See `can_store`."""
+    """Return the time line of a task that gets its node now, and why it gets that one."""
     known = task.timeline
     if Stage.PLANNED in known.reached_ms:
         return known
@@ -60,7 +59,7 @@ def planned_timeline(task: Task, why: str, at_ns: int) -> Timeline:
 
 def with_stop(view: View, task: Task, at_ns: int) -> Task:
     """Return a task with the time at which it was told to stop."""
-    return with_stage(view, with_start_of_traffic(view, task), Stage.STOPPING, at_ns)
+    return with_stage(with_start_of_traffic(view, task), Stage.STOPPING, at_ns)
 
 
 def with_start_of_traffic(view: View, task: Task) -> Task:
@@ -73,13 +72,11 @@ def with_start_of_traffic(view: View, task: Task) -> Task:
     active = [each for each in view.find(Endpoint, BY_TASK, task.id) if each.state is EndpointState.ACTIVE]
     if not active:
         return task
-    return with_stage(view, task, Stage.BALANCED, max(each.meta.updated_at_ns for each in active))
+    return with_stage(task, Stage.BALANCED, max(each.meta.updated_at_ns for each in active))
 
 
 def with_report(view: View, task: Task, report: TaskReport, times: AssignmentTimes, now_ns: int) -> Task:
     """Return a task with the times of an agent's report, which came at `now_ns`. Its status is still the old one."""
-    if not can_store(view):
-        return task
     known, now_ms = task.timeline.reached_ms, _since_creation_ms(task, now_ns)
     found = dict[str, int]()
     if (committed_at_ns := times.committed_at_ns.get(task.id)) is not None:
@@ -110,7 +107,7 @@ def _reported_times(task: Task, report: TaskReport, earliest_ms: int, now_ms: in
 
 
 def _times_of_state(task: Task, report: TaskReport, now_ms: int) -> dict[str, int]:
-    """Return what a new state says about the time line. Agents of feature level 1 report nothing else."""
+    """Return what a new state says about the time line."""
     state = report.status.state
     if state <= task.status.state:
         return {}
@@ -122,11 +119,6 @@ def _times_of_state(task: Task, report: TaskReport, now_ms: int) -> dict[str, in
     if state is S.RUNNING and report.status.health is HealthState.HEALTHY:
         found[Stage.HEALTHY] = now_ms
     return found
-
-
-def can_store(view: View) -> bool:
-    """Tell whether all managers can read time lines. Elsewhere tasks keep the one that they have."""
-    return cluster_level(view.all(Cluster)) >= TIMELINES.level
 
 
 def _since_creation_ms(task: Task, at_ns: int) -> int:

@@ -121,16 +121,10 @@ class BackupOperations:
             except _DamagedDump as error:
                 yield NodeCallResponse(loaded_dump=LoadedDump(damage=str(error)))
             return
-        if request.detailed:
-            await self._wait_closed(known_task_id(self._node, call))
+        await self._wait_closed(known_task_id(self._node, call))
         async with aclosing(_read(request, DUMP_FILE)) as dump:
             loaded = await load_dump(self._node, call, self._volumes.with_room(dump))
-        if request.detailed:
-            yield NodeCallResponse(loaded_dump=loaded)
-        elif loaded.failure_count:  # an older leader takes any response for a success
-            raise FailedPrecondition("\n".join(["the dump was loaded with errors", *loaded.failures]))
-        else:
-            yield NodeCallResponse(volumes=VolumeList(warnings=[*loaded.warnings, *loaded.notes]))
+        yield NodeCallResponse(loaded_dump=loaded)
 
     async def _wait_closed(self, task_id: str) -> None:
         """Wait until a task's container runs, and its network is closed. The call may have overtaken either."""

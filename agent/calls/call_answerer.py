@@ -93,7 +93,7 @@ async def _unless_over(channel: Channel, call: IncomingCall, step: Awaitable[Non
 
 
 async def _watch(channel: Channel, call: IncomingCall) -> None:
-    """Raise `Unavailable` once a call is over. Returns if the manager does not tell, as one of an older release."""
+    """Raise `Unavailable` once a call is over. Returns if the manager refuses to tell."""
     ends = channel.stream(NodeCallBrokerService.watch_call, WatchCallRequest(call_id=call.call_id))
     try:
         async with aclosing(ends):

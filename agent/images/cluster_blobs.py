@@ -22,7 +22,6 @@ from covey.errors import (
     NotFound,
     PermissionDenied,
     Unavailable,
-    Unsupported,
 )
 from covey.io.own_thread import run_to_end
 from covey.io.waiting import cancel_and_wait
@@ -152,8 +151,6 @@ class ClusterBlobs:
             try:
                 if self._holds_some or len(await asyncio.to_thread(self._store.list)):
                     await self.check()
-            except Unsupported:
-                self._holds_some = False  # managers of an older release keep no images
             except CoveyError as error:
                 log.warning("the blobs of the cluster's images cannot be checked now: %s", error)
             await asyncio.sleep(limits.cluster_image_check_s)

@@ -42,7 +42,7 @@ class ClockOffset:
         return Heartbeat(self.now_ns, self.from_leader_ns)
 
     def answered(self, alive: Alive) -> None:
-        """Take the answer to a heartbeat. Those of older managers have no times."""
+        """Take the answer to a heartbeat."""
         round_trip_ns = self.now_ns - alive.heartbeat_sent_ns
         if not alive.heartbeat_sent_ns or not 0 <= round_trip_ns <= CLOCK_ROUND_TRIP_MS_MAX * 1_000_000:
             return

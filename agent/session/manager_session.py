@@ -145,7 +145,6 @@ class ManagerSession:
     volumes: VolumeReport | None = None  # None until they have been listed in that epoch
     samples: tuple[UsageSample, ...] = ()  # for the next heartbeat
     answers: tuple[RouteAnswers, ...] = ()  # likewise; without a session, only the last reading
-    takes_volumes: bool = False  # said by the manager of this session
     certificates: ProxyCertificates = field(default_factory=ProxyCertificates)  # only ever in memory
     clock: ClockOffset = field(default_factory=ClockOffset)
     selector: ManagerSelector = field(init=False)
@@ -320,7 +319,7 @@ class ManagerSession:
             self.description,
             self.last_seen,
             held,
-            takes_batches=True,
+            takes_batches=True,  # managers of 0.8.0 still read these two
             takes_pieces=True,
             certificates_digest=self.certificates.digest,
         )
@@ -448,7 +447,6 @@ class ManagerSession:
         self._reset_manager_timeout()
         self.applied.session_started()
         self.selector.serves(self.address)
-        self.takes_volumes = message.takes_volumes
         # The description may have changed since Register was sent.
         changed = self.description != self.registered
         description = (SendToManager(self.number, self.description),) if changed else ()
@@ -555,7 +553,7 @@ class ManagerSession:
         return self._send_volumes()
 
     def _send_volumes(self) -> Sequence[Effect]:
-        if self.phase is not SessionPhase.OPEN or not self.takes_volumes or self.volumes is None:
+        if self.phase is not SessionPhase.OPEN or self.volumes is None:
             return ()
         return (SendToManager(self.number, self.volumes),)
 

@@ -12,7 +12,7 @@ import msgspec
 from google.protobuf.message import Message
 
 from covey import limits
-from covey.errors import CoveyError, FailedPrecondition, PeerFault
+from covey.errors import CoveyError, PeerFault
 from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, ProxyCertificates, VolumeReport
@@ -86,12 +86,7 @@ async def send_membership(socket: Path, membership: NodeMembership) -> None:
     """Tell this host's coveyd the node's role and managers. Raises its error, or `Unavailable` if it does not answer."""
     request = to_message(membership, FollowMembershipRequest)
     async with connect_unix(socket) as channel:
-        answer = await channel.call(NodeDaemonService.follow_membership, request, limits.membership_timeout_s)
-    if answer.trust.step != membership.trust.step:
-        raise FailedPrecondition(
-            "coveyd runs an older release, which cannot follow a rotation of the root certificate; restart it: "
-            "systemctl restart coveyd"
-        )
+        await channel.call(NodeDaemonService.follow_membership, request, limits.membership_timeout_s)
 
 
 Spawn = Callable[[Coroutine[None, None, None], str], asyncio.Task[None]]

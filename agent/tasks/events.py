@@ -85,9 +85,9 @@ class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     unhealthy: str = ""  # why it was found unhealthy
     timeline: Timeline = Timeline()
     volumes: VolumeUse | None = None
-    # That of an ended task's status. It is kept apart, because older agents refuse a status with an unknown field.
+    # That of an ended task's status. The agent's database has it apart from the status.
     reason: str = ""
-    image_volumes: bool | None = None  # of its status too, and kept apart for the same reason
+    image_volumes: bool | None = None  # of its status too, and also stored apart
     one_off: OneOffRun | None = None
     owner_id: str = ""
     self_managed: bool = False  # see `Sandbox`

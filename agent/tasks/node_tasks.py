@@ -386,7 +386,7 @@ class NodeTasks:
         if self._volumes.inspections.finish(event, record, self.now_ms) and record:
             self._save_and_report(record)
         elif record and record.has_unstored_findings:
-            self._report(record)  # managers drop them until all of them are upgraded
+            self._report(record)  # managers of earlier releases have dropped them
 
     def _enter_state(self, record: TaskRecord, state: TaskState) -> None:
         assert state > record.status.state, f"{record.task.id}: {record.status.state!r} to {state!r}"

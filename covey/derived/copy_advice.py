@@ -80,7 +80,7 @@ def survivors(known: KnownCopies, copy: VolumeLocation) -> list[KnownCopy]:
     services = services_needing(view, copy)
     command, is_down = "", node is not None and node.status.state is NodeState.DOWN
     if services and is_down:
-        command = recover_command(view, copy.node_id, services[0])
+        command = recover_command(view, copy.node_id)
     elif services and (copy.lost or copy.gone_back):
         command = f"covey service recover {services[0]}"
     return [
@@ -112,7 +112,7 @@ def restore_advice(view: StoredObjects, spec: ServiceSpec, copy: VolumeLocation)
         return shard_advice(spec.name, loss) + REPLACE_MEMBER
     if others or not loss.series:
         return ways_among(others)
-    return f"restore a backup, if one was made ({recover_command(view, copy.node_id, spec.name)})"
+    return f"restore a backup, if one was made ({recover_command(view, copy.node_id)})"
 
 
 def restored_or_own(view: StoredObjects, copy: VolumeLocation) -> VolumeLocation:

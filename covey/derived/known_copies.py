@@ -14,7 +14,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey import limits
-from covey.feature_level import TRASH_PINS
 from covey.model.chosen_backups import best_backup_ns, is_replaced, series_with
 from covey.model.node_troubles import DOWN
 from covey.model.objects import BackupSeries, Cluster, Node, Service, SpareCopy, VolumeLocation, location_id
@@ -23,7 +22,6 @@ from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.volume_doubts import NodeNames, copies_to_follow, is_gone
 from covey.model.volumes import is_folder
-from covey.version_gate import node_refusal
 
 
 class CopyKind(StrEnum):
@@ -290,7 +288,7 @@ class KnownCopies:
             self.view.get(Node, spare.node_id),
         )
         if spare.is_standby and node is not None and not found.obstacle:
-            found = replace(found, obstacle=node_refusal(TRASH_PINS, node) or UNDER_WAY)
+            found = replace(found, obstacle=UNDER_WAY)
         return replace(
             found,
             at_ns=spare.files_ns,

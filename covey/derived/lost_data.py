@@ -3,7 +3,6 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from covey.feature_level import NODE_RECOVERY, cluster_level
 from covey.model.backups import moment_text
 from covey.model.chosen_backups import best_backup_ns
 from covey.model.names import node_name
@@ -104,10 +103,8 @@ def loss_of(view: StoredObjects, node: Node, slot: int, copies: Sequence[VolumeL
     )
 
 
-def recover_command(view: StoredObjects, node_id: str, service: str = "SERVICE") -> str:
+def recover_command(view: StoredObjects, node_id: str) -> str:
     """Return the command that brings back a node's data."""
-    if cluster_level(view.all(Cluster)) < NODE_RECOVERY.level:
-        return f"covey backup restore {service}"
     return f"covey node recover {NodeNames(view.all(Node)).typed(node_id)}"
 
 

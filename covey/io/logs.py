@@ -25,7 +25,7 @@ from covey.errors import CoveyError, InvalidArgument
 from covey.model import node_config
 from covey.model.node_config import NodeConfig
 
-from .log_parts import PACKAGES, find_loggers
+from .log_parts import PACKAGES, is_part
 
 FORMATS = ("text", "json")
 _LEVELS = ("debug", "info", "warning", "error")
@@ -132,16 +132,12 @@ def parse_levels(text: str) -> Mapping[str, str]:
     Parts are Covey's Python modules, as in the lines of the log; unknown ones have no effect. The result has the level
     of each logger, and that for all under "".
     """
-    levels = {"": "info"}
-    for part, level in _split_levels(text):
-        if loggers := find_loggers(part) if part else [""]:
-            levels = dict.fromkeys(loggers[1:], level) | levels | {loggers[0]: level}  # its own level wins
-    return levels
+    return {"": "info"} | {part: level for part, level in _split_levels(text) if not part or is_part(part)}
 
 
 def warn_of_unknown_parts(text: str) -> None:
     """Log which parts in these levels have no effect, even if the levels hide warnings."""
-    unknown = dict.fromkeys(part for part, _ in _split_levels(text) if part and not find_loggers(part))
+    unknown = dict.fromkeys(part for part, _ in _split_levels(text) if part and not is_part(part))
     for part in unknown:
         message = "log-level: %r is not a part of Covey, and has no effect; use a name from the log, such as manager.raft"
         logging.root.handle(logging.LogRecord(__name__, logging.WARNING, "", 0, message, (part,), None))

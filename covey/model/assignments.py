@@ -110,7 +110,7 @@ class VolumeReport(Part, frozen=True):
 
     Those in `unreadable` exist, but nothing more can be said of them now. `truncated`: the node has more than
     `limits.volumes_reported_max`, and some are left out. The `trash` is listed after the volumes; it is None if that has
-    failed, and from agents below feature level 8.
+    failed.
     """
 
     volumes: tuple[ReportedVolume, ...] = ()

@@ -166,7 +166,7 @@ def why_no_routes(node: Node) -> str:
     if node.spec.routes_denied:
         return "it is not allowed to serve routes; to change that: covey node update --routes allow NODE"
     if not node.description.networking.serves_routes:
-        return "it has the setting no-routes, or runs an older release"
+        return "it has the setting no-routes"
     found = (each for each in node.description.conditions if each.kind in _NO_ROUTES)
     return next((f"{each.cause}; {each.remedy}" for each in found), "")
 

@@ -3,7 +3,6 @@
 from collections.abc import Iterable
 
 from covey import limits
-from covey.feature_level import CLUSTER_IMAGES
 
 from .names import listed, node_name
 from .objects import Cluster, ClusterImage, Node
@@ -11,14 +10,9 @@ from .states import NodeState
 from .stored_objects import StoredObjects
 
 
-def knows_images(node: Node) -> bool:
-    """Tell whether the agent of a node can hold and run the cluster's images."""
-    return node.description.feature_level >= CLUSTER_IMAGES.level
-
-
 def is_available(node: Node | None) -> bool:
     """Tell whether a node can be asked for its blobs. After an election, that includes nodes yet to register."""
-    return node is not None and knows_images(node) and node.status.state is not NodeState.DOWN
+    return node is not None and node.status.state is not NodeState.DOWN
 
 
 def available_holders(view: StoredObjects, image: ClusterImage) -> list[str]:
@@ -33,7 +27,7 @@ def holders_of(view: StoredObjects, image: ClusterImage) -> list[Node]:
 
 def copies_needed(nodes: Iterable[Node]) -> int:
     """Return how many copies of each image should be available among these nodes."""
-    return max(1, min(limits.cluster_image_copies_min, sum(map(knows_images, nodes))))
+    return max(1, min(limits.cluster_image_copies_min, len(list(nodes))))
 
 
 def shortage_words(view: StoredObjects, image: ClusterImage) -> tuple[str, str]:

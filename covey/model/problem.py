@@ -48,7 +48,6 @@ class ProblemKind(StrEnum):
     NODE_CONDITION = "node-condition"
     PLAIN_NETWORKS = "plain-networks"
     TRASH_PINNED = "trash-pinned"
-    OLDER_NODES = "older-nodes"
     UPDATE_PAUSED = "update-paused"
     SERVICE_DEGRADED = "service-degraded"
     SERVICE_RESTARTING = "service-restarting"

@@ -1,7 +1,7 @@
-"""Gives the reason of a status or an error, also if that has only a text. No other module decides by Covey's messages.
+"""Gives the reason of a status, also if that has only a text. No other module decides by Covey's messages.
 
-Releases up to 0.3.0 send and store no reasons, and no release stores any below feature level 4. The texts here are copies
-of what those releases write, so they never change. Only the reasons that something decides by are recognized.
+Statuses that were stored below feature level 4 have no reasons. The texts here are copies of what those releases
+wrote, so they never change. Only the reasons that something decides by are recognized.
 """
 
 from .objects import Node, NodeStatus, Service, TaskStatus
@@ -54,11 +54,6 @@ def awaits_port(service: Service) -> bool:
     return service.awaits_port or service.allocation_error.endswith(
         "which is being removed; it is free when the tasks of that service have ended"
     )
-
-
-def is_rate_limit(message: str) -> bool:
-    """Tell whether an older manager refused a request to join only because too many have come."""
-    return message.startswith("too many requests to join the cluster")
 
 
 def is_unknown_call(message: str) -> bool:

@@ -24,7 +24,7 @@ class RouteFaultReason(StrEnum):
 
 
 def first_faults(faults: Iterable[RouteFault]) -> tuple[RouteFault, ...]:
-    """Return as many as a node may report. They count towards the size of its description, also for older managers."""
+    """Return as many as a node may report. They count towards the size of its description."""
     room, kept = limits.node_route_faults_chars_max, list[RouteFault]()
     for each in faults:
         if (size := len(each.route) + len(each.reason) + 12) <= room:

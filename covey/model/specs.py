@@ -326,7 +326,7 @@ class ContainerSpec(Spec, frozen=True):
     apparmor_profile: Annotated[str, Option(since=2)] = ""
     pull: Annotated[PullPolicy, Option(since=2)] = PullPolicy.MISSING
     image_from_cluster: Annotated[bool, Option(since=3, label="image-from-cluster")] = False
-    open_stdin: Annotated[bool, Option(since=3)] = False  # of services from level 4 on
+    open_stdin: Annotated[bool, Option(since=3)] = False
     stdin_once: Annotated[bool, Option(since=3, in_stack_files=False)] = False  # closed after one caller
     devices: Annotated[tuple[Device, ...], Option(since=3, label="device")] = ()
     privileged: Annotated[bool, Option(since=3, docker="Privileged")] = False
@@ -851,7 +851,7 @@ class RouteSettings(Spec, frozen=True):
     http_port: Annotated[int, Option(label="route-http-port", bounds=_PROXY_PORT)] = 80
     https_port: Annotated[int, Option(label="route-https-port", bounds=_PROXY_PORT)] = 443
     trusted_proxies: Annotated[tuple[str, ...], Option(label="route-trusted-proxies")] = ()
-    # An update without it keeps it, since older clients do not know it.
+    # An update without it keeps it.
     proxy_protocol: Annotated[ProxyProtocol | None, Option(since=4, label="route-proxy-protocol")] = None
 
 

@@ -48,12 +48,6 @@ def copies_in_doubt(
     return found if in_doubt else []
 
 
-# The names that release 0.4.0 offered.
-awaits_reports = awaited_nodes
-counting = copies_to_follow
-rivals = copies_in_doubt
-
-
 def choice_text(copies: Sequence[VolumeLocation], nodes: Iterable[Node]) -> str:
     """Name the `copies_in_doubt` of a volume, and the command that chooses each."""
     name, names = copies[0].name, NodeNames(nodes)

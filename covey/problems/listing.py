@@ -30,7 +30,6 @@ ADVICE_FINDERS: tuple[Finder, ...] = (
     nodes.lost_log,
     nodes.clones,
     nodes.mass_silence,
-    routes.older_nodes,
     nodes.conditions,
     stored_data.images_without_copies,
     stored_data.volumes_in_doubt,

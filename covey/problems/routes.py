@@ -3,11 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from msgspec.structs import replace
-
 from covey import limits
-from covey.derived.stable_revision import stable_revision
-from covey.model.access import access_in_force
 from covey.model.address_records import unpublished_nodes, wanted_addresses
 from covey.model.canaries import settings_revision_id
 from covey.model.names import listed, node_name
@@ -17,7 +13,6 @@ from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.route_certificates import minute_text
 from covey.model.route_faults import RouteFaultReason
 from covey.model.routes import route_key
-from covey.older_nodes import withheld_texts
 from covey.wording.address_records import IRREPLACEABLE_REMEDY, irreplaceable_text
 
 from .facts import ProblemFacts
@@ -169,19 +164,3 @@ def blocked_networks(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 began_at_ns=network.meta.updated_at_ns,
                 network=network.spec.name,
             )
-
-
-def older_nodes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Say which nodes are too old to serve some hosts and ports."""
-    services = (each for each in facts.view.all(Service) if not each.pending_delete)
-    endpoints = (
-        (each.name, replace(revision.spec.endpoint, **access_in_force(each, facts.revision)._asdict()))
-        for each in services
-        for revision in (stable_revision(facts.view, each), facts.revision(each.revision_id))
-    )
-    texts = withheld_texts(facts.nodes, endpoints)
-    for number, text in enumerate(texts):
-        title = "Older nodes do not serve all routes and ports"
-        yield ClusterProblem(
-            f"older-nodes:{number}", ProblemKind.OLDER_NODES, ProblemSeverity.WARNING, title, text
-        )

@@ -26,7 +26,6 @@ from covey.errors import (
     Unsupported,
 )
 from covey.io import call_errors
-from covey.model.released_texts import is_rate_limit
 
 
 class RateLimited(ResourceExhausted):
@@ -114,8 +113,6 @@ def from_status(
     """
     if code is StatusCode.INVALID_ARGUMENT and raised:
         return InvalidArgument(details, field=field)
-    if code is StatusCode.RESOURCE_EXHAUSTED and raised and is_rate_limit(details):
-        return RateLimited(details)
     if code in _ERRORS and raised:
         return _RAISED_KINDS.get(raised, _ERRORS[code])(details)
     if code is StatusCode.UNAVAILABLE:

@@ -20,15 +20,11 @@ class UsedShare(NamedTuple):
 
 
 class NodeUse(NamedTuple):
-    """What a node uses; None for what is not known. `error` says why it has sent nothing.
-
-    Nodes of earlier releases tell only of their tasks, so the figures are `only_of_tasks` then, and lack the disk.
-    """
+    """What a node uses; None for what is not known. `error` says why it has sent nothing."""
 
     cpu: UsedShare | None = None
     memory: UsedShare | None = None
     disk: UsedShare | None = None
-    only_of_tasks: bool = False
     tasks: Mapping[str, TaskUsage] = {}
     error: str = ""
 
@@ -43,10 +39,6 @@ def node_use(samples: Sequence[UsageSamples]) -> NodeUse:
     before, now = samples[0], samples[-1]
     tasks = {each.task_id: each for each in task_usage(before, now, "")}
     passed_ns = now.node_cpu_ns - before.node_cpu_ns
-    if not (now.HasField("host") and before.HasField("host")):
-        busy = sum(each.cpu_percent for each in tasks.values()) / 100
-        memory = UsedShare(sum(each.memory_bytes for each in tasks.values()), now.memory_bytes)
-        return NodeUse(UsedShare(busy, now.cpus) if passed_ns > 0 else None, memory, None, True, tasks)
     host, busy_ns = now.host, max(now.host.busy_cpu_ns - before.host.busy_cpu_ns, 0)
     return NodeUse(
         UsedShare(now.cpus * busy_ns / passed_ns, now.cpus) if passed_ns > 0 else None,

@@ -10,12 +10,10 @@ from collections.abc import Collection, Iterator, Mapping
 from covey.client.volumes import NodeVolume
 from covey.derived.copy_state import OLD, copy_state
 from covey.errors import FailedPrecondition
-from covey.feature_level import COMPOSE_CLIENT, cluster_level
 from covey.model.names import listed
 from covey.model.objects import VolumeLocation
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import StackMaker, maker_of, stack_of
-from covey.version_gate import refusal
 
 from ..read_model import StateTables
 
@@ -29,8 +27,6 @@ def is_compose(headers: Mapping[str, str]) -> bool:
 
 def check_project(tables: StateTables, project: str) -> None:
     """Raise `FailedPrecondition` if nothing may be created for a project."""
-    if cluster_level(tables.cluster.values()) < COMPOSE_CLIENT.level:
-        raise refusal(COMPOSE_CLIENT)
     networks = (each.spec.labels for each in tables.network.values() if not each.pending_delete)
     for labels in (*(each.labels for each in _services(tables)), *networks):
         if stack_of(labels) == project:

@@ -8,31 +8,22 @@ from ipaddress import IPv4Address, ip_address, ip_network
 
 from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition
-from covey.feature_level import FIXED_ADDRESSES
 from covey.model import predefined
 from covey.model.addressing import addresses_of, is_ipv6, number_of
 from covey.model.canaries import revision_ids_in_force
-from covey.model.fixed_addresses import AddressKey, fixed_address, fixed_numbers, with_plain_networks
+from covey.model.fixed_addresses import AddressKey, fixed_address, fixed_numbers
 from covey.model.names import listed
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Subnet, Task
 from covey.model.one_offs import is_over
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec
 from covey.model.stacks import stack_of
 from covey.validation.errors import invalid
-from covey.version_gate import older
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster, find_network
 from manager.store.view import BY_ADDRESS, BY_NETWORK, BY_SERVICE, View
 
 from .pool import reserved_numbers
 from .subnets import InUse, allocate_network, node_addresses
-
-
-def older_nodes(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> str:
-    """Name the nodes that must be upgraded before a service gets its first fixed address or gateway priority."""
-    if with_plain_networks(spec) == spec or (before is not None and with_plain_networks(before) != before):
-        return ""
-    return listed(names, 20) if (names := older(FIXED_ADDRESSES, view.all(Node))) else ""
 
 
 def check_in_network(view: View, wanted: NetworkAttachmentSpec, network: Network) -> None:

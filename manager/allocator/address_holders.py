@@ -22,7 +22,6 @@ from manager.store.view import BY_TASK, View
 
 from .addresses import AddressPools
 from .endpoints import update_endpoints
-from .last_addresses import is_supported_on
 
 
 class StandbyEndpoints:
@@ -70,7 +69,7 @@ class StandbyEndpoints:
     def _may_await(self, draft: Draft, task: Task, endpoint: Endpoint) -> bool:
         """Tell whether a member will get its preferred address. A stopped task on a silent node loses it here."""
         key = endpoint.network_id, endpoint.number
-        if self._addresses.is_fixed(key) or (task.node_id and not is_supported_on(draft, task.node_id)):
+        if self._addresses.is_fixed(key):
             return False
         for id in self._addresses.holders_of(key):
             if (holder := draft.get(Endpoint, id)) is None:

@@ -68,7 +68,7 @@ class Allocator:
         self._nodes_without_address: set[str] = set()
         self._dirty_tasks: dict[str, None] = {}  # in the order in which they came
         self._with_dirty_tasks: set[str] = set()  # services: the endpoints of all their tasks may change
-        self._one_offs: dict[str, str] = {}  # revisions, with their services; only their networks can change
+        self._one_offs = set[str]()  # revisions; only their networks can change
         self._leaving: dict[str, None] = {}  # tasks that are to stop: they must get no new connections
         self._blocked: dict[str, None] = {}
         self._retry_blocked = False  # something changed that may help the blocked
@@ -110,7 +110,6 @@ class Allocator:
                 )
             elif kind is Cluster:
                 self._dirty_networks = self._retry_blocked = True
-                self._dirty_services.update(self._one_offs.values())  # the feature level decides their ports
 
     def _observe_node(self, id: str, before: object, after: object) -> None:
         node = after if isinstance(after, Node) else None
@@ -166,9 +165,9 @@ class Allocator:
         for key in self._addresses.observe_revision(id, after if isinstance(after, Revision) else None):
             self._dirty_services.update(self._addresses.holders_of(key))  # a virtual address gives way
         if not isinstance(after, Revision):
-            self._one_offs.pop(id, None)
+            self._one_offs.discard(id)
         elif after.spec.one_off is not None:
-            self._one_offs[id] = after.service_id
+            self._one_offs.add(id)
             self._dirty_services.add(after.service_id)
             self._with_dirty_tasks.add(after.service_id)
 

@@ -8,10 +8,9 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from covey.feature_level import LAST_ADDRESSES, cluster_level
 from covey.model.addressing import addresses_of, number_of
 from covey.model.network_options import OVERLAY
-from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Task, VolumeClaim, VolumeLocation
+from covey.model.objects import Endpoint, Network, Node, Revision, Task, VolumeClaim, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 from covey.model.volumes import has_members, member_mounts, volume_name
@@ -55,8 +54,6 @@ def preferred_number(
     if not has_members(spec) or (network := _overlay(view, network_id)) is None:
         return None
     for location, claim in _claims(view, spec, task):
-        if not is_supported_on(view, location.node_id):
-            continue
         for endpoint in view.find(Endpoint, BY_NODE, location.node_id):
             if endpoint.network_id == network_id and _is_held_by_slot(view, endpoint, claim):
                 can_wait = task.desired_state < TaskState.RUNNING
@@ -69,15 +66,9 @@ def preferred_number(
     return None
 
 
-def is_supported_on(view: View, node_id: str) -> bool:
-    """Tell whether a node's agent waits for such an address. An older one would start the task without it."""
-    node = view.get(Node, node_id)
-    return node is not None and node.description.feature_level >= LAST_ADDRESSES.level
-
-
 def _claims(view: View, spec: ServiceSpec, task: Task) -> Iterator[tuple[VolumeLocation, VolumeClaim]]:
     """Yield the claims of a task's slot to its own volumes. Canaries have none."""
-    if task.canary or cluster_level(view.all(Cluster)) < LAST_ADDRESSES.level:
+    if task.canary:
         return
     slot = spec.name, task.slot
     for location in view.find(VolumeLocation, BY_SLOT, slot):

@@ -14,8 +14,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import ResourceExhausted
-from covey.feature_level import SINGLE_CONTAINERS, cluster_level
-from covey.model.objects import Cluster, Revision, Service, Task
+from covey.model.objects import Revision, Service, Task
 from covey.model.one_offs import follows_docker
 from covey.model.reasons import UNTIL_REMOVED
 from covey.model.specs import PortConfig
@@ -90,7 +89,7 @@ def wanted_ports(view: View, service: Service) -> tuple[PortConfig, ...]:
         return ()
     spec = stable_revision(view, service).spec
     stable = spec.endpoint.ports
-    if service.unstarted and cluster_level(view.all(Cluster)) >= SINGLE_CONTAINERS.level:
+    if service.unstarted:
         on_host = (port for port in stable if port.publish_mode is PublishMode.HOST)
         return tuple(port for port in on_host if not (follows_docker(spec) and port.published_port))
     if service.trial is None:

@@ -13,18 +13,12 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from covey import limits
-from covey.feature_level import RESERVATIONS, cluster_level
-from covey.model.objects import Cluster, Endpoint, Network, NetworkReservation, Node, Task
+from covey.model.objects import Endpoint, Network, NetworkReservation, Node, Task
 from covey.model.states import NodeState
 from manager.store.draft import Draft
 from manager.store.view import BY_NODE, View
 
 RELEASE_RETRY_MS = 2_000  # while tasks are stopping, and after a refused plan
-
-
-def can_reserve(view: View) -> bool:
-    """Tell whether all managers know reservations."""
-    return cluster_level(view.all(Cluster)) >= RESERVATIONS.level
 
 
 def down_node(view: View, node_id: str) -> Node | None:
@@ -39,7 +33,7 @@ def reserve(draft: Draft, node_id: str, endpoints: Iterable[Endpoint], stop_ns: 
     `stop_ns` is for a task that will not report its end: how long it may take to stop.
     """
     node = down_node(draft, node_id)
-    if node is None or not can_reserve(draft):
+    if node is None:
         return None
     before = node.network_reservation or NetworkReservation()
     vnis, addresses = set(before.vnis), set(before.addresses)

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Conflict, FailedPrecondition, ResourceExhausted
-from covey.feature_level import DNS_CHALLENGES, ROUTE_CERTIFICATES
 from covey.io.waiting import within
 from covey.model.canaries import settings_revision_id
 from covey.model.objects import Cluster, Revision, RouteAuthority, RouteCertificate, Service, StoredFile
@@ -23,7 +22,6 @@ from covey.model.route_certificates import AcmeRegistration, minute_text, proble
 from covey.model.states import FileKind
 from covey.v1 import objects_pb2
 from covey.v1 import route_certificates_pb2 as pb
-from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import RouteCertificatesService as Calls
@@ -195,7 +193,6 @@ class CertificateServer:
     async def _create_root(
         self, request: pb.CreateRouteRootRequest, caller: Caller
     ) -> pb.CreateRouteRootResponse:
-        require(self._store, ROUTE_CERTIFICATES)
         authority = await self._store.update(lambda draft: ensure_authority(draft, KEYS, time.time_ns()))
         return pb.CreateRouteRootResponse(certificate_pem=authority.root.certificate_pem)
 
@@ -212,15 +209,12 @@ class CertificateServer:
         return pb.GetAcmeResponse(settings=settings, account_url=account.url, dns=dns)
 
     async def _enable_acme(self, request: pb.EnableAcmeRequest, caller: Caller) -> pb.EnableAcmeResponse:
-        require(self._store, ROUTE_CERTIFICATES)
         wanted, present = (
             checked_registration(from_message(request, AcmeRegistration)),
             find_account(self._store),
         )
         is_same = present is not None and present.settings.directory_url == wanted.directory_url
         key_pem = present.key_pem if present is not None and is_same else KEYS.new_key()
-        if wanted.dns_secret:
-            require(self._store, DNS_CHALLENGES)
         secret = _dns_secret(self._store, wanted)
         if secret and (fault := await check_zones(zones_in(self._store, secret.id))):
             raise self._unchanged(fault)

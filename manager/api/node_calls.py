@@ -25,7 +25,6 @@ from covey.errors import (
     ResourceExhausted,
     Unavailable,
 )
-from covey.feature_level import CLUSTER_IMAGES
 from covey.ids import new_id
 from covey.io.waiting import cancel_and_wait
 from covey.model.objects import Node, Task
@@ -44,7 +43,6 @@ from covey.v1.node_calls_pb2 import (
     WatchCallRequest,
     WatchCallResponse,
 )
-from covey.version_gate import require
 from covey.wire.codec import to_message
 from covey.wire.method import RESTRICTED, Binding, Caller, Role, bind
 from covey.wire.services import NodeCallBrokerService, NodeCallsService
@@ -168,7 +166,6 @@ class NodeCallServer:
         if image is None:
             self._add_login(pull)
             return
-        require(self._store, CLUSTER_IMAGES, self._store.get(Node, node_id))
         pull.reference = f"{pull.reference.partition('@')[0]}@{image.id}"
 
     def _add_login(self, pull: PullImage | PushImage) -> None:

@@ -14,7 +14,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Refused, Unavailable
-from covey.feature_level import ROOT_ROTATION, FeatureScope, needed_by_managers
+from covey.feature_level import needed_by_managers
 from covey.io.waiting import aligned_s
 from covey.model.objects import Node
 from covey.model.root_rotation import progress_text
@@ -49,7 +49,6 @@ class RotationServer:
         return [bind(ControlService.rotate_root, self._rotate)]
 
     async def _rotate(self, request: pb.RotateRootRequest, caller: Caller) -> pb.RotateRootResponse:
-        require(self._store, ROOT_ROTATION._replace(scope=FeatureScope.MANAGERS))  # a cancel needs no nodes
         if caller.serial:
             raise FailedPrecondition(
                 f"a new root would invalidate the client certificate {caller.certificate}, which made this "

@@ -15,12 +15,11 @@ from covey.model.objects import BackupSeries, ScheduleState, VolumeLocation
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
 from manager.volumes.awaited_backups import awaited_backups
-from manager.volumes.spares import can_store
 
 
 def end_series(draft: Draft, series: BackupSeries) -> None:
     """Keep only what the list of copies needs of a series that gets no new backups. Without a backup, that is nothing."""
-    if not (series.good_id and (series.source.volume or series.volumes) and can_store(draft)):
+    if not (series.good_id and (series.source.volume or series.volumes)):
         draft.delete(BackupSeries, series.id)
     elif not series.has_ended:
         idle = replace(series, schedule=ScheduleState(), owed_ns=0, ends_by_ns=0, failures=0, error="")

@@ -11,7 +11,6 @@ from covey import limits
 from covey.derived.serving import is_healthy
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition
-from covey.feature_level import BACKUP_CHECKS, BACKUPS, DATABASES, needed_for_dumps
 from covey.ids import new_id
 from covey.model.backups import (
     ONLY_SERVICES,
@@ -38,7 +37,6 @@ from covey.model.specs import BackupPolicy, ServiceSpec
 from covey.model.states import NodeState
 from covey.model.volume_doubts import copies_in_doubt
 from covey.statemachine.backoff import doubled
-from covey.version_gate import node_refusal
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster, get_cluster
 from manager.store.view import BY_NAME, BY_VOLUME, View
@@ -106,7 +104,7 @@ class BackupPlanner:
         a check or a command is using the series.
         """
         cluster = find_cluster(draft)
-        if cluster is None or cluster.feature_level < BACKUPS.level:
+        if cluster is None:
             return []
         items = _update_series(draft, cluster, cluster_items(draft, cluster), now_ns)
         for service, spec in services_with_backups(draft):
@@ -177,7 +175,7 @@ class BackupPlanner:
 
         A check that has failed is tried again after an hour.
         """
-        if not any(each.backups.secret_id and may_check(each) for each in view.all(Cluster)):
+        if not any(each.backups.secret_id and not each.is_paused for each in view.all(Cluster)):
             return None
         self._checked_at_ms = {
             key: at for key, at in self._checked_at_ms.items() if now_ms - at < _CHECK_RETRY_MS
@@ -219,15 +217,6 @@ def _is_being_loaded(view: View, series: BackupSeries) -> bool:
     services = view.find(Service, BY_NAME, series.source.service)
     waits = any(series.source.place in each.unloaded and not each.pending_delete for each in services)
     return waits and not (_is_wanted(series) or series.has_ended)
-
-
-def may_check(cluster: Cluster) -> bool:
-    """Tell whether series may be checked for damage.
-
-    A damaged series goes on in a new repository, which a leader of release 0.4.0 would not find. So checks wait for
-    their feature level. They also wait while the cluster is paused.
-    """
-    return cluster.feature_level >= BACKUP_CHECKS.level and not cluster.is_paused
 
 
 def reads_data(series: BackupSeries, policy: BackupPolicy, now_ns: int) -> bool:
@@ -346,10 +335,6 @@ def _obstacle(view: View, item: BackupItem) -> str:
     if node is None or node.status.state is NodeState.DOWN:
         name = item.node_id if node is None else node_name(node)
         return f"node {name} is down; start it, or restore the last backup: covey backup restore {service}"
-    for_files = DATABASES if item.without else BACKUPS
-    feature = for_files if item.source.volume else needed_for_dumps(item.spec.backup_database)
-    if too_old := node_refusal(feature, node):
-        return too_old
     if moving := next((each for each in item.slot.copies if each.move), None):
         return f"volume {moving.name} is being moved; a backup has to wait for that"
     if older := next((each for each in item.slot.copies if each.gone_back), None):

@@ -20,14 +20,12 @@ from covey.backups.selection import ChosenBackup
 from covey.derived.slot_key import is_global_place, slot_number
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import GUARDED_RESTORES, SET_ASIDE, FeatureScope, cluster_level, needed_for_dumps
 from covey.model.backups import SeriesEntry, has_dump, series_name, time_text
 from covey.model.missing_data import awaits_lost_data
 from covey.model.names import listed, node_name
 from covey.model.objects import (
     AwaitedBackup,
     BackupSeries,
-    Cluster,
     Node,
     Service,
     Task,
@@ -38,7 +36,6 @@ from covey.model.objects import (
 from covey.model.quantity import plural
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
 from covey.model.states import NodeState, TaskState
-from covey.version_gate import require_nodes
 from manager.store.draft import Draft
 from manager.store.lookup import find_node, get_cluster
 from manager.store.view import BY_SLOT, BY_VOLUME, View
@@ -51,7 +48,7 @@ from manager.volumes.rewinds import note_rewind
 from manager.volumes.spares import note_chosen_backups, note_replaced, note_restored_backup
 
 from .restore_target import RestoreTarget, choose_node, other_target, own_target, target_at
-from .restore_warnings import older_manager_warnings, older_node_warnings, open_way, overwrite_warnings
+from .restore_warnings import open_way, overwrite_warnings
 from .sources import best_tasks, has_data, mounts_on
 
 
@@ -106,8 +103,11 @@ class RestorePlan(NamedTuple):
     """For such a restore: the volumes and host paths that it may write to."""
     open_way: str = ""
     """How clients reach the slot even while it is unloaded; empty if they cannot."""
-    defers_checks: bool = False
-    """Whether health checks begin only after the load. A database's script waits for the server by itself."""
+
+    @property
+    def defers_checks(self) -> bool:
+        """Whether health checks begin only after the load. A database's script waits for the server by itself."""
+        return bool(self.database)
 
 
 class NodeHasData(FailedPrecondition):
@@ -165,16 +165,14 @@ def plan_restore(
         plan = _with_storage(plan, original, target, loads_outside=dump is not None and not dumped)
         check_no_shared_storage(plan, {})
     _check_node(view, plan, force=force)
-    warnings = [*_warnings(plan, spec, absent), *older_manager_warnings(view, len(volumes))]
-    return _with_load(view, plan, spec)._replace(warnings=warnings)
+    return _with_load(view, plan, spec)._replace(warnings=_warnings(plan, spec, absent))
 
 
 def _with_load(view: View, plan: RestorePlan, spec: ServiceSpec) -> RestorePlan:
     """Add to a plan how its dump is loaded, if it has one."""
-    plan = plan._replace(open_way=open_way(view, spec, plan.node))
-    if not plan.database or plan.node.description.feature_level < GUARDED_RESTORES.level:
+    plan = plan._replace(open_way=open_way(view, spec))
+    if not plan.database:
         return plan
-    plan = plan._replace(defers_checks=cluster_level(view.all(Cluster)) >= GUARDED_RESTORES.level)
     kind, _, path = plan.database.partition(":")
     above = [each for each in spec.task.container.mounts if PurePosixPath(path).is_relative_to(each.target)]
     if not above:
@@ -392,10 +390,9 @@ def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: b
 def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
     """Check that the node can write the volumes now: none is moved or in use, and only `force` replaces data."""
     node, names = plan.node, [each.name for each in plan.volumes]
-    there, level = f"node {node_name(node)}", node.description.feature_level
+    there = f"node {node_name(node)}"
     if node.status.state is not NodeState.READY:
         raise FailedPrecondition(f"{there} is not ready; choose another one with --node")
-    require_nodes(needed_for_dumps(plan.database)._replace(scope=FeatureScope.NODE), node)
     for name in names:
         if any(each.move for each in view.find(VolumeLocation, BY_VOLUME, name)):
             raise FailedPrecondition(f"volume {name} is being moved; restore it afterwards")
@@ -417,8 +414,6 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
         # is to be restored expire.
         save = f"`covey volume backup --node {node_name(node)} -o FILE {filled[0]}` saves them first"
         fate = f"sets the current files aside, unless the volume has options; {save}"
-        if level < SET_ASIDE.level:
-            fate = f"deletes the current files, as the node runs an older release; {save}"
         raise NodeHasData(
             node,
             f"volume {listed(filled)} has data on {there}; --force replaces it, and {fate}"
@@ -439,7 +434,6 @@ def _warnings(plan: RestorePlan, spec: ServiceSpec, absent: Sequence[str]) -> li
         *_mismatch_warnings(plan, plan.dump),
         *_emptied_warnings(plan, spec),
         *overwrite_warnings(spec, has_volumes=has_volumes),
-        *older_node_warnings(spec, plan.node, by_command=not plan.database),
     ]
 
 

@@ -9,7 +9,6 @@ from covey.derived.lost_data import is_scaled_away
 from covey.derived.slot_key import is_global_place, slot_number
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import BACKUPS
 from covey.model.backups import series_name, slot_name
 from covey.model.missing_data import awaited_data, awaits_lost_data
 from covey.model.names import listed, node_name
@@ -225,7 +224,7 @@ def _empty_node(
     """Choose the best node that can run a slot and has none of the `filled` copies, or say why there is none."""
     near, begin = target.nodes_of_partners(view), f"cannot choose a node for {target.shown}"
     ranked = sorted(ready, key=lambda each: (each.id not in near, _node_rank(view, target, each)))
-    able = [e for e in ranked if e.description.feature_level >= BACKUPS.level and target.fits(view, e)]
+    able = [e for e in ranked if target.fits(view, e)]
     if not able:
         raise FailedPrecondition(
             f"{begin}, as no node that is up can run it; `covey service why {target.name}` shows why. Add a node, or "

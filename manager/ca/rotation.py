@@ -10,13 +10,11 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.feature_level import ROOT_ROTATION
 from covey.identity import RootAuthority, create_root, root_digest
 from covey.identity.supplied_root import read_root, read_root_certificate, read_root_key
 from covey.ids import new_id
 from covey.model.objects import Cluster, JoinSecrets, Node, RootCa
 from covey.model.root_rotation import is_awaited, target_root, trusted_roots
-from covey.version_gate import require_nodes
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import View
@@ -59,7 +57,6 @@ def begin_rotation(draft: Draft, root: RootCa, rng: Random, now_ns: int, *, revo
         # The cancelled root has signed nothing, so nobody must wait until all nodes have dropped it.
         rotation = replace(rotation, next_root=None, in_progress=bool(rotation.former_roots))
     else:
-        require_nodes(ROOT_ROTATION, *draft.all(Node))
         if not revoke_clients:
             _require_no_clients(cluster, now_ns)
         rotation = replace(rotation, next_root=root, in_progress=True)

@@ -3,10 +3,8 @@
 from msgspec.structs import replace
 
 from covey import limits
-from covey.feature_level import STAND_INS, cluster_level
 from covey.model.objects import (
     CertificateProblem,
-    Cluster,
     KeyedCertificate,
     RouteAuthority,
     RouteCertificate,
@@ -50,7 +48,6 @@ class CertificatePlanner:
             return True
         authority, changes = ensure_authority(draft, self._keys, now_ns), 0
         self.own.read(draft)
-        has_stand_ins = cluster_level(draft.all(Cluster)) >= STAND_INS.level
         zones = zones_in(draft, dns_secret_id(draft))
         for host in sorted(hosts | stored.keys()):  # wildcards come first
             if changes == CHANGES_PER_PLAN:
@@ -62,7 +59,7 @@ class CertificatePlanner:
                 present = _with_no_acme(present, host in without_acme, now_ns)
                 is_in_zone = zone_of(zones, f"_acme-challenge.{host.removeprefix('*.')}") is not None
                 present = _with_challenge(present, is_in_zone, now_ns)
-                after = self._for_route(replace(present, wildcard=""), authority, has_stand_ins, now_ns)
+                after = self._for_route(replace(present, wildcard=""), authority, now_ns)
                 after = replace(after, no_acme=present.no_acme, by_dns=present.by_dns)
                 if is_wildcard(host):
                     after = _with_wildcard_problem(after, authority)
@@ -79,11 +76,11 @@ class CertificatePlanner:
         return True
 
     def _for_route(
-        self, present: RouteCertificate, authority: RouteAuthority, has_stand_ins: bool, now_ns: int
+        self, present: RouteCertificate, authority: RouteAuthority, now_ns: int
     ) -> RouteCertificate:
         host = present.id
         if (own := self.own.best_for(host, now_ns)) is not None:
-            if not has_stand_ins or (own.keyed.expires_at_ns > now_ns and not own.until_acme):
+            if own.keyed.expires_at_ns > now_ns and not own.until_acme:
                 name, problem = own.secret, _own_ending(own, now_ns)
                 return RouteCertificate(
                     host, present.meta, own.keyed, CertificateIssuer.SECRET, name, problem=problem

@@ -3,19 +3,15 @@
 from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, Unavailable
-from covey.feature_level import STRICT_CONFINEMENT, Feature, FeatureScope, needed_by_agents
 from covey.identity.unlock_keys import new_unlock_key
-from covey.model.conditions import should_serve_routes
 from covey.model.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, UnlockKeys
 from covey.model.pause import paused_work
 from covey.model.refused_nodes import nodes_ahead
-from covey.model.routes import proxy_protocol_subnets
 from covey.model.specs import ClusterSpec, RouteSettings
 from covey.validation.errors import check_bounds, check_labels, invalid
 from covey.validation.routes import check_route_settings
-from covey.version_gate import require_nodes
 from manager.allocator.routes import check_proxy_ports
 from manager.backups.destination import with_backup_setting
 from manager.group.bootstrap.epoch import next_epoch
@@ -68,14 +64,12 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
         raise FailedPrecondition(f"an update of the settings cannot change encrypt_networks; run `{command}`")
     spec = replace(spec, encrypt_networks=present.spec.encrypt_networks, over_vpn=present.spec.over_vpn)
     check_cluster(spec)
-    if spec.data_wait is None:  # an older client, which does not know the setting
+    if spec.data_wait is None:
         spec = replace(spec, data_wait=present.spec.data_wait)
     if spec.closed_ingress is None:
         spec = replace(spec, closed_ingress=present.spec.closed_ingress)
     if spec.strict_confinement is None:
         spec = replace(spec, strict_confinement=present.spec.strict_confinement)
-    elif spec.strict_confinement and not present.spec.strict_confinement:
-        require_nodes(STRICT_CONFINEMENT, *draft.all(Node))
     autolock = present.spec.autolock if spec.autolock is None else spec.autolock
     keys = present.unlock_keys if autolock else UnlockKeys()
     if autolock and not present.spec.autolock:
@@ -100,15 +94,12 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
 def _route_settings(
     draft: Draft, asked: RouteSettings | None, present: RouteSettings | None
 ) -> RouteSettings | None:
-    """Return the settings to store. What an older client leaves out stays."""
+    """Return the settings to store. What a client leaves out stays."""
     if asked is None or asked == present:
         return present
     check_proxy_ports(draft, asked)
     if asked.proxy_protocol is None:
         return replace(asked, proxy_protocol=present.proxy_protocol if present else None)
-    if set(asked.proxy_protocol.subnets) - set(proxy_protocol_subnets(present)):
-        feature = Feature(needed_by_agents(asked).level, "the PROXY protocol", FeatureScope.ALL_NODES)
-        require_nodes(feature, *filter(should_serve_routes, draft.all(Node)))
     return asked if asked.proxy_protocol.subnets else replace(asked, proxy_protocol=None)
 
 

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from random import Random
 
 from covey.errors import InvalidArgument, Unavailable
-from covey.feature_level import REBALANCING, REBOOTS, needed_by_managers
+from covey.feature_level import needed_by_managers
 from covey.model.names import listed
 from covey.model.objects import Node, NodeReboot, Task
 from covey.model.specs import ClusterSpec, NodeSpec
@@ -125,7 +125,6 @@ class ControlServer:
         return pb.ResumeClusterResponse(resumed=await self._store.update(clusters.resume))
 
     async def _rebalance(self, request: pb.RebalanceRequest, caller: Caller) -> pb.RebalanceResponse:
-        require(self._store, REBALANCING)
         if request.plan:
             rng, now_ns = Random(self._rng.getrandbits(64)), time.time_ns()  # noqa: S311  of ids that nobody keeps
             run = await self._copy_worker.run(
@@ -164,8 +163,6 @@ class ControlServer:
         require(self._store, needed_by_managers(spec))
         group = group_state(self._group) if self._group is not None else None
         reboot = from_message(request.reboot, NodeReboot) if request.HasField("reboot") else None
-        if reboot is not None:
-            require(self._store, REBOOTS)
         return lambda draft: nodes.update_node(
             draft,
             request.node_id,

@@ -32,20 +32,19 @@ def check_change(
     *,
     accepted: bool,
     plan: bool = False,
-    automatic: bool = False,
     named: Collection[str] = (),
     others: Sequence[str] = (),
 ) -> list[str]:
     """Return the warnings for all that a draft does to data, or refuse it. Call it last in a request's transaction.
 
-    A `plan` or an `automatic` change is not refused. Neither is one that is `accepted`, and what it leaves is no problem
+    A `plan` is not refused. Neither is one that is `accepted`, and what it leaves is no problem
     afterwards. It also accepts what the services that it has `named` have left before.
 
     `others` are the texts of its further risks, so that one refusal names all.
     """
     risks = find_risks(draft)
     texts = [*others, *(each.text for each in risks)]
-    warnings = warn_or_refuse(draft, texts, accepted=accepted or automatic, plan=plan)
+    warnings = warn_or_refuse(draft, texts, accepted=accepted, plan=plan)
     if accepted:
         _accept_losses(draft, risks)
     settled = set(named if accepted else ())

@@ -12,7 +12,6 @@ from msgspec.structs import replace
 
 from covey.derived.serving import awaits_dump
 from covey.derived.stable_revision import current_revision
-from covey.feature_level import SINGLE_CONTAINERS
 from covey.model.access import access_of, merged, without_loosening
 from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.canaries import settings_revision_id
@@ -34,7 +33,6 @@ from covey.model.objects import (
 )
 from covey.model.specs import NodeSpec
 from covey.model.states import EndpointState, PublishMode, SilenceState, TaskState, UpdateOrder
-from covey.older_nodes import withheld
 from manager.allocator.ports import with_numbers
 from manager.store.revisions import access_in_force
 from manager.store.view import BY_NODE, BY_SERVICE, BY_TASK, View
@@ -66,22 +64,19 @@ def assignment_set(view: View, node_id: str, forms: SentForms | None = None) -> 
     known, forms.tasks = forms.tasks, {}
     networks, endpoints = dict[str, Network](), dict[str, Endpoint]()
     node = view.get(Node, node_id)
-    level = node.description.feature_level if node is not None else 1
     for task in view.find(Task, BY_NODE, node_id):
         if task.status.state < TaskState.ASSIGNED:
             continue
         revision = view.get(Revision, task.revision_id)
         assert revision is not None, f"task {task.id} has no revision {task.revision_id}"
-        if task.status.state is TaskState.ORPHANED and (
-            revision.spec.one_off is None or level < SINGLE_CONTAINERS.level
-        ):
+        if task.status.state is TaskState.ORPHANED and revision.spec.one_off is None:
             continue
         if (form := known.get(task.id)) is None or form[0] is not task:
             form = task, _for_agent(task)
         forms.tasks[task.id] = form
         tasks.append(_with_load_state(form[1], view))
         if revision.id not in revisions:
-            revisions[revision.id] = _revision_form(revision, view, level, forms)
+            revisions[revision.id] = _revision_form(revision, view, forms)
         for endpoint in view.find(Endpoint, BY_TASK, task.id):
             endpoints[endpoint.id] = endpoint
     for endpoint in view.find(Endpoint, BY_NODE, node_id):
@@ -103,14 +98,12 @@ def assignment_set(view: View, node_id: str, forms: SentForms | None = None) -> 
     )
 
 
-def _revision_form(revision: Revision, view: View, level: int, forms: SentForms) -> tuple[object, Revision]:
+def _revision_form(revision: Revision, view: View, forms: SentForms) -> tuple[object, Revision]:
     service_id = revision.service_id
-    sources = level, view.get(Service, service_id), view.find(Revision, BY_SERVICE, service_id)
+    sources = view.get(Service, service_id), view.find(Revision, BY_SERVICE, service_id)
     if (known := forms.revisions.get(revision.id)) is not None and known[0] == sources:
         return known
-    return sources, replace(
-        _with_allow_list(_with_current_settings(revision, view), view, level), meta=_NO_META
-    )
+    return sources, replace(_with_allow_list(_with_current_settings(revision, view), view), meta=_NO_META)
 
 
 def _for_agent(task: Task) -> Task:
@@ -170,19 +163,13 @@ def _with_current_settings(revision: Revision, view: View) -> Revision:
     return replace(revision, spec=replace(revision.spec, endpoint=known))
 
 
-def _with_allow_list(revision: Revision, view: View, level: int) -> Revision:
-    """Return a revision with the allow list in force, so that a port in host mode never arrives without it.
-
-    A node of an older feature `level` would ignore the list, and gets no ports. It can have a task of such a service
-    during a hold, since the scheduler goes by the task's own revision.
-    """
+def _with_allow_list(revision: Revision, view: View) -> Revision:
+    """Return a revision with the allow list in force, so that a port in host mode never arrives without it."""
     service, endpoint = view.get(Service, revision.service_id), revision.spec.endpoint
     allowed = merged(endpoint.allow_from if service is None else _allow_list(revision, service, view))
     if not allowed and not endpoint.allow_from:
         return revision
     endpoint = replace(endpoint, allow_from=allowed)
-    if any(each.what in endpoint.ports for each in withheld(endpoint, level)):
-        endpoint = replace(endpoint, ports=())
     return replace(revision, spec=replace(revision.spec, endpoint=endpoint))
 
 

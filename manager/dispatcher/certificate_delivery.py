@@ -1,31 +1,23 @@
 """Sends the certificates of routes, with their keys, and their logins to the agents that serve routes.
 
 All of them get the same messages, which are encoded once. An agent registers with the digest of what it has, so after
-an election nothing is sent again. A node that the managers deny routes is told so, and drops what it has. One of an
-older release gets only the keys of the hosts that it serves (`covey.older_nodes`).
+an election nothing is sent again. A node that the managers deny routes is told so, and drops what it has.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
 from hashlib import sha256
 from typing import NamedTuple
 
-from covey.feature_level import FEATURE_LEVEL
-from covey.model.access import access_revision_ids
 from covey.model.assignments import ProxyCertificates
 from covey.model.objects import Node, RouteAuthority, RouteCertificate, Service, StoredFile, content_id
 from covey.model.route_logins import login_digests
-from covey.model.specs import EndpointSpec
-from covey.older_nodes import withheld
 from manager.certificates.authority import find_authority, takes_acme
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.events import SendUpdate
-from manager.store.revisions import access_in_force
 from manager.store.route_logins import find_login, logins_in_use
-from manager.store.routes import current_routes
-from manager.store.transaction import Change, Commit
+from manager.store.transaction import Commit
 from manager.store.view import View
 
-# Agents of release 0.3.0 drop their keys, too.
 _DENIED = ProxyCertificates(full=True, digest=b"denied", denied=True)
 
 
@@ -39,7 +31,6 @@ class CertificateDelivery:
             0  # the XOR of those of all hosts, so that a change costs the same however many there are
         )
         self._logins = dict[str, _DeliveredLogin]()
-        self._of_older = dict[int, ProxyCertificates]()  # by feature level
         self._read_logins()
         self._follow(each.id for each in view.all(RouteCertificate))
 
@@ -59,42 +50,21 @@ class CertificateDelivery:
             any(each.kind in (Service, StoredFile) for each in commit.changes) and self._read_logins()
         )
         hosts = (each.id for each in changes if each.kind is RouteCertificate)
-        before = self._whole
         delta = self._follow(hosts) if changes or has_logins else None
-        messages = {FEATURE_LEVEL: delta} if delta else {}
-        if self._of_older and (delta or any(map(_may_change_routes, commit.changes))):
-            messages |= self._follow_older(before, delta, set(map(_level, by_node.values())))
         changed_nodes = (
             by_node[each.id] for each in commit.changes if each.kind is Node and each.id in by_node
         )
-        for session in by_node.values() if messages else changed_nodes:
+        for session in by_node.values() if delta else changed_nodes:
             if session.has_route_keys != may_have_route_keys(self._view, session):
                 session.has_route_keys = not session.has_route_keys
                 yield SendUpdate(session.id, self._whole_for(session))
-            elif session.has_route_keys and (message := messages.get(_level(session))):
-                yield SendUpdate(session.id, message)
+            elif session.has_route_keys and delta:
+                yield SendUpdate(session.id, delta)
 
     def _whole_for(self, session: AgentSession) -> ProxyCertificates:
         if not session.has_route_keys:
             return _DENIED
-        whole = self._whole if _level(session) == FEATURE_LEVEL else self._for_older(_level(session))
-        return whole if whole.full else ProxyCertificates(full=True)
-
-    def _for_older(self, level: int) -> ProxyCertificates:
-        if level not in self._of_older:
-            self._of_older[level] = _reduced(self._whole, self._view, level)
-        return self._of_older[level]
-
-    def _follow_older(
-        self, before: ProxyCertificates, delta: ProxyCertificates | None, levels: set[int]
-    ) -> dict[int, ProxyCertificates]:
-        """Return by feature level what older agents lack: the `delta` if nothing is kept from them, or else all."""
-        held, self._of_older = self._of_older, {}
-        return {
-            level: delta if delta and held[level] is before and whole is self._whole else whole
-            for level in sorted(levels & held.keys())
-            if (whole := self._for_older(level)).digest != held[level].digest
-        }
+        return self._whole if self._whole.full else ProxyCertificates(full=True)
 
     def _read_logins(self) -> bool:
         """Read the logins that services have, and tell whether they have changed."""
@@ -146,39 +116,10 @@ class CertificateDelivery:
 def may_have_route_keys(view: View, session: AgentSession) -> bool:
     """Tell whether a node may be sent the keys and logins of routes. This is the only place that decides it.
 
-    Its own word can only refuse them: one that has opted out, or runs a release without routes, gets none.
+    Its own word can only refuse them: one that has opted out gets none.
     """
     node = view.get(Node, session.node_id)
     return node is not None and not node.spec.routes_denied and session.description.networking.serves_routes
-
-
-def _level(session: AgentSession) -> int:
-    return min(session.description.feature_level, FEATURE_LEVEL)
-
-
-def _may_change_routes(change: Change) -> bool:
-    before, after = (
-        (access_revision_ids(each), each.pending_delete) if isinstance(each, Service) else None
-        for each in (change.before, change.after)
-    )
-    return before != after
-
-
-def _reduced(whole: ProxyCertificates, view: View, level: int) -> ProxyCertificates:
-    """Keep the keys and logins of the routes that a node of an older level is sent; `whole` itself if those are all."""
-    routes = [(route, access_in_force(view, service)) for service, route in current_routes(view)]
-    hosts = {route.host for route, _ in routes} - {
-        route.host
-        for route, access in routes
-        if withheld(EndpointSpec(routes=(route,), **access._asdict()), level)
-    }
-    names = {access.route_login for route, access in routes if route.host in hosts}
-    removed = tuple(sorted(whole.by_host.keys() - hosts))
-    logins = {name: digests for name, digests in whole.logins.items() if name in names}
-    if not removed and logins == whole.logins:
-        return whole
-    digest = sha256(whole.digest + f"{removed}{list(logins)}".encode()).digest()
-    return whole.after(ProxyCertificates(False, {}, removed, whole.thumbprint, digest, logins=logins))
 
 
 class _DeliveredLogin(NamedTuple):

@@ -183,7 +183,6 @@ def _visible_to_others(item: object) -> object:
         networking.without_ipv6,
         is_probed(item),
         is_down(item),
-        description.feature_level,  # for its own assignments
     )
     return description.data_address, supports, description.hostname, description.platform, item.spec.labels
 

@@ -181,8 +181,6 @@ class Dispatcher:
 
     async def register(self, event: Registered) -> None:
         """Wait for a new session's turn, and queue its event. So the sessions that exist are served meanwhile."""
-        queue = self._queues[event.session_id]
-        queue.takes_batches, queue.takes_pieces = event.takes_batches, event.takes_pieces
         async with self._admission:
             self.post(event)
             await self._turn_ended.wait()
@@ -363,7 +361,7 @@ class Dispatcher:
                     version=to_message(version, objects_pb2.ClusterVersion),
                     managers=managers,
                     vxlan_port=self._vxlan_port,
-                    takes_volumes=True,
+                    takes_volumes=True,  # agents of 0.8.0 still read it
                 )
                 return ManagerMessage(session_started=started)
             case RefuseClone(_, reason):

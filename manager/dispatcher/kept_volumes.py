@@ -9,7 +9,6 @@ volume go.
 from collections.abc import Iterable, Iterator, Mapping
 
 from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
-from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.assignments import KeptVolumes, NamedVolumes, VolumeSources
 from covey.model.canaries import revision_ids_in_force
 from covey.model.objects import Revision, Service, VolumeLocation
@@ -32,10 +31,9 @@ class VolumeKeeping:
 
     def session_started(self, session: AgentSession) -> Iterator[SendKeptVolumes]:
         """Send an agent both lists."""
-        if _is_told(session):
-            self._whole = self._whole or NamedVolumes(full=True, services=tuple(self._named.values()))
-            yield from self._send_own(session)
-            yield SendKeptVolumes(session.id, self._whole)
+        self._whole = self._whole or NamedVolumes(full=True, services=tuple(self._named.values()))
+        yield from self._send_own(session)
+        yield SendKeptVolumes(session.id, self._whole)
 
     def committed(self, commit: Commit, sessions: Mapping[str, AgentSession]) -> Iterator[SendKeptVolumes]:
         """Send what a commit has changed. `sessions` are by node id."""
@@ -52,10 +50,10 @@ class VolumeKeeping:
                         )
                 case _:
                     pass
-        for session in filter(_is_told, map(sessions.__getitem__, sorted(nodes & sessions.keys()))):
+        for session in map(sessions.__getitem__, sorted(nodes & sessions.keys())):
             yield from self._send_own(session)
         message = NamedVolumes(services=tuple(changed))
-        for session in filter(_is_told, sessions.values()) if changed else ():
+        for session in sessions.values() if changed else ():
             yield SendKeptVolumes(session.id, message, can_wait=bool(session.paced_for))
 
     def _follow_service(self, service_id: str) -> Iterable[VolumeSources]:
@@ -75,10 +73,6 @@ class VolumeKeeping:
         if kept != session.kept_volumes:
             session.kept_volumes = kept
             yield SendKeptVolumes(session.id, kept)
-
-
-def _is_told(session: AgentSession) -> bool:
-    return session.description.feature_level >= VOLUME_LOCATIONS.level
 
 
 def _sources(view: View, service_id: str) -> VolumeSources:

@@ -16,8 +16,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
 from covey import limits
-from covey.feature_level import SILENT_TASKS, cluster_level
-from covey.model.objects import Cluster, Node
+from covey.model.objects import Node
 from covey.model.reasons import NodeReason
 from covey.model.released_texts import node_reason
 from covey.model.states import NodeRole, NodeState
@@ -56,8 +55,7 @@ class MassSilence:
             self.kept_ms |= dict.fromkeys(self.inherited, now_ms)
             self.until_ms = now_ms + limits.mass_silence_hold_ms
             self.inherited.clear()
-        can_store = bool(down) and cluster_level(self.view.all(Cluster)) >= SILENT_TASKS.level
-        kept = [id for id in down if can_store and not self._was_given_up(id)]
+        kept = [id for id in down if not self._was_given_up(id)]
         if not (kept and self._went_down(kept, up, self._late(liveness), now_ms)):
             kept = []
         lost = [*sorted({*down} - {*kept}), *self._release(up, now_ms)]

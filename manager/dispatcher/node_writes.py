@@ -5,10 +5,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.feature_level import cluster_level, without_newer_fields
 from covey.model.assignments import TaskReport
 from covey.model.node_troubles import with_beginnings
-from covey.model.objects import Cluster, MountInspection, Node, NodeStatus, Task, TaskStatus
+from covey.model.objects import MountInspection, Node, NodeStatus, Task, TaskStatus
 from covey.model.reasons import with_reason
 from covey.model.states import NodeState
 from manager.dispatcher.events import WriteClones, WriteNode, WriteStatuses, WriteVolumes
@@ -42,16 +41,14 @@ def write_node(draft: Draft, write: WriteNode, now_ns: int = 0) -> None:
     if write.state is NodeState.DOWN and node.status.state is NodeState.DOWN and not node.status.keeps_tasks:
         status = node.status
     description = node.description if write.description is None else write.description
-    level = cluster_level(draft.all(Cluster))
-    status, description = without_newer_fields(status, level), without_newer_fields(description, level)
     draft.put(with_beginnings(node, replace(node, status=status, description=description), now_ns))
 
 
 def write_clones(draft: Draft, write: WriteClones) -> None:
-    """Write which other hosts have a node's identity, if all managers can read that."""
+    """Write which other hosts have a node's identity."""
     if (node := draft.get(Node, write.node_id)) is not None:
         status = replace(node.status, clones=write.clones)
-        draft.put(replace(node, status=without_newer_fields(status, cluster_level(draft.all(Cluster)))))
+        draft.put(replace(node, status=status))
 
 
 def write_volumes(draft: Draft, writes: Sequence[WriteVolumes], now_ns: int = 0) -> Sequence[WriteVolumes]:
@@ -78,12 +75,11 @@ def write_statuses(
     draft: Draft, reports: Iterable[tuple[str, TaskReport]], times: AssignmentTimes, now_ns: int
 ) -> None:
     """Write the statuses that agents report of their own tasks. A report that would lower a task's state is outdated."""
-    level = cluster_level(draft.all(Cluster))
     for node_id, report in reports:
         task = draft.get(Task, report.task_id)
         if task is None or task.node_id != node_id or report.status.state < task.status.state:
             continue
-        status = with_reason(task, _with_short_texts(without_newer_fields(report.status, level)))
+        status = with_reason(task, _with_short_texts(report.status))
         after = replace(with_report(draft, task, report, times, now_ns), status=status)
         draft.put(after)
         if may_have_run(after) and not may_have_run(task):

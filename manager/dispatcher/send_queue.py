@@ -16,12 +16,11 @@ BACKLOG_BYTES = 1024 * 1024  # in the queue, from which on a stream is backlogge
 class SendQueue:
     """Encoded messages, in order. It is bounded, so that a stuck agent costs little.
 
-    With `takes_batches`, small ones are sent as one, and with `takes_pieces` a large one as several. `on_backlog` is
-    called with True when much is waiting, and then with False when all of it has been taken.
+    Small ones are sent as one, and a large one as several. `on_backlog` is called with True when much is waiting,
+    and then with False when all of it has been taken.
     """
 
     def __init__(self, on_backlog: Callable[[bool], None] = lambda _: None) -> None:
-        self.takes_batches = self.takes_pieces = False
         self.reason = ""
         self._on_backlog = on_backlog
         self._messages = deque[bytes]()
@@ -60,7 +59,7 @@ class SendQueue:
         if not self._messages:
             return None
         is_large = len(self._messages[0]) > limits.session_piece_bytes
-        message = self._take_piece() if is_large and self.takes_pieces else self._take_whole()
+        message = self._take_piece() if is_large else self._take_batch()
         if not (self._messages or self._ended):
             self._is_due.clear()
             if self._is_backlogged:
@@ -77,13 +76,11 @@ class SendQueue:
             self._offset = 0
         return ManagerMessage(piece=Piece(data=data, last=not self._offset))
 
-    def _take_whole(self) -> ManagerMessage:
+    def _take_batch(self) -> ManagerMessage:
         taken = [self._messages.popleft()]
         size, most = len(taken[0]), limits.session_piece_bytes
-        while self.takes_batches and self._messages and size + len(self._messages[0]) <= most:
+        while self._messages and size + len(self._messages[0]) <= most:
             taken.append(self._messages.popleft())
             size += len(taken[-1])
         self._bytes -= size
-        if self.takes_batches:
-            return ManagerMessage(batch=Batch(messages=taken))
-        return ManagerMessage.FromString(taken[0])
+        return ManagerMessage(batch=Batch(messages=taken))

@@ -106,8 +106,7 @@ class TableDelivery:
             followed = self._followed[id]
             followed.followers[session.id] = followed.current[session.id] = session
             session.sent_tables[id] = followed.table.version
-            level = session.description.feature_level
-            if (missing := followed.table.first_for(level, held.get(id), digests.get(id, b""))) is not None:
+            if (missing := followed.table.missing_since(held.get(id), digests.get(id, b""))) is not None:
                 effects.append(SendUpdate(session.id, missing))
         return effects
 
@@ -147,7 +146,7 @@ class TableDelivery:
         turn = now_ms + round_ms
         for session in followed.current.values():
             session.outdated_tables.add(network_id)
-            needs_turn = round_ms < period_ms or not session.takes_batches
+            needs_turn = round_ms < period_ms
             if needs_turn and (session.turn is None or turn < session.turn):
                 session.turn = turn
                 heappush(self._turns, (turn, session.id))
@@ -165,8 +164,7 @@ class TableDelivery:
         for id in sorted(session.outdated_tables):
             if (followed := self._followed.get(id)) is not None:  # else the network was removed
                 followed.current[session.id] = session
-                level = session.description.feature_level
-                if (missing := followed.table.next_for(level, session.sent_tables[id])) is not None:
+                if (missing := followed.table.missing_since(session.sent_tables[id])) is not None:
                     effects.append(SendUpdate(session.id, missing))
                 session.sent_tables[id] = followed.table.version
         session.outdated_tables.clear()
@@ -190,5 +188,5 @@ class TableDelivery:
             session = self._sessions.get(session_id)
             if session is not None and session.turn == turn and (updates := self.catch_up(session)):
                 effects += updates
-                self._turn_ration.left -= 1 if session.takes_batches else len(updates)
+                self._turn_ration.left -= 1
         return effects

@@ -14,11 +14,9 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import ClusterVersion, Endpoint, Network
 from covey.model.states import EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow, table_digest
-from covey.older_nodes import withheld, without_withheld
 from manager.dispatcher.dirty_set import DirtyRows
 from manager.dispatcher.network_table import RowBuilder
 from manager.store.view import BY_NETWORK, View
@@ -71,8 +69,6 @@ class VersionedTable:
         self._digested = ClusterVersion()
         self._whole: NetworkTable | None = None
         self._deltas: dict[ClusterVersion, NetworkTableDelta] = {}  # to `version`
-        self._has_withheld = False  # now or earlier: some row is not for all releases
-        self._reduced: dict[int, NetworkTable] = {}  # by feature level, at `version`
         self.version = self.withdrawn_at = version
         self._rebuild(network, DirtyRows(whole=True), version)
 
@@ -85,7 +81,7 @@ class VersionedTable:
         self._steps.append(step)
         self._steps_made += 1
         self._ids_kept += step.size
-        self.version, self._whole, self._deltas, self._reduced = version, None, {}, {}
+        self.version, self._whole, self._deltas = version, None, {}
         while len(self._steps) > 1 and self._ids_kept > max(CHANGED_ROWS_KEPT_MIN, len(self._endpoints)):
             oldest = self._steps.popleft()
             self._ids_kept -= oldest.size
@@ -99,36 +95,6 @@ class VersionedTable:
             rows = _sorted(endpoints, endpoints), _sorted(services, services), _sorted(peers, peers)
             self._whole = NetworkTable(self._network_id, self.version, *rows)
         return self._whole
-
-    def first_for(
-        self, level: int, held: ClusterVersion | None, digest: bytes
-    ) -> NetworkTable | NetworkTableDelta | None:
-        """Return what an agent of a feature level lacks when it begins to follow the table.
-
-        If something is withheld from older agents, only the digest tells what it holds: it may have had another release.
-        """
-        if self._has_withheld:
-            same = self._version_with(digest) if level >= FEATURE_LEVEL else None
-            if same is None or (same != held and (held == self.version or held in self._step_number)):
-                return self.next_for(level, None)
-        return self.missing_since(held, digest)
-
-    def next_for(self, level: int, sent: ClusterVersion | None) -> NetworkTable | NetworkTableDelta | None:
-        """Return what an agent of a feature level lacks that was sent a version, without what is withheld from it.
-
-        A change of one service can withhold the routes of others. So an older agent gets all services if any has changed.
-        """
-        missing = self.missing_since(sent)
-        if missing is None or level >= FEATURE_LEVEL or not self._has_withheld:
-            return missing
-        if isinstance(missing, NetworkTableDelta) and not (missing.services or missing.services_removed):
-            return missing
-        if level not in self._reduced:
-            self._reduced[level] = replace(
-                self.whole(), services=without_withheld(self.whole().services, level)
-            )
-        reduced = self._reduced[level]
-        return reduced if isinstance(missing, NetworkTable) else replace(missing, services=reduced.services)
 
     def missing_since(
         self, held: ClusterVersion | None, digest: bytes = b""
@@ -182,7 +148,6 @@ class VersionedTable:
             )
             service_ids.update(self._services, builder.candidate_services())
         services = [id for id in service_ids if _put(self._services, id, builder.service_row(id))]
-        self._has_withheld |= any(withheld(self._services[id], 1) for id in services if id in self._services)
         node_ids = set[str]()
         for id in endpoint_ids:
             for row in self._store_row(id, builder.endpoint_row(id)):

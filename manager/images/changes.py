@@ -81,7 +81,7 @@ def _first_holder(view: View, image: ClusterImage, avoid: Collection[str]) -> st
         raise FailedPrecondition(
             "no other node can store the image; `covey node ls` shows which are up, and `covey system df` their disks"
             if avoid
-            else "no node that is up can store images; see `covey node ls`, and upgrade those with an older release"
+            else "no node that is up can store images; see `covey node ls`"
         )
     return max(
         sorted(chosen, key=lambda id: id not in image.holders), key=lambda id: choice.shared_bytes(image, id)

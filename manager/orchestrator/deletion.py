@@ -13,7 +13,7 @@ from covey.model.canaries import revision_ids_in_force
 from covey.model.objects import Endpoint, Network, Revision, Service, Task
 from covey.model.routes import uses_ingress
 from covey.model.states import TaskState
-from manager.allocator.reservations import can_reserve, down_node, reserve
+from manager.allocator.reservations import down_node, reserve
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NETWORK, BY_SERVICE, View
 
@@ -74,7 +74,7 @@ def finish_network_removal(draft: Draft, network: Network) -> bool:
         return True
     endpoints = draft.find(Endpoint, BY_NETWORK, network.id)
     tasks = [draft.get(Task, endpoint.task_id) for endpoint in endpoints if endpoint.task_id]
-    if tasks and not (can_reserve(draft) and all(_stops_on_down_node(draft, task) for task in tasks)):
+    if not all(_stops_on_down_node(draft, task) for task in tasks):
         return False
     by_node = defaultdict[str, list[Endpoint]](list)
     for endpoint in endpoints:

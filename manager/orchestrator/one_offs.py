@@ -2,8 +2,6 @@
 
 from msgspec.structs import replace
 
-from covey.feature_level import SINGLE_CONTAINERS, cluster_level
-from covey.model.objects import Cluster
 from covey.model.one_offs import starts_once
 from covey.model.states import TaskState
 
@@ -44,7 +42,7 @@ def note_end(ctx: ServiceContext) -> None:
             return
     if one_off.auto_remove and not service.leased:
         ctx.service = replace(service, pending_delete=True)
-    elif cluster_level(ctx.plan.draft.all(Cluster)) >= SINGLE_CONTAINERS.level:
+    else:
         ctx.service = replace(service, ended=True)
     if ctx.service != service:
         ctx.plan.draft.put(ctx.service)

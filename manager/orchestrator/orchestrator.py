@@ -9,7 +9,6 @@ from covey import limits
 from covey.derived.copy_state import IN_DOUBT, copy_state
 from covey.derived.slot_key import SlotKey
 from covey.derived.stable_revision import stable_revision
-from covey.feature_level import LINGERING, SILENT_TASKS
 from covey.model.autoscaling import new_scaling
 from covey.model.conditions import for_planners, is_ranked_last, is_unreachable
 from covey.model.objects import (
@@ -329,8 +328,6 @@ class Orchestrator:
             frozenset(self._given_up),
             unreachable_nodes=frozenset(self._unreachable_nodes),
             outages=self._outages,
-            marks_silence=cluster is not None and cluster.feature_level >= SILENT_TASKS.level,
-            allows_lingering=cluster is not None and cluster.feature_level >= LINGERING.level,
             data_clock=self._data_clock,
         )
 
@@ -539,10 +536,10 @@ def _start_ready_tasks(ctx: ServiceContext) -> None:
 
 
 def _changes_data_rules(before: Object | None, after: Object | None) -> bool:
-    """Tell whether a change of the cluster begins the tracking of volumes, or changes how long tasks wait for them."""
+    """Tell whether a change of the cluster changes how long tasks wait for them."""
     if not (isinstance(before, Cluster) and isinstance(after, Cluster)):
         return False
-    return (before.feature_level, before.spec.data_wait) != (after.feature_level, after.spec.data_wait)
+    return before.spec.data_wait != after.spec.data_wait
 
 
 def _is_same_for_tasks(before: Node, after: Node) -> bool:

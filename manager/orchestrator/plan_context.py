@@ -54,10 +54,6 @@ class PlanContext:
     unreachable_nodes: frozenset[str] = frozenset()
     """Nodes whose running tasks get no requests, because of a condition."""
     outages: OutageDetector = field(default_factory=OutageDetector)
-    marks_silence: bool = False
-    """Whether all managers can read `Task.silence`."""
-    allows_lingering: bool = False
-    """Whether all managers can read `Task.lingers`."""
     data_clock: PausingClock = field(default_factory=PausingClock)
     """The clock of data waits. It is paused in a mass silence."""
     orphaned: list[tuple[Task, Revision]] = field(default_factory=list[tuple[Task, Revision]])
@@ -181,7 +177,7 @@ class PlanContext:
                 err=why,
                 at_ns=self.now_ns,
             )
-            after = replace(with_stage(self.draft, after, Stage.STOPPED, self.now_ns), status=ended)
+            after = replace(with_stage(after, Stage.STOPPED, self.now_ns), status=ended)
         return self.put(after) if after != task else after
 
     def put(self, task: Task) -> Task:
@@ -195,7 +191,7 @@ class PlanContext:
         self.orphaned.append((task, self.revision(task.revision_id)))
         last = task.status
         status = TaskStatus(TaskState.ORPHANED, "its node is gone", last.err, self.now_ns, reason=last.reason)
-        return self.put(replace(with_stage(self.draft, task, Stage.STOPPED, self.now_ns), status=status))
+        return self.put(replace(with_stage(task, Stage.STOPPED, self.now_ns), status=status))
 
     def delete(self, task: Task) -> None:
         """Delete a task."""

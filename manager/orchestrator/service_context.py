@@ -318,7 +318,7 @@ def build_service_context(
     # Sorting holds the GIL, so sort plain numbers or strings: that is several times faster than sorting the keys.
     in_order = sorted(slots, key=attrgetter("node_id" if kind.everywhere else "number"))
     ctx = ServiceContext(plan, service, revision, tracker, {key: slots[key] for key in in_order}, removing)
-    ctx.linger_ms = linger_of(revision.spec).ns // 1_000_000 if plan.allows_lingering else 0
+    ctx.linger_ms = linger_of(revision.spec).ns // 1_000_000
     ctx.note_predecessors(removing)
     ctx.revisions = plan.draft.find(Revision, BY_SERVICE, service.id)
     for each in ctx.revisions:

@@ -8,8 +8,7 @@ endpoints on silent nodes unless another of its tasks serves.
 But the old one is only told to stop once that has a node. So if its own node returns first, it goes on
 untouched, and the new task is deleted; unless the node has booted meanwhile.
 
-`Task.silence` stores both answers. Tasks that have not started, and all tasks below feature level 3, are stopped at once
-(`eviction`).
+`Task.silence` stores both answers. Tasks that have not started are stopped at once (`eviction`).
 """
 
 from collections.abc import Callable
@@ -33,7 +32,7 @@ def mark_tasks(ctx: ServiceContext) -> bool:
     """Bring `Task.silence` up to date. Tells whether it depends on what other tasks of the service do next."""
     plan = ctx.plan
     node_ids = {task.node_id for slot in ctx.slots.values() for task in slot.live}
-    down = {id for id in node_ids if id and plan.is_down(id)} if plan.marks_silence else set[str]()
+    down = {id for id in node_ids if id and plan.is_down(id)}
     marked = [
         (slot, task)
         for slot in ctx.slots.values()

@@ -12,8 +12,8 @@ It also clears `restored_on`: a backup that was restored elsewhere while a node 
 runs on that node again.
 """
 
-from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.objects import Node, Task, VolumeLocation
+from covey.model.past_agents import has_reported_volumes
 from covey.model.states import NodeState
 from covey.model.volumes import is_folder
 from manager.store.view import BY_SERVICE
@@ -82,7 +82,7 @@ def _drop_unused(ctx: ServiceContext, slot: Slot) -> None:
         return
     for location in volumes.claimed(last):
         there = [task for task in slot.tasks if task.node_id == location.node_id]
-        unused = _reports_volumes(volumes.node_of(location)) and not (location.used or location.move)
+        unused = has_reported_volumes(volumes.node_of(location)) and not (location.used or location.move)
         if unused and there and all(t.status.state.terminal and not may_have_run(t) for t in there):
             claims.drop(ctx.plan.draft, volumes, last, location)
             ctx.plan.objects_left -= 1
@@ -107,15 +107,10 @@ def _claim_last_run(ctx: ServiceContext, slot: Slot) -> None:
 
 
 def _has_data(ctx: ServiceContext, volumes: ServiceVolumes, task: Task) -> bool:
-    """Tell whether the node of a task may still have its data. That is assumed for folders and for old agents."""
+    """Tell whether the node of a task may still have its data. That is assumed for folders and unreported volumes."""
     node = ctx.plan.draft.get(Node, task.node_id)
     if node is None:
         return False
     if any(map(is_folder, volumes.names(task))):
         return True
-    return not _reports_volumes(node) or any(each.used for each in volumes.locations(task, node))
-
-
-def _reports_volumes(node: Node) -> bool:
-    """Tell whether the agent of a node is new enough to report its volumes."""
-    return node.description.feature_level >= VOLUME_LOCATIONS.level
+    return not has_reported_volumes(node) or any(each.used for each in volumes.locations(task, node))

@@ -19,15 +19,13 @@ from msgspec.structs import replace
 
 from covey.derived.serving import is_healthy
 from covey.derived.stable_revision import MergedRevision, current_revision, stable_revision, with_spec
-from covey.feature_level import Feature, cluster_level, storable
 from covey.model.autoscaling import scales_itself, with_replicas
 from covey.model.canaries import settings_revision_id
-from covey.model.objects import Cluster, FileContent, Revision, Service, Task, Trial, UpdateStatus, content_id
+from covey.model.objects import FileContent, Revision, Service, Task, Trial, UpdateStatus, content_id
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.states import UpdateState
 from covey.model.task_changes import needs_new_tasks
 from covey.validation.trials import check_beside
-from covey.version_gate import refusal
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
 
@@ -116,25 +114,9 @@ def _next_trial(view: View, service: Service, current: Revision, revision: Revis
     new_tasks = revision.restart_generation != current.restart_generation
     if new_tasks or spec.canary != current.spec.canary:
         check_beside(stable, spec)
-    trial = replace(
+    return replace(
         trial, ready=trial.ready and not new_tasks, settings_revision_id=settings_id, replicas=replicas
     )
-    if new_tasks and not storable(trial, cluster_level(view.all(Cluster))).settings_revision_id:
-        _check_without_settings(stable, spec, replicas)
-    return trial
-
-
-def _check_without_settings(stable: ServiceSpec, spec: ServiceSpec, replicas: int) -> None:
-    """Refuse a candidate that lacks ports or routes of the stable revision, or has fewer than its `replicas`.
-
-    This is for clusters below feature level 4. There a trial cannot store the stable settings, so those of the
-    candidate would apply to the stable tasks at once.
-    """
-    before, after = stable.endpoint, spec.endpoint
-    keeps = {*before.ports, *before.routes} <= {*after.ports, *after.routes}
-    if not keeps or spec.mode.replicas < replicas:
-        what = f"canaries with fewer {'replicas' if keeps else 'ports or routes'} than {spec.name} has"
-        raise refusal(Feature(4, what, instead="update with --update-canary 0"))
 
 
 def _majority_revision(view: View, service: Service) -> Revision | None:

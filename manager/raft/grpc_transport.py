@@ -213,9 +213,12 @@ class GrpcTransport:
         return self._add_stream(peer, PeerStream(hello.sender, hello.life, self._loop.time()), hello)
 
     def _add_stream(self, peer: _Peer, stream: PeerStream, hello: Hello) -> PeerStream:
+        if not hello.stream_id:
+            raise errors.FailedPrecondition(
+                f"the manager at {hello.address} runs Covey 0.4.0 or older, which is no longer supported; upgrade it"
+            )
         stream.incarnation = hello.life
-        if hello.stream_id:
-            stream.split(hello.stream_id)
+        stream.split(hello.stream_id)
         if hello.address != peer.address:
             _log.info("member %s is at %s now, no longer at %s", stream.peer, hello.address, peer.address)
             peer.own_address = hello.address if hello.address != peer.member.address else ""

@@ -6,10 +6,9 @@ from msgspec.structs import replace
 
 from covey.derived.releases import UNSUCCESSFUL, changed_services
 from covey.derived.stable_revision import current_revision
-from covey.feature_level import JUDGED_IMAGES, cluster_level
 from covey.model.error_limits import judged_revisions
 from covey.model.history import carries_on
-from covey.model.objects import Cluster, ErrorWatch, Release, Revision, Service, Task
+from covey.model.objects import ErrorWatch, Release, Revision, Service, Task
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseOutcome
 from manager.orchestrator.slots import is_live
@@ -42,7 +41,7 @@ def watch_image(draft: Draft, stack: str, revision: Revision) -> bool:
 
     That service itself has got its watch with the revision.
     """
-    if revision.restores or cluster_level(draft.all(Cluster)) < JUDGED_IMAGES.level:
+    if revision.restores:
         return False
     services = services_of(draft, stack).values()
     limited = [each for each in services if current_revision(draft, each).spec.error_limit is not None]

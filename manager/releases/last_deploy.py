@@ -1,7 +1,7 @@
 """`Service.last_deploy`: the record of a stack's last deploy, which release 0.6.0 keeps on each of its services.
 
-Deploys still write it, as a summary of what a rollback would undo: commands read it, it keeps the revisions of a rollback
-from being deleted, and a cluster that has older managers can store nothing else.
+Deploys still write it, as a summary of what a rollback would undo: commands read it, and it keeps the revisions of a
+rollback from being deleted.
 """
 
 from collections.abc import Collection, Iterable, Sequence

@@ -7,10 +7,9 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.releases import UNSUCCESSFUL, changed_services, is_unfit, numbered, undone_by_default
 from covey.derived.stable_revision import current_revision
-from covey.feature_level import RELEASES, STACK_ROLLBACKS, cluster_level
 from covey.model.dependencies import held_for
 from covey.model.history import AUTOMATIC, deployed_revision, other_tasks, same_image, same_settings
-from covey.model.objects import Cluster, Release, ReleasedService, Service
+from covey.model.objects import Release, ReleasedService, Service
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseKind, ReleaseOutcome
 from manager.store.draft import Draft
@@ -22,11 +21,6 @@ from .error_watches import watch_image, watch_release
 from .last_deploy import release_id, released, write_summary
 from .outcomes import concluded, with_replaced_services
 from .stacks import services_of, stack_history, stored_history
-
-
-def stores_releases(view: View) -> bool:
-    """Tell whether all managers can read releases."""
-    return cluster_level(view.all(Cluster)) >= RELEASES.level
 
 
 def record_deploy(
@@ -47,7 +41,7 @@ def record_deploy(
     added to that release.
     """
     after = services_of(draft, stack)
-    if not after or cluster_level(draft.all(Cluster)) < STACK_ROLLBACKS.level:
+    if not after:
         return 0
     releases = _earlier_releases(draft, stack, before)
     last = releases[-1] if releases else Release()
@@ -111,7 +105,7 @@ def record_image_changes(draft: Draft, now_ns: int, only: Set[str] | None = None
 
     If it has other changes too, `only` has the ids of those services.
     """
-    for change in draft.changes() if stores_releases(draft) else ():
+    for change in draft.changes():
         before, after = change.before, change.after
         if not (
             isinstance(before, Service) and isinstance(after, Service) and (only is None or after.id in only)
@@ -152,8 +146,6 @@ def _next_release(
 
 def _store(draft: Draft, earlier: Sequence[Release], new: Release, now_ns: int) -> list[Release]:
     """Store a new entry, and the outcomes of the `earlier` releases that it replaces. Returns all of these."""
-    if not stores_releases(draft):
-        return [*earlier, new]
     services = filter(None, (draft.get(Service, each.service_id) for each in changed_services(new)))
     if stopped := [each.name for each in services if each.stopped]:
         new = replace(new, not_judged=f"it has not run in {', '.join(stopped)} (stopped)")

@@ -11,7 +11,7 @@ from typing import NamedTuple, Protocol
 import numpy as np
 
 from covey import limits
-from covey.feature_level import needed_by_agents, newest
+from covey.feature_level import BASELINE, needed_by_agents, newest
 from covey.model import node_access
 from covey.model.conditions import DEVICE_UNUSABLE, excluding
 from covey.model.constraint import Constraint
@@ -321,7 +321,7 @@ class FeatureFilter:
         self._feature = newest(map(needed_by_agents, group.specs))
         for network in group.networks:
             self._feature = newest((self._feature, needed_by_agents(network.spec)))
-        return self._feature.level > 1 and self._feature.level
+        return self._feature is not BASELINE and self._feature.level
 
     def capacity(self, info: NodeInfo) -> int:
         """All or nothing."""

@@ -12,7 +12,7 @@ from covey.model.released_texts import task_reason
 from covey.model.states import TaskState
 from manager.store.draft import Draft
 from manager.store.view import BY_TASK
-from manager.timeline import can_store, planned_timeline
+from manager.timeline import planned_timeline
 from manager.volumes.awaited_backups import awaited_backups, awaited_by, describe_wait
 
 from .demand import Reservation, demand_of
@@ -30,7 +30,6 @@ class PlanWriter:
 
     def __init__(self, draft: Draft, node_set: NodeSet, now_ns: int, objects_max: int) -> None:
         self._draft = draft
-        self._has_timelines = can_store(draft)
         self._awaits = bool(awaited_backups(draft))
         self._status = TaskStatus(TaskState.ASSIGNED, "assigned to a node", "", now_ns)
         self._node_set = node_set
@@ -47,9 +46,9 @@ class PlanWriter:
         for task, info in zip(tasks, infos, strict=False):
             node_id, timeline = info.node.id, task.timeline
             generic = info.pick_generic(demand.generic) if demand.generic else ()
-            if self._has_timelines and timeline.reached_ms:
+            if timeline.reached_ms:
                 timeline = planned_timeline(task, why, self.now_ns)
-            elif self._has_timelines:
+            else:
                 created_at_ns = task.meta.created_at_ns
                 if created_at_ns not in new_timelines:
                     new_timelines[created_at_ns] = planned_timeline(task, why, self.now_ns)
@@ -92,7 +91,6 @@ class PlanWriter:
         """Have a task say why it waits, if it does not already. `missing` is the data that it waits for."""
         if missing is None and awaited_data(task) is None:
             missing = task.missing_data  # it has been released, and stays so
-        # The reason is not compared: a cluster with older managers does not store it.
         if (task.status.err, task.missing_data) != (text, missing):
             status = replace(task.status, err=text, reason=reason, at_ns=self.now_ns)
             awaited_move = reason is TaskReason.AWAITS_MOVE or has_awaited_move(task)

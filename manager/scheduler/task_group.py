@@ -4,12 +4,12 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from covey.feature_level import SINGLE_CONTAINERS
 from covey.model.conditions import is_unreachable
 from covey.model.constraint import Constraint, parse_all
 from covey.model.names import listed, place_name
 from covey.model.objects import Network, Node, Revision, Service, Task
 from covey.model.one_offs import node_with_files, on_node
+from covey.model.past_agents import has_kept_files
 from covey.model.placement_rules import full_names
 from covey.model.specs import Placement, ServiceSpec
 from covey.model.states import Availability, NodeState, PublishMode, TaskState
@@ -162,7 +162,7 @@ def _stays_on(node: Node, service: Service) -> bool:
         or node.spec.availability is Availability.DRAIN
         or is_unreachable(node)
     )
-    return node.description.feature_level >= SINGLE_CONTAINERS.level and (service.unstarted or not is_lost)
+    return has_kept_files(node) and (service.unstarted or not is_lost)
 
 
 def _find_networks(view: View, service: Service, revision: Revision) -> tuple[Network, ...]:

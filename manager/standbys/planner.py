@@ -179,9 +179,7 @@ class StandbyPlanner:
                 else:
                     begin_restart(draft, source)
                     stored = replace(stored, has_restarted=True)
-            state = progress.state(
-                stored, each.interval_ns, pause, now_ns, has_stamps=spares.can_store(draft)
-            )
+            state = progress.state(stored, each.interval_ns, pause, now_ns)
             draft.put(copies.with_standby(row, state))
 
 

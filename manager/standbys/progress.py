@@ -71,13 +71,8 @@ class StandbyProgress:
         """No pass can be made for a known reason. The next is due as soon as that has ended."""
         self.due_ms, self.failures, self.error, self.needs_restart = 0, 0, "", False
 
-    def state(
-        self, stored: Standby, interval_ns: int, pause: str, now_ns: int, *, has_stamps: bool = True
-    ) -> Standby:
-        """Return what is to be stored. It equals `stored` for as long as all passes succeed.
-
-        `has_stamps`: all managers can read them.
-        """
+    def state(self, stored: Standby, interval_ns: int, pause: str, now_ns: int) -> Standby:
+        """Return what is to be stored. It equals `stored` for as long as all passes succeed."""
         equal_at_ns = stored.equal_at_ns if self.equal_at_ns is None else self.equal_at_ns
         is_known = self.equal_at_ns is not None and equal_at_ns > 0
         lag_ns = now_ns - (equal_at_ns if is_known else self.watched_since_ns)
@@ -88,9 +83,7 @@ class StandbyProgress:
             state = replace(state, no_room=self.lack_of_room or self.image_error)
         if equal_at_ns >= stored.replaced_ns:
             state = replace(state, replaced_ns=0)
-        is_first = bool(equal_at_ns) != bool(stored.equal_at_ns) or (
-            has_stamps and self.sent_ns and not stored.sent_ns
-        )
+        is_first = bool(equal_at_ns) != bool(stored.equal_at_ns) or (self.sent_ns and not stored.sent_ns)
         if state != stored or is_first or pause:  # during a pause, the list of copies needs the exact time
             state = replace(state, equal_at_ns=equal_at_ns, sent_ns=max(stored.sent_ns, self.sent_ns))
         return replace(state, has_restarted=False) if self.due_ms and not self.failures else state

@@ -5,7 +5,6 @@ from typing import NamedTuple
 
 from covey import limits
 from covey.derived.stable_revision import current_revision, stable_revision
-from covey.feature_level import STANDBYS
 from covey.model.cluster_images import image_reference
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Service, Task, VolumeLocation, location_id
@@ -14,7 +13,6 @@ from covey.model.standbys import covered_mounts, is_complete
 from covey.model.states import NodeState
 from covey.model.volume_doubts import copies_in_doubt
 from covey.model.volumes import volume_name
-from covey.version_gate import node_refusal
 from manager.control.volumes.users import BoundSlot, bound_slots
 from manager.scheduler.sidecars import sidecar_services
 from manager.store.lookup import get_cluster
@@ -160,10 +158,7 @@ def node_fault(view: View, node_id: str) -> str:
     if node.status.state is not NodeState.READY:
         return f"node {node_name(node)} is down"
     if not node.description.takes_snapshots:
-        return (
-            node_refusal(STANDBYS, node)
-            or f"node {node_name(node)} needs Btrfs under its volumes, and btrfs-progs"
-        )
+        return f"node {node_name(node)} needs Btrfs under its volumes, and btrfs-progs"
     return ""
 
 

@@ -45,7 +45,6 @@ Invariants:
   A task that had no claim to a copy never supersedes it. Nor does a reader, while other services mount the volume.
 * A *lost* copy, whose files have vanished from its node, keeps its claims and still binds: its tasks wait on that node.
 * Volumes on file servers and in memory bind no task. Neither do those of global services, whose slot is the node.
-* Below feature level 3 nothing of this is stored, and tasks are placed without regard to their volumes.
 
 For what happens while the node with its data cannot take a task, see `manager.scheduler.data_placement` and
 `manager.orchestrator.data_wait`.

@@ -11,19 +11,9 @@ import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import chain
 
-from msgspec.structs import replace
-
 from covey.derived.stable_revision import current_revision
-from covey.feature_level import (
-    EMPTIED_VOLUMES,
-    FOLDER_COPIES,
-    LOST_VOLUMES,
-    VOLUME_CREATION_TIMES,
-    VOLUME_LOCATIONS,
-    cluster_level,
-)
 from covey.model.assignments import ReportedVolume, TrashReport
-from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation, location_id
+from covey.model.objects import Node, Revision, Service, Task, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
 from covey.model.timeline import Stage
 from covey.model.volume_doubts import is_gone
@@ -58,18 +48,9 @@ def write_inventory(
     same report does the rest.
     """
     node = draft.get(Node, node_id)
-    if node is None or cluster_level(draft.all(Cluster)) < VOLUME_LOCATIONS.level:
+    if node is None:
         return 0
-    if cluster_level(draft.all(Cluster)) < EMPTIED_VOLUMES.level:
-        # `emptied_ns` cannot be stored yet, so every report that has it would look like a change.
-        volumes = (replace(each, emptied_ns=0) for each in volumes)
-    if cluster_level(draft.all(Cluster)) < LOST_VOLUMES.level:
-        volumes = (replace(each, lost=False) for each in volumes)
-    if cluster_level(draft.all(Cluster)) < FOLDER_COPIES.level:
-        volumes = (replace(each, copied_from="") for each in volumes)
-    if cluster_level(draft.all(Cluster)) < VOLUME_CREATION_TIMES.level:
-        volumes = (replace(each, created_ns=0) for each in volumes)
-    written, trash = 0, trash if spares.can_store(draft) else None
+    written = 0
     for count in chain(
         () if trash is None else spares.record_trash(draft, node_id, trash, now_ns),
         _write_changes(draft, node, {v.name: v for v in volumes}, set(unreadable), truncated, trash, now_ns),

@@ -7,7 +7,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey.derived.copy_state import has_local_data
-from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.constraint import parse_all
 from covey.model.missing_data import data_wait_ns
 from covey.model.names import node_name
@@ -429,6 +428,6 @@ def volumes_of(view: View, service: Service, revision: Revision) -> ServiceVolum
     ):
         return None
     cluster = find_cluster(view)
-    if cluster is None or cluster.feature_level < VOLUME_LOCATIONS.level:
+    if cluster is None:
         return None
     return ServiceVolumes(view, cluster, service, revision)

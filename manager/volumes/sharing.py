@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from covey.derived.database_servers import DatabaseServer, Evidence, database_server
 from covey.derived.stable_revision import current_revision
-from covey.feature_level import VOLUME_SHARING, cluster_level
 from covey.model.constraint import parse_all
-from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation
+from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
+from covey.model.past_agents import has_detected_databases
 from covey.model.specs import ServiceSpec
 from covey.model.states import ServiceModeKind
 from covey.model.volume_sharing import SEPARATE, SHARED, most_replicas, spreading_rule
@@ -65,10 +65,8 @@ class VolumeSharing:
             return f"it uses {rule}"
         if reason := self._reason_to_spread or self.spreading_partner():
             return reason
-        # Older releases do not recognize databases.
-        is_old = cluster_level(self._view.all(Cluster)) < VOLUME_SHARING.level
-        is_old = is_old or not all(detects_databases(self._view, id) for id in _nodes_of(self.tasks))
-        return "not all nodes are upgraded" if is_old else ""
+        is_known = all(detects_databases(self._view, id) for id in _nodes_of(self.tasks))
+        return "" if is_known else "not all nodes are upgraded"
 
     @cached_property
     def _reason_to_spread(self) -> str:
@@ -190,7 +188,7 @@ class VolumeSharing:
 def detects_databases(view: View, node_id: str) -> bool:
     """Tell whether the agent of a node reports `TaskStatus.database`."""
     node = view.get(Node, node_id)
-    return node is None or node.description.feature_level >= VOLUME_SHARING.level
+    return node is None or has_detected_databases(node)
 
 
 def placed(tasks: Iterable[Task]) -> list[Task]:

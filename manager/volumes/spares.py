@@ -20,11 +20,10 @@ from covey.derived.known_copies import (
     pinned_copy_id,
     returned_copy,
 )
-from covey.feature_level import KNOWN_COPIES, cluster_level
 from covey.model.assignments import ReportedTrash, TrashReport
 from covey.model.backups import Backup
 from covey.model.chosen_backups import series_with
-from covey.model.objects import BackupSeries, Cluster, Retirement, SpareCopy, VolumeLocation, location_id
+from covey.model.objects import BackupSeries, Retirement, SpareCopy, VolumeLocation, location_id
 from covey.model.standbys import is_complete
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volumes import is_volume_name
@@ -39,11 +38,6 @@ _ENTRY_ID = re.compile("[0-9a-f]{12}")
 _UNKNOWN_FILES = "unknown"  # a pin whose reason the store no longer has, as after a restore of the cluster
 
 
-def can_store(view: View) -> bool:
-    """Tell whether all managers know spare copies and ended series."""
-    return cluster_level(view.all(Cluster)) >= KNOWN_COPIES.level
-
-
 def current_copies(view: View, name: str) -> list[VolumeLocation]:
     """List the current copies of a volume. Separate replicas have several."""
     return copies_to_follow(view.find(VolumeLocation, BY_VOLUME, name))
@@ -54,7 +48,7 @@ def current_copies(view: View, name: str) -> list[VolumeLocation]:
 
 def set_aside(draft: Draft, row: VolumeLocation, equal_at_ns: int = 0) -> None:
     """Record a standby that ends or gets another node. `equal_at_ns` may be more exact than the stored time."""
-    if row.standby is not None and is_complete(row) and can_store(draft):
+    if row.standby is not None and is_complete(row):
         id = entry_id(f"{row.id} {row.node_id} {row.meta.version}")
         spare = SpareCopy(location_id(row.node_id, id), name=row.name, node_id=row.node_id, entry_id=id)
         source_id = location_id(row.standby.source_node_id, row.name)
@@ -105,8 +99,6 @@ def is_outdated(view: View, spare: SpareCopy) -> bool:
 
 def keep_survivors(draft: Draft, copy: VolumeLocation) -> None:
     """Keep the best that is left of a copy which is about to be given up, although nobody has removed its data."""
-    if not can_store(draft):
-        return
     _end_standby(draft, copy)
     pin_survivors(draft, copy, is_final=True)
     for spare in draft.find(SpareCopy, BY_VOLUME, copy.name):
@@ -239,7 +231,7 @@ def note_restored_entries(draft: Draft, node_id: str) -> None:
 def note_restored_backup(draft: Draft, copy: VolumeLocation, series_id: str, at_ns: int) -> None:
     """Record the moment of a backup that a copy has got, on the copies of that data which are out of reach."""
     series = draft.get(BackupSeries, series_id)
-    for each in current_copies(draft, copy.name) if can_store(draft) and copy.lineage else ():
+    for each in current_copies(draft, copy.name) if copy.lineage else ():
         if each.id != copy.id and each.lineage == copy.lineage and is_out_of_reach(draft, each):
             first_ns = min(each.restored_to_ns or at_ns, at_ns)  # a later backup may be of the restored files
             draft.put(copies.with_restored_to(each, 0 if series is None or series.is_doubtful else first_ns))
@@ -256,8 +248,6 @@ def was_removed(copy: VolumeLocation, report: TrashReport | None) -> bool:
 
 def note_removed(draft: Draft, copy: VolumeLocation) -> None:
     """Record that a user has removed a current copy. What else there is of its data stays listed, and may expire."""
-    if not can_store(draft):
-        return
     _end_standby(draft, copy)
     has_series = any(copy.name in (each.source.volume, *each.volumes) for each in draft.all(BackupSeries))
     if not has_series and all(each.is_removed for each in draft.find(SpareCopy, BY_VOLUME, copy.name)):
@@ -271,13 +261,13 @@ def note_removed(draft: Draft, copy: VolumeLocation) -> None:
 
 def note_replaced(draft: Draft, lineage: str) -> None:
     """Record that a user has restored other data in place of that of a lineage. Its backups are no better copies."""
-    for series in series_with(draft.all(BackupSeries), lineage) if can_store(draft) else ():
+    for series in series_with(draft.all(BackupSeries), lineage):
         draft.put(replace(series, is_removed=True))
 
 
 def note_new_files(draft: Draft, copy: VolumeLocation, now_ns: int) -> None:
     """Record that a user has replaced the files that slots use. If that is by a backup, `note_chosen_backups` follows."""
-    if copy.claims and can_store(draft):
+    if copy.claims:
         for series in series_with(draft.all(BackupSeries), copy.lineage or copy.former_lineage):
             draft.put(replace(series, chosen_at_ns=0, chosen_id=""))
         if (row := standby_of(draft, copy)) is not None and row.standby:
@@ -287,9 +277,7 @@ def note_new_files(draft: Draft, copy: VolumeLocation, now_ns: int) -> None:
 def note_chosen_backups(draft: Draft, copy: VolumeLocation, chosen: Mapping[str, Backup]) -> None:
     """Record that slots go on from these backups, by series. Until they have another, a recovery takes the same."""
     last_ns = max((each.at_ns for each in chosen.values()), default=0)
-    for each in (
-        series_with(draft.all(BackupSeries), copy.lineage) if copy.claims and can_store(draft) else ()
-    ):
+    for each in series_with(draft.all(BackupSeries), copy.lineage) if copy.claims else ():
         backup = chosen.get(each.id, Backup(at_ns=last_ns))
         draft.put(replace(each, chosen_at_ns=backup.at_ns, chosen_id=backup.id))
 

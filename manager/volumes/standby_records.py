@@ -4,7 +4,6 @@ A standby is a location with an id of its own, because its node keeps it apart f
 `BY_STANDBY` has it, so nothing that looks for a volume's copies or a node's volumes can take it for one.
 """
 
-from covey.feature_level import KNOWN_COPIES
 from covey.model.objects import Node, Retirement, VolumeLocation
 from covey.model.standbys import is_complete, standby_id
 from manager.store.draft import Draft
@@ -45,8 +44,11 @@ def needs_check(view: View, source: VolumeLocation) -> bool:
     row, node = standby_of(view, source), view.get(Node, source.node_id)
     if row is None or row.standby is None or node is None or source.lost or source.gone_back:
         return False
-    is_able = node.description.takes_snapshots and node.description.feature_level >= KNOWN_COPIES.level
-    return is_able and row.standby.sent_ns > 0 and row.standby.checked_boot_id != boot_of(node)
+    return (
+        node.description.takes_snapshots
+        and row.standby.sent_ns > 0
+        and row.standby.checked_boot_id != boot_of(node)
+    )
 
 
 def all_standbys(view: View) -> list[VolumeLocation]:

@@ -69,8 +69,7 @@ class AgentStream:
         tables = tuple((each.network_id, each.version) for each in message.tables)
         name = self.agent.name
         digests = tuple((each.network_id, each.digest) for each in message.tables)
-        held = tables, digests, message.takes_batches
-        leading.handle(events.Registered(self.session_id, name, name, description, seen, *held))
+        leading.handle(events.Registered(self.session_id, name, name, description, seen, tables, digests))
 
     def _event(self, message: messages.OutgoingMessage) -> events.Event:
         match message:

@@ -17,7 +17,6 @@ from covey.client import actions
 from covey.client.cluster import ClusterClient
 from covey.client.views import Plan, ServiceDetail
 from covey.errors import Conflict, InvalidArgument, Refused
-from covey.feature_level import PROBLEMS
 from covey.model.difference import FieldChange
 from covey.model.history import rollback_target
 from covey.model.jobs import extent
@@ -25,7 +24,6 @@ from covey.model.names import node_name
 from covey.model.objects import Node, Revision
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, ServiceModeKind
-from covey.version_gate import refusal
 from covey.wording.history import FORCE
 from covey.wording.plan import describe_node_plan, node_plan_harms, task_lines
 from covey.wording.text import ago, enum_text
@@ -75,7 +73,7 @@ def _service_action(
         case "stop" | "start" as verb:
             return OfferedAction(
                 *(f"{verb.capitalize()} {name}", verb.capitalize(), f"{verb} {name}", {}),
-                partial(_plan_stop_or_start, visit, detail, stopped=verb == "stop"),
+                partial(actions.plan_stop_or_start, client, detail, stopped=verb == "stop"),
                 partial(client.stop_service if verb == "stop" else client.start_service, id),
             )
         case "promote":
@@ -97,13 +95,6 @@ def _service_action(
 
 def _target_text(target: Revision | None, now_ns: int) -> str:
     return f" to revision {target.number}, of {ago(target.meta.created_at_ns, now_ns)}" if target else ""
-
-
-async def _plan_stop_or_start(visit: Visit, detail: ServiceDetail, *, stopped: bool) -> Plan:
-    if visit.status.feature_level < PROBLEMS.level:  # the same release has brought these plans
-        command = f"covey service {visit.match['action']} {detail.service.name}"
-        raise refusal(PROBLEMS._replace(name="this action", instead=f"use `{command}`"))
-    return await actions.plan_stop_or_start(visit.client(), detail, stopped=stopped)
 
 
 async def plan_for_service(visit: Visit) -> Html:

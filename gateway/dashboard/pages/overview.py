@@ -20,7 +20,6 @@ from ..node_use import NodeUse
 from ..page import Html, Visit
 from .explanations import explain
 from .node_loads import has_logs, up_to_date
-from .problems import problems_of
 from .states import detail_of, shown_services
 
 _CHANGES = 6
@@ -33,7 +32,7 @@ async def overview(visit: Visit) -> Html:
     services = shown_services(tables, visit.now_ns)
     busy = [each for each in services if each.standing.tone == "busy"]
     first = limits.dashboard_overview_services
-    causes = with_consequences(problems_of(visit))
+    causes = with_consequences(visit.status.problems)
     shown = causes if visit.query.get("problems") == "all" else causes[:first]
     named = {problem.service for problem, _ in causes[:first] if problem.key == service_key(problem.service)}
     ids = {each.name: each.id for each in tables.service.values() if each.name in named}

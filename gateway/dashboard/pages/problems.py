@@ -4,11 +4,9 @@ import re
 from collections.abc import Iterable, Sequence
 
 from covey.derived.paused_releases import is_stack_remedy
-from covey.feature_level import PROBLEMS
 from covey.model.names import node_name
-from covey.model.problem import ClusterProblem, ProblemSeverity
+from covey.model.problem import ClusterProblem
 from covey.problems.facts import ProblemFacts
-from covey.problems.listing import ADVICE_FINDERS, FINDERS, find_problems
 
 from ...read_model import StateTables, TablesView
 from ..page import Visit
@@ -19,31 +17,11 @@ def facts_of(tables: StateTables, now_ns: int) -> ProblemFacts:
     return ProblemFacts(TablesView(tables), now_ns)
 
 
-def problems_of(visit: Visit) -> Sequence[ClusterProblem]:
-    """Return the manager's list. An older manager has only sentences, so the rest is then found here."""
-    status = visit.status
-    if status.feature_level >= PROBLEMS.level:
-        return status.problems
-    told = [
-        ClusterProblem(
-            f"advice:{number}",
-            severity=ProblemSeverity.WARNING
-            if status.has_quorum and text not in status.warnings
-            else ProblemSeverity.CRITICAL,
-            title="Cluster",
-            cause=text,
-        )
-        for number, text in enumerate(status.advice)
-    ]
-    facts = ProblemFacts(TablesView(visit.tables), visit.now_ns, audit=status.audit)
-    return [*told, *find_problems(facts, [each for each in FINDERS if each not in ADVICE_FINDERS])]
-
-
 def troubles(visit: Visit) -> list[ClusterProblem]:
     """Return the problems that the menu counts: no advice, and none that another one explains."""
     if not visit.tables.cluster:
         return []
-    return [each for each in problems_of(visit) if each.is_trouble and not each.caused_by]
+    return [each for each in visit.status.problems if each.is_trouble and not each.caused_by]
 
 
 def cluster_name(visit: Visit) -> str:

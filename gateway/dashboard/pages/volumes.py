@@ -10,13 +10,11 @@ from covey.client.volume_copies import claimants
 from covey.derived.copy_state import OLD, CopyState, copy_state
 from covey.derived.known_copies import KnownCopy
 from covey.errors import Unavailable
-from covey.feature_level import KNOWN_COPIES, VOLUME_LOCATIONS, Feature
 from covey.model.backups import series_by_copy
 from covey.model.names import node_name
 from covey.model.objects import Node, VolumeLocation, location_id
 from covey.model.standbys import StandbyStatus
 from covey.model.states import NodeState
-from covey.version_gate import older_managers, refusal
 from covey.wording.backups import last_backup_text
 from covey.wording.known_copies import copy_notes, data_owners
 from covey.wording.standbys import fault_text, lag_text
@@ -45,8 +43,6 @@ class ShownStandby(NamedTuple):
 
 async def volumes(visit: Visit) -> Html:
     """List what the managers know, which includes nodes that are down. Nodes are asked only for `sizes`."""
-    if _lacks(visit, VOLUME_LOCATIONS):
-        raise refusal(VOLUME_LOCATIONS._replace(name="this page", instead="use `covey volume ls`"))
     locations = await visit.client().list_volume_locations(node_id=visit.query.get("node", ""))
     sizes = await _sizes(visit, locations)
     left, unread_copies = await _only_copies_left(visit, locations)
@@ -84,8 +80,6 @@ async def volumes(visit: Visit) -> Html:
 
 async def volume(visit: Visit) -> Html:
     """List all known copies of one volume, also if no node has it any more."""
-    if _lacks(visit, KNOWN_COPIES):
-        raise refusal(KNOWN_COPIES, older_managers(KNOWN_COPIES, visit.tables.node.values()))
     name = visit.match["name"]
     copies, unread = await _known_copies(visit, name)
     return Html(
@@ -96,10 +90,6 @@ async def volume(visit: Visit) -> Html:
         notes=copy_notes,
         unread=unread,
     )
-
-
-def _lacks(visit: Visit, feature: Feature) -> bool:
-    return any(each.feature_level < feature.level for each in visit.tables.cluster.values())
 
 
 async def _sizes(visit: Visit, locations: Sequence[VolumeLocation]) -> dict[tuple[str, str], int]:
@@ -128,7 +118,7 @@ async def _known_copies(visit: Visit, *names: str) -> tuple[Sequence[KnownCopy],
 
 async def _only_copies_left(visit: Visit, locations: Sequence[VolumeLocation]) -> tuple[list[ShownCopy], str]:
     """Return a row for each volume that has copies but is on no node, or else why they are not known."""
-    if visit.query.get("node") or _lacks(visit, KNOWN_COPIES):
+    if visit.query.get("node"):
         return [], ""
     copies, unread = await _known_copies(visit)
     names = {each.volume for each in copies} - {each.name for each in locations}

@@ -2,13 +2,10 @@
 
 # shell: asks the manager for changes of nodes and of the cluster
 
-from msgspec.structs import replace
-
 from covey.docker_json import DockerSwarmSpec
 from covey.docker_json.nodes import DockerNodeSpec
 from covey.docker_json.parse.swarm import cluster_spec, updated_node_spec
 from covey.errors import Conflict
-from covey.feature_level import DOCKER_SETTINGS
 from covey.model.states import NodeRole
 
 from .request import ChangeRequest, DockerAnswer, Routes
@@ -35,9 +32,6 @@ async def _update_cluster(request: ChangeRequest, _: str) -> DockerAnswer:
         raise Conflict("the cluster's settings changed since they were read; repeat the command")
     wanted = request.decode(DockerSwarmSpec)
     spec, ca = cluster_spec(wanted, present.spec), wanted.CAConfig
-    if present.feature_level < DOCKER_SETTINGS.level and not wanted.Labels:
-        # Older managers cannot store tuning, which is no reason to refuse the rest.
-        spec = replace(spec, docker=None)
     if ca.SigningCACert or ca.SigningCAKey or ca.ForceRotate not in (0, present.root_rotation.force_rotate):
         await request.cluster.rotate_root(
             ca.SigningCACert, ca.SigningCAKey, version=version, spec=spec, force_rotate=ca.ForceRotate

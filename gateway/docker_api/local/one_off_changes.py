@@ -12,9 +12,6 @@ from covey.client.one_off_changes import OneOffChanges
 from covey.docker_json.parse import no_effect
 from covey.docker_json.parse.one_off_updates import connection, updated
 from covey.errors import AlreadyExists, PermissionDenied
-from covey.feature_level import cluster_level
-from covey.model.objects import Revision
-from covey.model.specs import ServiceSpec
 from covey.v1.containers_pb2 import ContainerDetails, PauseContainer
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
@@ -61,18 +58,10 @@ async def _rename(request: LocalRequest) -> web.StreamResponse:
 
 
 async def _update(request: LocalRequest) -> web.StreamResponse:
-    body, dropped = await request.body(), tuple[str, ...]()
-
-    def edit(revision: Revision) -> tuple[ServiceSpec, str]:
-        nonlocal dropped
-        spec, wording = updated(revision, body)
-        spec, dropped = no_effect.without_newer_limits(spec, cluster_level(tables.cluster.values()))
-        return spec, wording
-
+    body = await request.body()
     async with _changing(request, "update") as changes:
-        tables, _ = await request.follower.read()
-        await changes.change(edit)
-    return json_answer(200, {"Warnings": (*no_effect.of_update(body), *dropped) or None})
+        await changes.change(lambda revision: updated(revision, body))
+    return json_answer(200, {"Warnings": no_effect.of_update(body) or None})
 
 
 async def _pause(request: LocalRequest) -> web.StreamResponse:

@@ -18,7 +18,6 @@ from covey.docker_json.parse import decode, no_effect
 from covey.docker_json.parse.one_off_wording import image_defaults, one_off_wording
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import AlreadyExists, InvalidArgument, NotFound
-from covey.feature_level import SINGLE_CONTAINERS, cluster_level
 from covey.model.cluster_images import as_tags, has_repo_digest, is_pinned_name
 from covey.model.compose_client import project_of
 from covey.model.missing_data import borrowed_text, left_data
@@ -43,11 +42,6 @@ from .volumes import find_volumes
 _ON_MANAGERS = (
     "Only managers create containers; for one on a worker, use `covey run --constraint node.hostname==NAME`"
 )
-_NOT_UPGRADED = (
-    "not all managers are upgraded: this container may show other settings in inspect than "
-    "were sent, is stopped when it is unhealthy, lacks its image's health check, and needs the "
-    "sources of -v to exist; create it again after the upgrade"
-)
 
 
 class _FoundImage(Struct, frozen=True):
@@ -71,10 +65,8 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
         image = await _find_image(request, cluster, wanted.Image)
         name = name or generated_name(default_name(image.name), SystemRandom())
         tables, status = await request.follower.read()
-        level = cluster_level(tables.cluster.values())
-        as_docker = level >= SINGLE_CONTAINERS.level
-        spec = one_off_spec(wanted, name, list(image.defaults.ExposedPorts), as_docker=as_docker)
-        spec, dropped = no_effect.without_newer_limits(on_node(spec, status.answered_by), level)
+        spec = one_off_spec(wanted, name, list(image.defaults.ExposedPorts), as_docker=True)
+        spec = on_node(spec, status.answered_by)
         if project:
             check_project(tables, project)
             volumes = {each.name: each.labels for each in await find_volumes(request)}
@@ -84,12 +76,12 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
             spec = with_owner(
                 spec, await _owners_id(request, OneOffs(cluster), spec.task.network_of, project)
             )
-        wording = one_off_wording(body, wanted, image.defaults) if as_docker else ""
+        wording = one_off_wording(body, wanted, image.defaults)
         container = replace(spec.task.container, image=image.name, image_digest=image.digest)
         spec = replace(spec, task=replace(spec.task, container=container))
         id, warnings = await _prepare(request, OneOffs(cluster), spec, wording, wanted.HostConfig.ConsoleSize)
-    warnings = (*image.warnings, *no_effect.of_container(body), *dropped, *warnings)
-    return json_answer(201, {"Id": id, "Warnings": warnings if as_docker else (*warnings, _NOT_UPGRADED)})
+    warnings = (*image.warnings, *no_effect.of_container(body), *warnings)
+    return json_answer(201, {"Id": id, "Warnings": warnings})
 
 
 async def _owners_id(request: LocalRequest, runs: OneOffs, name: str, project: str) -> str:

@@ -7,7 +7,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
-from covey.feature_level import ADDRESS_RECORDS
 from covey.model.address_records import (
     NONE,
     AddressState,
@@ -179,8 +178,7 @@ def _keep_one(found: dict[str, NodeAddress], addresses: Iterable[str], ready: se
 
 
 def _probers(nodes: Iterable[Node]) -> list[str]:
-    ready = (node for node in nodes if node.status.state is NodeState.READY)
-    return sorted(node.id for node in ready if node.description.feature_level >= ADDRESS_RECORDS.level)
+    return sorted(node.id for node in nodes if node.status.state is NodeState.READY)
 
 
 def _can_serve(node: Node) -> bool:

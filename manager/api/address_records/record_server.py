@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.feature_level import ADDRESS_RECORDS
 from covey.io.clock import now_ms
 from covey.model.objects import AddressRecords, Node, PublishedName, StoredFile
 from covey.model.pause import RESUME_COMMAND
@@ -18,7 +17,6 @@ from covey.model.states import FileKind
 from covey.v1 import address_records_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.validation.routes import check_host
-from covey.version_gate import require
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import DnsRecordsService as Calls
@@ -68,7 +66,6 @@ class RecordServer:
     async def _enable(
         self, request: pb.EnableDnsRecordsRequest, caller: Caller
     ) -> AsyncIterator[pb.EnableDnsRecordsResponse]:
-        require(self._store, ADDRESS_RECORDS)
         if get_cluster(self._store).is_paused and not request.plan:
             raise FailedPrecondition(
                 f"the cluster was restored, and changes nothing in DNS; if it is no test, run `{RESUME_COMMAND}`"

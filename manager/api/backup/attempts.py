@@ -42,7 +42,6 @@ from covey.wire.codec import to_message
 from manager.backups.known_series import unknown_loss
 from manager.backups.planner import (
     BackupAttempt,
-    may_check,
     reads_data,
     record_check,
     record_damage,
@@ -147,9 +146,9 @@ class Attempts:
         """Read the contents of a series, and see to it that its repository can take backups.
 
         Unless the series `is_ready` and in the catalog, its entry, repository and keys are set up where they are
-        missing. If the repository is damaged and checks are allowed, the series moves to a new one.
+        missing. If the repository is damaged and the cluster is not paused, the series moves to a new one.
         """
-        catalog, checks = self._access.catalog(), may_check(self._cluster())
+        catalog, checks = self._access.catalog(), not self._cluster().is_paused
         if not is_ready or (series := await catalog.entry(known.id)) is None:
             new = SeriesEntry(known.id, known.source, name_of_node(self._store, known.node_id))
             async with self._access.as_owner:
@@ -197,7 +196,7 @@ class Attempts:
         try:
             return await self._save(attempt, contents, own)
         except Corrupt as error:
-            if not may_check(self._cluster()):
+            if self._cluster().is_paused:
                 raise
             return await self._save(attempt, await self._leave_damaged(contents.series, str(error)), own)
 
@@ -220,7 +219,7 @@ class Attempts:
                 f"it exceeded its time limit of {duration_text(limit_ns)}; check the storage, or raise time-limit="
             ) from None
         # Check before the snapshot is marked as whole: restic deduplicates, so it may refer to damaged data.
-        if attempt.by_hand and may_check(self._cluster()):
+        if attempt.by_hand and not self._cluster().is_paused:
             await self._check(attempt.series, attempt.policy, series)
         dump = dump_series(self._store, attempt.item)
         planned = next_backup(

@@ -15,7 +15,6 @@ from covey.client.volume_restores import not_kept_warnings, set_aside_notes
 from covey.client.volumes import NodeVolume, volume_from
 from covey.derived.serving import is_healthy
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
-from covey.feature_level import GUARDED_RESTORES, TRASH
 from covey.io.waiting import Poll
 from covey.model.backups import time_text
 from covey.model.missing_data import awaited_data, awaits_lost_data
@@ -174,11 +173,9 @@ class Restorer:
                 f"clients can still reach {plan.service} {plan.open_way}, even before its dump is loaded; stop them"
             )
         if plan.database and (path := database_of(plan.database)[1]):
-            why = f"the directory of {path} is not among the restored files of a named local volume"
-            if plan.node.description.feature_level < GUARDED_RESTORES.level:
-                why = f"{self._there} runs an older release"
             warnings.append(
-                f"{plan.service} starts before its database is loaded, and may change its other files: {why}"
+                f"{plan.service} starts before its database is loaded, and may change its other files: the directory "
+                f"of {path} is not among the restored files of a named local volume"
             )
         return [pb.BackupProgress(warning=each) for each in warnings]
 
@@ -356,12 +353,10 @@ class Restorer:
         if undo != self._revert_command(name) or name not in self._to_set_aside:
             return undo
         # This attempt sets files aside too, so the real ones will no longer be the newest.
-        if self._plan.node.description.feature_level < TRASH.level:
-            return self._revert_command(name, "--oldest") if len(aside) == 1 else ""
         return f"covey trash restore {entry_id(int(aside[-1].id))}"
 
-    def _revert_command(self, name: str, choice: str = "--newest") -> str:
-        return f"covey volume revert --node {node_name(self._plan.node)} {choice} {name}"
+    def _revert_command(self, name: str) -> str:
+        return f"covey volume revert --node {node_name(self._plan.node)} --newest {name}"
 
     def _will_keep(self, name: str) -> bool:
         before = self._before.get(name)
@@ -433,7 +428,7 @@ class Restorer:
         return pb.LoadBackup(
             repository=to_message(repository, pb.Repository),
             snapshot_id=chosen.backup.id,
-            detailed=True,
+            detailed=True,  # agents of 0.8.0 still read it
             bytes=chosen.backup.size_bytes,
         )
 

@@ -14,7 +14,6 @@ from covey.backups.destination import Repository, with_password
 from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup, choose_backups, choose_removals
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
-from covey.feature_level import BACKUPS, NODE_RECOVERY, RESTORE_INTO
 from covey.io.waiting import Poll
 from covey.model.backups import IMAGES, SeriesEntry, series_name
 from covey.model.objects import BackupSeries, StoredFile
@@ -23,7 +22,6 @@ from covey.model.states import FileKind
 from covey.model.volume_moves import PlannedMove
 from covey.v1 import backups_pb2 as pb
 from covey.v1 import objects_pb2
-from covey.version_gate import require
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import BackupsService
@@ -120,7 +118,6 @@ class SeriesServer:
     async def _set_destination(
         self, request: pb.SetBackupDestinationRequest, caller: Caller
     ) -> AsyncIterator[pb.BackupProgress]:
-        require(self._store, BACKUPS)
         if not request.secret:
             await self._store.update(clear_destination)
             yield pb.BackupProgress(note="the cluster has no destination now; the backups there are kept")
@@ -232,8 +229,6 @@ class SeriesServer:
 
     async def restore(self, request: pb.RestoreBackupsRequest) -> AsyncGenerator[pb.BackupProgress, None]:
         """Carry out a restore, for a command or for a switch. For the leader."""
-        if request.into:
-            require(self._store, RESTORE_INTO)
         catalog, names = self._access.catalog(), list(request.names)
         with naming_other_copies(self._store, names):
             found = with_losses(live_series(self._store), await catalog.listed(names, beside=True), names)
@@ -272,7 +267,6 @@ class SeriesServer:
     async def _plan_recovery(
         self, request: pb.PlanRecoveryRequest, caller: Caller
     ) -> AsyncIterator[pb.PlanRecoveryResponse]:
-        require(self._store, NODE_RECOVERY)
 
         def find() -> LostNode:
             if request.service:

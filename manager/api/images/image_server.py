@@ -12,12 +12,10 @@ from typing import TypeVar
 
 from covey import limits
 from covey.errors import NotLeader
-from covey.feature_level import CLUSTER_IMAGES
 from covey.model.cluster_images import image_name
 from covey.model.objects import ClusterImage
 from covey.v1 import cluster_images_pb2 as pb
 from covey.v1 import objects_pb2
-from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ClusterImagesService
@@ -107,7 +105,6 @@ class ImageServer:
     async def _begin_load(
         self, request: pb.BeginImageLoadRequest, caller: Caller
     ) -> pb.BeginImageLoadResponse:
-        require(self._store, CLUSTER_IMAGES)
         image, copier = from_message(request.image, ClusterImage), self._leading_copier()
         node_id = await self._store.update(
             lambda draft: changes.begin_load(draft, image, request.avoid, request.node_id)

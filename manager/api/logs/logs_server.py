@@ -115,7 +115,6 @@ class LogReader:
             source.lines.is_live = True
             for task_id in source.task_ids:
                 position = self.positions[task_id]
-                # An older agent sends no cursors. If it had no line for the tail, all that come are wanted.
                 position.cursor, position.after_ns = request.cursors.get(task_id, b""), position.after_ns
                 self.moved.append(position)
         self.warn(request.warnings)

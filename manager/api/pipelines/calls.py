@@ -135,7 +135,7 @@ def _check_about_images(scope: StackScope, request: Message) -> None:
 
 def _check_rollback(scope: StackScope, service: Service, request: pb.RollBackServiceRequest) -> None:
     """Make the rollback on a draft that is dropped, and look at what it would change."""
-    if request.together or request.with_replicas or request.automatic:
+    if request.with_replicas:
         raise only_operators("this rollback changes more than the image of one service")
     draft, rng = Draft(scope.view), Random(0)  # noqa: S311  for ids that are never stored
     to = changes.roll_back_service(draft, service.id, request.version, request.revision, rng, now_ns=0)

@@ -7,13 +7,11 @@ import time
 from collections.abc import Awaitable, Callable
 
 from covey.errors import PermissionDenied
-from covey.feature_level import REGISTRY_LOGINS
 from covey.model.objects import RegistryLogin
 from covey.model.registries import registry_name
 from covey.model.specs import RegistryAuth
 from covey.v1 import control_pb2 as pb
 from covey.v1 import dispatcher_pb2, specs_pb2
-from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService, DispatcherService
@@ -50,7 +48,6 @@ class LoginServer:
         return [bind(DispatcherService.fetch_registry_login, self._fetch)]
 
     async def _log_in(self, request: pb.LogInToRegistryRequest, caller: Caller) -> pb.LogInToRegistryResponse:
-        require(self._store, REGISTRY_LOGINS)
         registry, auth = registry_name(request.registry), from_message(request.auth, RegistryAuth)
         check_credentials(registry, auth)
         await self._check_login(registry, auth)

@@ -6,13 +6,11 @@ import time
 
 from covey import limits
 from covey.errors import Bug
-from covey.feature_level import CLIENT_CERTIFICATES, PIPELINES, VIEWERS
 from covey.identity import RootAuthority
 from covey.identity.remote_certificates import find_operator, read_operator, sign_operator, sign_server
 from covey.model.objects import ClientCertificate, Cluster
 from covey.model.states import ClientRole
 from covey.v1 import control_pb2 as pb
-from covey.version_gate import require
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.ca.rotation import require_lasting_root
@@ -56,20 +54,17 @@ class RemoteAccessServer:
     async def _issue_client(
         self, request: pb.IssueClientCertificateRequest, caller: Caller
     ) -> pb.IssueClientCertificateResponse:
-        require(self._store, CLIENT_CERTIFICATES)
         return await self._issue(request, caller, ClientRole.OPERATOR)
 
     async def _issue_viewer(
         self, request: pb.IssueViewerCertificateRequest, caller: Caller
     ) -> pb.IssueViewerCertificateResponse:
-        require(self._store, VIEWERS)
         issued = await self._issue(request.certificate, caller, ClientRole.VIEWER)
         return pb.IssueViewerCertificateResponse(certificate=issued)
 
     async def _issue_pipeline(
         self, request: pb.IssuePipelineCertificateRequest, caller: Caller
     ) -> pb.IssuePipelineCertificateResponse:
-        require(self._store, PIPELINES)
         check_stack(self._store, request.stack)
         issued = await self._issue(request.certificate, caller, ClientRole.VIEWER, request.stack)
         return pb.IssuePipelineCertificateResponse(certificate=issued)

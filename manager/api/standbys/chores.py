@@ -12,7 +12,6 @@ from msgspec.structs import replace
 
 from covey.derived.known_copies import files_of, is_out_of_reach
 from covey.errors import CoveyError, FailedPrecondition, NotFound
-from covey.feature_level import TRASH_PINS
 from covey.model.cluster_images import image_reference
 from covey.model.objects import Node, SpareCopy, VolumeLocation, location_id
 from covey.model.specs import ContainerSpec
@@ -22,7 +21,6 @@ from covey.v1 import specs_pb2
 from covey.v1.images_pb2 import PullImage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.standbys_pb2 import TakeSnapshot
-from covey.version_gate import node_refusal
 from covey.wire.codec import to_message
 from manager.control.volumes.users import mounting_tasks
 from manager.standbys.planner import StandbyPlanner, pause_of
@@ -397,11 +395,9 @@ def _has_stray_standby(view: View, job: Pass, name: str) -> bool:
 
 
 def _may_go_to_trash(view: View, former: SpareCopy) -> bool:
-    """A node that knows no pins keeps a standby that needs one until it is upgraded."""
-    node = view.get(Node, former.node_id)
-    if node is None or get_cluster(view).unheard_nodes or spares.awaits_successor(view, former):
+    if view.get(Node, former.node_id) is None or get_cluster(view).unheard_nodes:
         return False
-    return not (former.pinned_for and node_refusal(TRASH_PINS, node))
+    return not spares.awaits_successor(view, former)
 
 
 def _note_gone_back(each: StandbySet, names: Collection[str], draft: Draft) -> None:

@@ -6,11 +6,9 @@ from collections.abc import AsyncIterator, Sequence
 
 from covey.derived.known_copies import KnownCopies
 from covey.errors import NotLeader
-from covey.feature_level import KNOWN_COPIES, STANDBY_MOVES
 from covey.model.standbys import StandbyStatus, standby_id
 from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
-from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
@@ -73,7 +71,6 @@ class StandbyServer:
         self, request: pb.ListKnownCopiesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListKnownCopiesResponse]:
         standbys = self.leading_loop().statuses()
-        require(self._store, KNOWN_COPIES)
         equal_at = {standby_id(each.source_node_id, each.volume): each.equal_at_ns for each in standbys}
         known = KnownCopies(self._store, equal_at)
         # The leader does its other work between two pages.
@@ -82,7 +79,6 @@ class StandbyServer:
                 yield pb.ListKnownCopiesResponse(copies=[to_message(each, pb.KnownCopy) for each in page])
 
     async def _move(self, request: pb.MoveStandbysRequest, caller: Caller) -> pb.MoveStandbysResponse:
-        require(self._store, STANDBY_MOVES)
         await self._store.update(
             lambda draft: hasten_standbys_on(draft, find_node(draft, request.node_id).id)
         )

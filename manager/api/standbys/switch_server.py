@@ -10,14 +10,12 @@ from contextlib import aclosing
 
 from covey.derived.recovery_plan import RecoveryPlan
 from covey.errors import Refused, Unavailable
-from covey.feature_level import STORED_SWITCHES
 from covey.io import call_errors, clock
 from covey.io.waiting import aligned_s, give_way, within
 from covey.model.names import listed
 from covey.model.objects import SwitchRecord
 from covey.v1 import backups_pb2 as pb
 from covey.v1 import objects_pb2
-from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import BackupsService
@@ -57,7 +55,6 @@ class SwitchServer:
     async def _request(
         self, request: pb.RequestSwitchesRequest, caller: Caller
     ) -> pb.RequestSwitchesResponse:
-        require(self._store, STORED_SWITCHES)
         plan = from_message(request.plan, RecoveryPlan)
         await self._store.update(
             lambda draft: request_switches(draft, plan, accepts_risk=caller.accepts_risk)

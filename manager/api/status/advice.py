@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator
 
 from covey import limits
 from covey.client.views import Reachability
-from covey.feature_level import CLOSED_INGRESS, STRICT_CONFINEMENT, VOLUME_LOCATIONS
 from covey.identity.certificates import load_root, utc_ns
 from covey.model.address import tell_manager_command
 from covey.model.names import listed
@@ -13,7 +12,6 @@ from covey.model.quantity import duration_text
 from covey.model.root_rotation import progress_text
 from covey.model.states import NodeState, TaskState
 from covey.problems.manager_facts import ClusterFacts
-from covey.version_gate import older_agents
 from manager.store.lookup import find_cluster
 from manager.store.view import View
 
@@ -24,11 +22,6 @@ def notes_on(cluster: Cluster | None) -> tuple[str, ...]:
     """Return what people should know of a cluster that an earlier release created. Nothing is wrong with it."""
     if cluster is None or cluster.spec.data_wait is not None:
         return ()
-    if cluster.feature_level < VOLUME_LOCATIONS.level:
-        return (
-            "tasks with volumes can start on another node, with an empty volume; they return to their data once all "
-            "managers run this release",
-        )
     return (
         "tasks with volumes fail over to another node, with an empty volume, when their node is drained or "
         f"cannot run them for {duration_text(limits.data_wait_ns)}; to have services with one replica wait "
@@ -36,25 +29,12 @@ def notes_on(cluster: Cluster | None) -> tuple[str, ...]:
     )
 
 
-def notes_on_ingress(cluster: Cluster | None, nodes: Iterable[Node]) -> Iterator[str]:
-    """Say which nodes are too old to close the ingress network, unless somebody chose to leave it open."""
-    if cluster is None or cluster.spec.closed_ingress is False:
-        return
-    if too_old := older_agents(CLOSED_INGRESS, nodes):
-        yield (
-            "the ingress network is not fully closed while it has nodes of an earlier release, so tasks can reach all "
-            f"ports of other tasks there; upgrade or remove {listed(too_old)}"
-        )
-
-
 def notes_on_confinement(view: View) -> Iterator[str]:
-    """Say which nodes and services still lack strict confinement, unless somebody chose the legacy one."""
+    """Say which services still lack strict confinement, unless somebody chose the legacy one."""
     cluster = find_cluster(view)
     if cluster is None or cluster.spec.strict_confinement is False:
         return
-    if too_old := older_agents(STRICT_CONFINEMENT, view.all(Node)):
-        yield f"nodes of an earlier release lack strict confinement; upgrade or remove {listed(too_old)}"
-    elif names := _with_legacy_tasks(view):
+    if names := _with_legacy_tasks(view):
         remedy = (
             "replace them with `covey service update --force NAME`, or `covey restart NAME` for a single container"
             if cluster.spec.strict_confinement

@@ -35,7 +35,6 @@ from .advice import (
     notes_on,
     notes_on_autolock,
     notes_on_confinement,
-    notes_on_ingress,
     notes_on_moved_manager,
     notes_on_root,
 )
@@ -115,7 +114,6 @@ class StatusServer:
             more_problems=len(problems[limits.problems_listed_max :]),
             notes=(
                 *notes_on(cluster),
-                *notes_on_ingress(cluster, self._store.all(Node)),
                 *notes_on_confinement(self._store),
                 *notes_on_root(self._store, now_ns),
                 *notes_on_moved_manager(self._store.all(Node), facts),

@@ -13,6 +13,7 @@ from covey.model.autoscaling import scales_itself
 from covey.model.conditions import MOUNT_MISSING, first_texts, in_effect
 from covey.model.history import other_tasks
 from covey.model.jobs import is_outstanding
+from covey.model.lingering import describe_linger, linger_of
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task
@@ -21,7 +22,7 @@ from covey.v1 import objects_pb2
 from covey.v1.control_pb2 import ExplainServiceResponse, RuledOut, TaskExplanation
 from covey.wire.codec import to_message
 from manager.certificates.status import certificate_advice
-from manager.control.services.notes import lingering_advice, lingering_text, service_notes
+from manager.control.services.notes import lingering_advice, service_notes
 from manager.orchestrator.slots import is_live
 from manager.scheduler.feasibility import Feasibility, check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker
@@ -66,7 +67,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         summary = summarize_service(service, revision, wanted, completed)
         for task in tasks if service.update_status.state.unfinished else ():
             summary = summary.replace(f"task {task.id}", f"task {task_name(view, service, task)}")
-        summary = "; ".join(filter(None, (summary, lingering_text(view, revision.spec))))
+        summary = "; ".join(filter(None, (summary, describe_linger(linger_of(revision.spec)))))
     usual = advice(service, revision, shown if isinstance(target, Task) else tasks, feasibility)
     deadlock = deadlock_advice(view, service, revision.spec)
     return ExplainServiceResponse(
@@ -76,7 +77,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         advice=[
             *filter(None, [deadlock]),
             *(() if service.stopped and unfinished_for_service(view, service) else usual),
-            *lingering_advice(view, revision.spec),
+            *lingering_advice(revision.spec),
             *certificate_advice(view, revision.spec),
             *left_notes(view, service, tasks),
             *_conditions(view, [target] if isinstance(target, Task) else tasks),

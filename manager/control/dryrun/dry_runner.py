@@ -10,10 +10,11 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.derived.database_servers import database_server
+from covey.model.lingering import describe_linger, linger_of
 from covey.model.objects import Revision, Service, Task
 from covey.model.specs import ServiceSpec
 from covey.v1.control_pb2 import PlanStep
-from manager.control.services.notes import lingering_advice, lingering_text, service_notes
+from manager.control.services.notes import lingering_advice, service_notes
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
 from manager.store.tables import Tables
@@ -105,9 +106,9 @@ def _result(
         [
             *harms,
             *warnings_of(service, ended=ended),
-            *lingering_advice(tables, revision.spec),
+            *lingering_advice(revision.spec),
         ],
-        lingering_text(tables, revision.spec),
+        describe_linger(linger_of(revision.spec)),
         service_notes(tables, without_runs, revision),
         harms,
     )

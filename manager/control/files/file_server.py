@@ -11,7 +11,7 @@ from random import Random
 from covey.backups.destination import Repository
 from covey.backups.io.catalog import Catalog
 from covey.errors import NotFound, Refused
-from covey.feature_level import FILES, needed_by_managers
+from covey.feature_level import needed_by_managers
 from covey.model.objects import FileContent, StoredFile, content_id
 from covey.model.specs import StoredFileSpec
 from covey.model.states import FileKind
@@ -58,7 +58,6 @@ class FileServer:
         return [bind(DispatcherService.fetch_file, self._fetch_file)]
 
     async def _create_file(self, request: pb.CreateFileRequest, caller: Caller) -> pb.CreateFileResponse:
-        require(self._store, FILES)
         spec = from_message(request.spec, StoredFileSpec)
         require(self._store, needed_by_managers(spec))
         check_file(spec, request.data)

@@ -7,7 +7,6 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, NotFound, Refused
-from covey.feature_level import RESERVATIONS
 from covey.ids import new_id
 from covey.model import predefined
 from covey.model.encryption import protected
@@ -17,8 +16,6 @@ from covey.model.objects import Cluster, Endpoint, Network, Node
 from covey.model.quantity import counted
 from covey.model.specs import NetworkSpec
 from covey.validation.macvlan import assigns_address
-from covey.version_gate import older_managers
-from manager.allocator.reservations import can_reserve, down_node
 from manager.allocator.subnets import InUse, allocate_network, node_addresses
 from manager.orchestrator.deletion import (
     finish_network_removal,
@@ -186,9 +183,4 @@ def removal_progress(view: View, network: Network) -> str:
     endpoints = [each for each in view.find(Endpoint, BY_NETWORK, network.id) if each.task_id]
     if not endpoints:
         return "will be gone in a moment"
-    text = f"waits for {counted(len(endpoints), 'task')} to end"
-    down = {node_name(node) for each in endpoints if (node := down_node(view, each.node_id))}
-    if not down or can_reserve(view):
-        return text
-    managers = listed(older_managers(RESERVATIONS, view.all(Node))) or "the managers"
-    return f"{text}, also on {listed(sorted(down))} (down); to go on without that, upgrade {managers}"
+    return f"waits for {counted(len(endpoints), 'task')} to end"

@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import SINGLE_CONTAINERS
 from covey.ids import new_id
 from covey.model.objects import Meta, Node, Revision, Service, Task, TaskStatus
 from covey.model.one_offs import check_takes_tasks, newest_task, node_with_files
+from covey.model.past_agents import has_kept_files
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 from manager.allocator.address_claims import claim_addresses
@@ -86,7 +86,7 @@ def mark_handled(draft: Draft, ended: Sequence[Task]) -> None:
 
 
 def _require_files(draft: Draft, name: str, tasks: Sequence[Task]) -> None:
-    """Refuse a start while the node with the files takes no tasks. One of an older release keeps no files."""
+    """Refuse a start while the node with the files takes no tasks."""
     if not (node_id := node_with_files(tasks)):
         return
     if (node := draft.get(Node, node_id)) is None:
@@ -94,7 +94,7 @@ def _require_files(draft: Draft, name: str, tasks: Sequence[Task]) -> None:
             f"the files of {name} are on node {node_id}, which has left the cluster; they are in that host's trash "
             f"(`covey trash ls`). To recreate the container without them, use `covey rm -f {name}` and `covey run`"
         )
-    if node.description.feature_level >= SINGLE_CONTAINERS.level:
+    if has_kept_files(node):
         check_takes_tasks(node, name)
 
 

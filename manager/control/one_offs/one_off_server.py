@@ -11,12 +11,10 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.errors import Conflict
-from covey.feature_level import ONE_OFFS, SINGLE_CONTAINERS
 from covey.model.objects import Service
 from covey.model.one_offs import mode_for
 from covey.model.specs import ServiceSpec
 from covey.v1 import control_pb2 as pb
-from covey.version_gate import require
 from covey.wire.codec import from_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
@@ -56,7 +54,6 @@ class OneOffServer:
         ]
 
     async def _create(self, request: pb.CreateOneOffRequest, caller: Caller) -> pb.CreateOneOffResponse:
-        require(self._store, ONE_OFFS)
         spec, warnings = await self._specs.checked(
             request.spec, request.resolve_image, request.like_service_id
         )
@@ -86,7 +83,6 @@ class OneOffServer:
         return pb.LeaseOneOffResponse()
 
     async def _change(self, request: pb.ChangeOneOffRequest, caller: Caller) -> pb.ChangeOneOffResponse:
-        require(self._store, SINGLE_CONTAINERS)
         spec = from_message(request.spec, ServiceSpec)
         spec = with_unknown_one_off_fields(self._store, request.service_id, spec, request.feature_level)
         self._specs.check(replace(spec, mode=mode_for(spec.task.restart)))

@@ -6,12 +6,10 @@ Its revisions, one for each start, are changed in place. The allocator and its a
 from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument
-from covey.feature_level import CONTAINER_LIMITS, SINGLE_CONTAINERS, needed_by_agents
 from covey.model import predefined
-from covey.model.objects import Node, Revision, Task, VolumeLocation
-from covey.model.one_offs import deciding_task, is_over, starts_once
+from covey.model.objects import Revision, Task, VolumeLocation
+from covey.model.one_offs import is_over, starts_once
 from covey.model.specs import ServiceSpec
-from covey.version_gate import require
 from manager.allocator.address_claims import claim_addresses
 from manager.control.services.changes import check_no_container_named, with_networks, with_wording
 from manager.store.draft import Draft
@@ -53,10 +51,6 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
         raise InvalidArgument(
             f"{service.name} cannot join or leave the network host; run it again with another --network"
         )
-    last = deciding_task(tasks)
-    has_new_limits = needed_by_agents(spec.task.resources).level >= CONTAINER_LIMITS.level
-    feature = CONTAINER_LIMITS if has_new_limits else SINGLE_CONTAINERS
-    require(draft, feature, draft.get(Node, last.node_id) if last else None)
     if (
         starts_once(before)
         and not starts_once(spec)
@@ -68,7 +62,7 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
         )
     for each in draft.find(Revision, BY_SERVICE, service.id):
         if each.id == revision.id or any(task.revision_id == each.id for task in tasks):
-            draft.put(with_wording(draft, replace(each, spec=spec), wording))
+            draft.put(with_wording(replace(each, spec=spec), wording))
     # A new policy must not start what has ended, and a plan that still goes by the old one must be refused.
     ended = service.ended or is_over(service, before, tasks)
     if not (ended or service.unstarted):

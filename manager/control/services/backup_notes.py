@@ -3,13 +3,11 @@
 from collections.abc import Iterable, Iterator
 
 from covey.backups.dumped_files import dumped_mounts, saved_mounts
-from covey.feature_level import BASELINE, DATABASES, Feature, needed_for_dumps
 from covey.model.backups import has_dump
 from covey.model.names import listed
-from covey.model.objects import Node, VolumeLocation
+from covey.model.objects import VolumeLocation
 from covey.model.project_data import anonymous_targets
 from covey.model.specs import Mount, ServiceSpec
-from covey.version_gate import require_nodes
 from manager.backups.destination import settings_of
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_VOLUME, View
@@ -33,20 +31,6 @@ def backup_warnings(
             "backup: nothing is saved until the cluster has a destination: covey backup destination SECRET"
         )
     return warnings
-
-
-def require_able_nodes(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> None:
-    """Refuse to begin a kind of backup that a node cannot make. Its backups would end when a task came to that node."""
-
-    def needed(each: ServiceSpec | None) -> Feature:
-        if each is not None and each.backup_database:
-            feature = needed_for_dumps(each.backup_database)
-            return DATABASES._replace(name="backup-database") if feature is DATABASES else feature
-        has_covers = each is not None and each.backup is not None and each.backup.dump_covers
-        return DATABASES._replace(name="dump-covers") if has_covers else BASELINE
-
-    if (feature := needed(spec)).level > needed(before).level:
-        require_nodes(feature, *(each for each in view.all(Node) if each.description.feature_level))
 
 
 def has_new_backups(spec: ServiceSpec, before: ServiceSpec | None) -> bool:

@@ -20,15 +20,6 @@ from covey.errors import (
     NotFound,
     ResourceExhausted,
 )
-from covey.feature_level import (
-    DOCKER_WORDING,
-    ERROR_LIMITS,
-    FIXED_ADDRESSES,
-    SINGLE_CONTAINERS,
-    STANDBYS,
-    STRICT_CONFINEMENT,
-    cluster_level,
-)
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.addressing import is_ipv6
@@ -42,18 +33,15 @@ from covey.model.routes import uses_ingress
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.stacks import StackMaker, maker_of, stack_of
 from covey.model.states import PublishMode
-from covey.older_nodes import require_upgraded_nodes
 from covey.validation.errors import invalid
 from covey.validation.macvlan import check_macvlan_ports
 from covey.validation.networks import check_predefined
 from covey.validation.void_settings import check_effective
-from covey.version_gate import older_agents, require_nodes
-from manager.allocator.address_claims import check_in_network, claim_addresses, older_nodes
+from manager.allocator.address_claims import check_in_network, claim_addresses
 from manager.allocator.ports import claimed_ports, services_naming
 from manager.allocator.routes import claim_routes
 from manager.control.feasible import check_feasible
 from manager.control.files.references import with_files
-from manager.control.services.backup_notes import require_able_nodes
 from manager.images.changes import refer_to_image
 from manager.orchestrator import trials
 from manager.orchestrator.abandoned import mark_abandoned
@@ -111,7 +99,7 @@ def put_service(
     service_id = new_id(rng)
     revision = first_revision(service_id, with_files(draft, with_networks(draft, spec)), rng, author=author)
     service = adopt(Service(id=service_id, name=spec.name), None, revision)
-    draft.put(with_wording(draft, _confined(draft, revision), docker_wording))
+    draft.put(with_wording(_confined(draft, revision), docker_wording))
     draft.put(service)
     return service
 
@@ -172,7 +160,7 @@ def update_service(
         spec = replace(spec, mode=mode)  # also if the candidate is to scale itself
     if spec == current.spec and not (scale and mode != stable_revision(draft, service).spec.mode):
         if docker_wording:
-            draft.put(with_wording(draft, current, docker_wording))
+            draft.put(with_wording(current, docker_wording))
             draft.touch(_updated_to_same(resume(service)))
         elif (after := resume(service)) != service:
             draft.put(after)
@@ -180,7 +168,7 @@ def update_service(
     _admit(draft, spec, current.spec, together)
     revision = next_revision(service, current, spec, rng, author=author)
     revision = revision if docker_wording else with_replaced_labels(service, current, revision)
-    revision = with_wording(draft, _confined(draft, revision, current.spec), docker_wording)
+    revision = with_wording(_confined(draft, revision, current.spec), docker_wording)
     mark_abandoned(draft, service, revision)
     service = after_update(draft, service, current.spec, spec)
     service = trials.adopt_update(draft, service, current, revision, scale=scale)
@@ -190,11 +178,10 @@ def update_service(
 
 
 def _confined(view: View, revision: Revision, before: ServiceSpec | None = None) -> Revision:
-    """Make a revision that changes the tasks strict, if the cluster has chosen no confinement and all nodes can."""
+    """Make a revision that changes the tasks strict, if the cluster has chosen no confinement."""
     if before is not None and not changes_tasks(before, revision.spec):
         return revision
-    is_chosen = any(each.spec.strict_confinement is not None for each in view.all(Cluster))
-    if is_chosen or older_agents(STRICT_CONFINEMENT, view.all(Node)):
+    if any(each.spec.strict_confinement is not None for each in view.all(Cluster)):
         return revision
     return replace(revision, strict_confinement=True)
 
@@ -227,9 +214,9 @@ def _updated_to_same(service: Service) -> Service:
     return replace(service, previous_revision_id=service.revision_id, update_status=status)
 
 
-def with_wording(view: View, revision: Revision, wording: str) -> Revision:
-    """Add how a Docker client wrote the spec, once all managers can store that."""
-    if not wording or cluster_level(view.all(Cluster)) < DOCKER_WORDING.level:
+def with_wording(revision: Revision, wording: str) -> Revision:
+    """Add how a Docker client wrote the spec."""
+    if not wording:
         return revision
     if (size := len(wording.encode())) > limits.spec_bytes_max:
         raise invalid(
@@ -302,39 +289,6 @@ def roll_back_service(
     draft.put(revision)
     draft.put(begin_rollback(service, current, revision, now_ns))
     return to
-
-
-def roll_back_together(
-    draft: Draft,
-    wanted: Sequence[tuple[str, int, int]],
-    rng: Random,
-    *,
-    now_ns: int,
-    author: str = "",
-    with_replicas: bool = False,
-    automatic: bool = False,
-) -> list[Revision]:
-    """Roll back services, each given by its id, its version and the number of a revision. Returns these revisions."""
-    before = [current_revision(draft, get_service(draft, id)).spec for id, _, _ in wanted]
-    names = {spec.name for spec in before}
-    restored = [
-        roll_back_service(
-            draft,
-            id,
-            version,
-            number,
-            rng,
-            now_ns=now_ns,
-            author=author,
-            together=names,
-            with_replicas=with_replicas,
-            automatic=automatic,
-        )
-        for id, version, number in wanted
-    ]
-    for revision, spec in zip(restored, before, strict=True):
-        claim_endpoint(draft, revision.spec, spec)
-    return restored
 
 
 def promote_service(
@@ -497,15 +451,7 @@ def _check_joinable(network: Network) -> None:
 def claim_endpoint(
     draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str] = ()
 ) -> None:
-    """Refuse new ports, addresses, routes and backups that a service cannot have because of others or older nodes."""
-    require_upgraded_nodes(draft.all(Node), spec.endpoint, (before or ServiceSpec()).endpoint)
-    require_able_nodes(draft, spec, before)
-    if spec.error_limit is not None and not (before and before.error_limit):
-        require_nodes(ERROR_LIMITS, *(each for each in draft.all(Node) if each.description.feature_level))
-    if spec.standby_ns and not (before and before.standby_ns):
-        require_nodes(STANDBYS, *(each for each in draft.all(Node) if each.description.feature_level))
-    if older_nodes(draft, spec, before):
-        require_nodes(FIXED_ADDRESSES, *draft.all(Node))
+    """Refuse new ports, addresses and routes that a service cannot have because of others."""
     check_pair(draft, spec, before, together)
     if not follows_docker(spec):  # such a container may be created while another still has these
         check_ports(draft, spec, before, together)
@@ -539,16 +485,14 @@ def check_ports(
 def _has_just_ended(view: View, service: Service) -> bool:
     """Tell whether this is a one-off task whose ports the next plan frees."""
     spec = current_revision(view, service).spec
-    frees = spec.one_off is not None and cluster_level(view.all(Cluster)) >= SINGLE_CONTAINERS.level
-    return frees and is_over(service, spec, view.find(Task, BY_SERVICE, service.id))
+    return spec.one_off is not None and is_over(service, spec, view.find(Task, BY_SERVICE, service.id))
 
 
 def _holder_text(view: View, holder: Service, asking: ServiceSpec) -> str:
     """Name the service that has a port, and say how `asking` gets that."""
     spec, name = current_revision(view, holder).spec, holder.name
     if spec.one_off is not None:
-        verb = "stop" if cluster_level(view.all(Cluster)) >= SINGLE_CONTAINERS.level else "rm"
-        return f"the container {name}; free it with `covey {verb} {name}`, or publish another one"
+        return f"the container {name}; free it with `covey stop {name}`, or publish another one"
     remedy = "publish another one"
     if stack_of(spec.labels) and stack_of(spec.labels) == stack_of(asking.labels) and asking.one_off is None:
         flag = "--remove-orphans" if maker_of(spec.labels) is StackMaker.COMPOSE else "--prune"

@@ -6,13 +6,12 @@ Notes say what it does by itself, for `--plan` and `covey service why`. Warnings
 from collections import defaultdict
 
 from covey import limits
-from covey.feature_level import LINGERING, cluster_level
 from covey.model.autoscaling import scales_itself, targets_of
 from covey.model.canaries import canaries_text
 from covey.model.cron import local_text
 from covey.model.error_limits import limit_text, watch_text
 from covey.model.jobs import has_timed_out, time_limit_text
-from covey.model.lingering import describe_linger, linger_of
+from covey.model.lingering import linger_of
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Revision, ScheduleState, Service, Task
 from covey.model.placement_rules import describe_rules, full_names
@@ -24,7 +23,6 @@ from covey.model.schedules import explained_run_text, last_run, running_run, sch
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, RunState, ServiceModeKind, TaskState, UpdateOrder
 from covey.model.volumes import writes_files
-from covey.older_nodes import withheld_texts
 from covey.validation.containers import log_doubts
 from manager.orchestrator.dependency_graph import find_cycle, find_named
 from manager.store.view import BY_FIREWALL, BY_NAME, BY_SERVICE, View
@@ -69,31 +67,18 @@ def canary_note(spec: ServiceSpec) -> str:
     return f"its updates start {canaries_text(spec)} beside the old tasks{traffic}, and wait until {until}"
 
 
-def lingering_text(view: View, spec: ServiceSpec) -> str:
-    """Say for how long the tasks of a service linger, and why; empty if they do not."""
-    return describe_linger(linger_of(spec)) if _is_possible(view) else ""
-
-
-def lingering_advice(view: View, spec: ServiceSpec) -> list[str]:
+def lingering_advice(spec: ServiceSpec) -> list[str]:
     """Say why a proxy loses requests although the service's tasks are meant to linger, if it does."""
     linger = linger_of(spec)
     proxy = linger.proxy or "a proxy that polls for tasks"
     if not linger.ns:
         return []
-    if not _is_possible(view):
-        return [
-            f"{proxy} loses requests when tasks stop; --linger takes effect once all managers are upgraded"
-        ]
     if spec.mode.kind is not ServiceModeKind.REPLICATED or spec.mode.replicas != 1:
         return []
     if spec.update.order is UpdateOrder.START_FIRST:
         return []
     remedy = "" if writes_files(spec) else "; use --update-order start-first, or more replicas"
     return [f"the only task does not linger, so {proxy} loses requests when it is replaced{remedy}"]
-
-
-def _is_possible(view: View) -> bool:
-    return cluster_level(view.all(Cluster)) >= LINGERING.level
 
 
 def placement_note(view: View, spec: ServiceSpec) -> str:
@@ -204,7 +189,6 @@ def service_notes(view: View, service: Service, revision: Revision) -> list[str]
                 *(f"log-opt {text}" for text in log_doubts(revision.spec.task.container.log)),
                 *route_notes(view, revision.spec),
                 *access_notes(view, service),
-                *withheld_texts(view.all(Node), [(service.name, revision.spec.endpoint)]),
                 *schedule_notes(service, revision.spec),
                 time_limit_note(service, revision.spec),
                 *rebalance_notes(view, service, revision.spec),

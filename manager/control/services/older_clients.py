@@ -1,7 +1,8 @@
 """Keeps what an older client does not know of a service when it changes it. Pure.
 
 Such a client reads a spec, drops the fields that it does not know, and sends the rest back. Even a scale would admit
-everybody, end the backups, and make files of variables. Clients say their level from level 4 on.
+everybody, end the backups, and make files of variables. A client that says no level may be somebody's own program, or
+a command from before clients said it.
 """
 
 from collections.abc import Callable, Sequence
@@ -13,41 +14,16 @@ from msgspec.structs import replace
 
 from covey.derived.container_limits import with_limits
 from covey.derived.stable_revision import current_revision
-from covey.feature_level import DRAIN_TIME_LABEL, FEATURE_LEVEL, SINGLE_CONTAINERS
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Network, Service
-from covey.model.secret_variables import follow_secret_label
 from covey.model.specs import FileReference, HttpRoute, NetworkAttachmentSpec, ServiceSpec
-from covey.model.stacks import stack_of
 from covey.option import DeclaredField, Option, fields_of
-from covey.parse.labelled_options import (
-    ALLOW_FROM,
-    BACKUP,
-    BACKUP_COMMAND,
-    BACKUP_DATABASE,
-    DRAIN_TIME,
-    MAX_ERRORS,
-    ROUTE_LOGIN,
-    STANDBY,
-    TIME_LIMIT,
-    UNHEALTHY_ACTION,
-    VOLUME_SHARING,
-)
 from manager.store.view import BY_NAME, View
 
 S = TypeVar("S", bound=Struct)
 
-_FIRST_TOLD_LEVEL = 4
-_NEW_LABELLED = {
-    4: (ALLOW_FROM, ROUTE_LOGIN, BACKUP, BACKUP_COMMAND, TIME_LIMIT),
-    5: (BACKUP_DATABASE,),
-    6: (
-        VOLUME_SHARING,
-        UNHEALTHY_ACTION,
-        DRAIN_TIME,
-    ),
-    7: (MAX_ERRORS, STANDBY),
-}
-"""The options that have labels, by the level that brought them."""
+_LAST_UNTOLD_LEVEL = 3
+_FIRST_CHANGE_OF_ONE_OFFS = 5  # the level that brought that request
 _IS_SAME_ENTRY: dict[type, Callable[[Any, Any], bool]] = {
     NetworkAttachmentSpec: lambda sent, had: sent.target.casefold() == had.target.casefold(),
     HttpRoute: lambda sent, had: (sent.host, sent.path) == (had.host, had.path),
@@ -57,27 +33,15 @@ _IS_SAME_ENTRY: dict[type, Callable[[Any, Any], bool]] = {
 
 
 def with_unknown_fields(view: View, sent: ServiceSpec, client_level: int) -> ServiceSpec:
-    """Return a spec with what its client cannot have sent: as changed labels say, or else as the service has it."""
+    """Return a spec with what its client cannot have sent, as the service has it."""
     if client_level >= FEATURE_LEVEL:
         return sent
-    known = max(client_level, _FIRST_TOLD_LEVEL - 1)
+    known = max(client_level, _LAST_UNTOLD_LEVEL)
     services = view.find(Service, BY_NAME, sent.name)
     present = next((current_revision(view, each).spec for each in services), ServiceSpec())
-    spec = _restored(
+    return _restored(
         sent, _with_network_names(view, present), fields_of(ServiceSpec, _newer_than(known)), known
     )
-    if spec.task.network_of and [each.target for each in spec.task.networks] == [
-        f"{stack_of(spec.labels)}_default"
-    ]:
-        # It has ignored `network_mode: service:OWNER` in a stack file.
-        spec = replace(spec, task=replace(spec.task, networks=()), depends_on=present.depends_on)
-    if known < DRAIN_TIME_LABEL.level and (drain_time := present.labels.get(DRAIN_TIME.label)):
-        # It ignores `x-drain-time` in a stack file.
-        spec = replace(spec, labels={DRAIN_TIME.label: drain_time, **spec.labels})
-    for option in (each for level, some in _NEW_LABELLED.items() if level > known for each in some):
-        if option.label in sent.labels and sent.labels[option.label] != present.labels.get(option.label):
-            spec = option.put(spec, option.labelled(sent.labels))
-    return follow_secret_label(spec, present.labels) if known < _FIRST_TOLD_LEVEL else spec
 
 
 def with_unknown_one_off_fields(
@@ -86,7 +50,7 @@ def with_unknown_one_off_fields(
     """The same for a change of a one-off task, which may be a new name."""
     if (service := view.get(Service, service_id)) is None:
         return sent
-    known = max(client_level, SINGLE_CONTAINERS.level)
+    known = max(client_level, _FIRST_CHANGE_OF_ONE_OFFS)
     spec = _restored(
         sent, current_revision(view, service).spec, fields_of(ServiceSpec, _newer_than(known)), known
     )

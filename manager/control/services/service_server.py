@@ -171,33 +171,28 @@ class ServiceServer:
     async def _roll_back_service(
         self, request: pb.RollBackServiceRequest, caller: Caller
     ) -> pb.RollBackServiceResponse:
-        wanted = [(request.service_id, request.version, request.revision)]
-        wanted += [(each.service_id, each.version, each.revision) for each in request.together]
-
         def roll_back(draft: Draft) -> pb.RollBackServiceResponse:
-            def specs() -> list[ServiceSpec]:
-                return [current_revision(draft, changes.get_service(draft, id)).spec for id, _, _ in wanted]
+            def present_spec() -> ServiceSpec:
+                return current_revision(draft, changes.get_service(draft, request.service_id)).spec
 
-            before = specs()
-            restored = changes.roll_back_together(
+            before = present_spec()
+            restored = changes.roll_back_service(
                 draft,
-                wanted,
+                request.service_id,
+                request.version,
+                request.revision,
                 self._rng,
                 now_ns=time.time_ns(),
                 author=self._author(draft, caller),
                 with_replicas=request.with_replicas,
-                automatic=request.automatic,
             )
             record_image_changes(draft, time.time_ns())
-            warnings = [
-                f"service {spec.name} {text}"
-                for spec, target in zip(specs(), restored, strict=True)
-                for text in kept_by_rollback(spec, target.spec)
-            ]
-            warnings += rollback_warnings(draft, specs(), before)
-            risks = check_change(draft, accepted=caller.accepts_risk, automatic=request.automatic)
+            spec = present_spec()
+            warnings = [f"service {spec.name} {text}" for text in kept_by_rollback(spec, restored.spec)]
+            warnings += rollback_warnings(draft, [spec], [before])
+            risks = check_change(draft, accepted=caller.accepts_risk)
             return pb.RollBackServiceResponse(
-                revision=restored[0].number, warnings=warnings + risks, risks=risks
+                revision=restored.number, warnings=warnings + risks, risks=risks
             )
 
         return await self._store.update(roll_back)

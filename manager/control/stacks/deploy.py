@@ -11,14 +11,13 @@ from msgspec.structs import replace
 from covey.derived.known_warnings import known_warnings, warning_digest
 from covey.derived.stable_revision import current_revision
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
-from covey.feature_level import PROJECT_DATA, cluster_level
 from covey.model import network_options
 from covey.model.autoscaling import scales_itself
 from covey.model.compose_client import project_of
 from covey.model.difference import FieldChange, changes
 from covey.model.file_template import InvalidFile
 from covey.model.names import listed
-from covey.model.objects import Cluster, FileContent, Network, Service, StoredFile, content_id
+from covey.model.objects import FileContent, Network, Service, StoredFile, content_id
 from covey.model.specs import FileReference, NetworkSpec, ServiceSpec
 from covey.model.stacks import NewFile, StackMaker, stack_of
 from covey.model.states import FileKind
@@ -53,7 +52,7 @@ from manager.releases.records import record_deploy
 from manager.releases.returning_images import returning_image_warnings
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
-from manager.store.view import BY_NAME, View, file_key
+from manager.store.view import BY_NAME, file_key
 
 from .anonymous_volumes import anonymous_warnings, with_named_volumes
 from .kept_settings import with_kept_replicas_of, with_kept_settings
@@ -132,11 +131,6 @@ def deploy_stack(draft: Draft, stack: WantedStack, rng: Random, now_ns: int, aut
     else:
         check_maker(draft, stack.name, stack.maker)
     return _StackWriter(draft, stack, rng, now_ns, author).write()
-
-
-def keeps_data(view: View, stack: WantedStack) -> bool:
-    """Tell whether the anonymous volumes of a stack outlive its tasks."""
-    return stack.maker is StackMaker.COMPOSE and cluster_level(view.all(Cluster)) >= PROJECT_DATA.level
 
 
 def reworded(error: Refused, message: str) -> Refused:
@@ -433,8 +427,8 @@ class _StackWriter:
         )
 
     def _with_named_volumes(self, spec: ServiceSpec, service: Service | None) -> ServiceSpec:
-        """Name the anonymous volumes of a Compose project, once no manager would take the names away again."""
-        if not keeps_data(self._draft, self._stack):
+        """Name the anonymous volumes of a Compose project, so that they outlive its tasks."""
+        if self._stack.maker is not StackMaker.COMPOSE:
             return spec
         before = None if service is None else current_revision(self._draft, service)
 

@@ -8,9 +8,8 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 
 from covey.derived.stable_revision import current_revision
-from covey.feature_level import OWN_NAMES_FIRST
-from covey.model.names import listed, node_name
-from covey.model.objects import Node, Service
+from covey.model.names import listed
+from covey.model.objects import Service
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import stack_of
 from manager.store.view import View
@@ -30,12 +29,6 @@ def clash_warnings(
         yield (
             f"the name {name} of stack {stack} is also a name of {listed(services)}, on a network that they share; "
             "a stack reaches its own service by it, so use a service's full name to reach another one"
-        )
-    older = (each for each in view.all(Node) if each.description.feature_level < OWN_NAMES_FIRST.level)
-    if created and (nodes := sorted(map(node_name, older))):
-        yield (
-            f"tasks on {listed(nodes)} may reach another stack's service by {listed(list(by_name))}; upgrade these "
-            "nodes, or use the full names of services"
         )
 
 

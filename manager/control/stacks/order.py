@@ -9,10 +9,9 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.derived.stable_revision import stable_revision
-from covey.feature_level import HOLDS, cluster_level
 from covey.model.dependencies import held_for, waits_for
 from covey.model.history import based_on, deployed_revision, is_skipped
-from covey.model.objects import ChangedDependency, Cluster, Hold, Service, Task, UpdateStatus
+from covey.model.objects import ChangedDependency, Hold, Service, Task, UpdateStatus
 from covey.model.specs import Dependency, ServiceSpec
 from covey.model.states import DependencyCondition, TaskState, UpdateState
 from manager.orchestrator import holds
@@ -69,8 +68,6 @@ class DeployOrder:
 
     def hold(self, specs: Sequence[ServiceSpec]) -> None:
         """Hold the services that have to wait, once all of them are written."""
-        if cluster_level(self._draft.all(Cluster)) < HOLDS.level:
-            return
         for spec in dependencies_first(specs):
             service = find_named(self._draft, spec.name)
             assert service is not None, "the deploy has written it"

@@ -22,7 +22,7 @@ from manager.control.services.change_warnings import rollback_warnings
 from manager.control.services.changes import claim_endpoint, get_service, roll_back_service
 from manager.control.services.kept_protections import kept_by_rollback
 from manager.releases.last_deploy import deploys_in, released
-from manager.releases.records import record_rollback, stores_releases
+from manager.releases.records import record_rollback
 from manager.releases.rollback_plan import (
     ServiceRollback,
     find_unrestorable,
@@ -95,7 +95,10 @@ def roll_back_stack(
     warnings = rollback_warnings(
         draft, [each.spec for each in restored], [each.current.spec for each in plan.services]
     )
-    warnings += _warnings_on_target(draft, target, last)
+    if is_unfit(target):
+        warnings.append(
+            f"release {target.number} did not complete when it was made, and its jobs do not run again"
+        )
     before = [each.service for each in plan.services]
     record_rollback(draft, releases, before, restores=to, notes=plan.notes, author=author, now_ns=now_ns)
     risks = (*of_range, *other_images, *map(_later_image_text, plan.later_images))
@@ -163,16 +166,6 @@ def _left_nothing(view: View, undone: Sequence[Release]) -> bool:
 def _notes_on_range(undone: Sequence[Release]) -> Iterator[str]:
     if (failed := deploys_in(undone) - 1) > 0:
         yield f"This also undoes {counted(failed, 'deploy')} before the last one, which did not complete"
-
-
-def _warnings_on_target(view: View, target: Release, last: Release) -> Iterator[str]:
-    if is_unfit(target):
-        yield f"release {target.number} did not complete when it was made, and its jobs do not run again"
-    if not (stores_releases(view) or last.failed_before):
-        yield (
-            "until all managers are upgraded, Covey does not record which deploys have failed, so this undoes only the "
-            "last one; `covey service history SERVICE` shows what each service had before"
-        )
 
 
 def _risks_of_range(undone: Sequence[Release]) -> Iterator[str]:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, CoveyError, FailedPrecondition, Refused
-from covey.feature_level import COMPOSE, FILES, FOLLOW_UPS, RELEASES, STACK_ROLLBACKS, needed_by_managers
+from covey.feature_level import needed_by_managers
 from covey.images.registry import ResolvedImage
 from covey.model import reference
 from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
@@ -35,14 +35,13 @@ from manager.control.services.older_clients import with_unknown_fields
 from manager.control.services.spec_checker import FindImageVolumes, SpecChecker
 from manager.data_check.check import check_change
 from manager.images.catalog import image_meant_by
-from manager.releases.records import stores_releases
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.store import Store
 
 from .anonymous_volumes import has_same_digest
-from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, keeps_data, reworded
+from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, reworded
 from .follow_ups import store_follow_up
 from .parts import parts_of
 from .rollback import RolledBackStack, listed_history, roll_back_stack
@@ -108,20 +107,18 @@ class StackServer:
         response = _response(parts, [*warnings, *(text for each in done for text in each.warnings)])
         response.notes.extend(text for each in done for text in each.notes)
         response.risks.extend(text for each in done for text in each.risks)
-        response.release = max(each.release for each in done) if stores_releases(self._store) else 0
+        response.release = max(each.release for each in done)
         return response
 
     async def _list_releases(
         self, request: pb.ListReleasesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListReleasesResponse]:
-        require(self._store, RELEASES)
         for each in listed_history(self._store, request.name):
             yield pb.ListReleasesResponse(releases=[to_message(each, objects_pb2.Release)])
 
     async def _roll_back_stack(
         self, request: pb.RollBackStackRequest, caller: Caller
     ) -> pb.RollBackStackResponse:
-        require(self._store, RELEASES if request.to else STACK_ROLLBACKS)
         author = author_of(self._store, caller, self._node_id)
 
         def write(draft: Draft, rng: Random = self._rng) -> RolledBackStack:
@@ -147,12 +144,6 @@ class StackServer:
 
     def _checked(self, request: pb.DeployStackRequest) -> WantedStack:
         """Read what a stack should consist of, and check it as far as it does not depend on other objects."""
-        if request.files:
-            require(self._store, FILES)
-        if request.rolls_back:
-            require(self._store, FOLLOW_UPS)
-        if request.by_compose:
-            require(self._store, COMPOSE)
         networks = tuple(from_message(each, NetworkSpec) for each in request.networks)
         files = tuple(NewFile(from_message(each.spec, StoredFileSpec), each.data) for each in request.files)
         services = tuple(
@@ -222,7 +213,7 @@ class StackServer:
         self, stack: WantedStack, warned: Sequence[str]
     ) -> tuple[WantedStack, list[str]]:
         """Read which volumes the images declare. Where that only serves a warning, an image is read when it is new."""
-        present, keeps = services_of(self._store, stack.name), keeps_data(self._store, stack)
+        present, keeps = services_of(self._store, stack.name), stack.maker is StackMaker.COMPOSE
         places, warnings = asyncio.Semaphore(STACK_IMAGE_LOOKUPS_MAX), list[str]()
 
         async def look_up(spec: ServiceSpec) -> tuple[str, ...] | None:

@@ -1,7 +1,6 @@
 """Plans moves of volumes: which go together and where, or why they cannot. Nothing is written."""
 
 from collections.abc import Mapping, Sequence
-from functools import partial
 from typing import NamedTuple
 
 from covey import limits
@@ -9,7 +8,6 @@ from covey.derived.copy_advice import gone_back_words, ways_back
 from covey.derived.copy_state import INCOMPLETE, OLD, copy_state
 from covey.derived.known_copies import KnownCopies
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import VOLUME_MOVES
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, SwitchRecord, Task, VolumeLocation, location_id
 from covey.model.one_offs import deciding_task
@@ -20,7 +18,6 @@ from covey.model.storage import is_on_file_server, may_hold_data, storage_of, st
 from covey.model.volume_doubts import choice_text, copies_in_doubt, copies_to_follow
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import FOLDERS_LABEL, depends_on_node, is_folder, local_mounts
-from covey.version_gate import node_refusal
 from manager.orchestrator.slots import is_live
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_NAME, BY_SERVICE, BY_SLOT, BY_VOLUME, View
@@ -72,7 +69,7 @@ def plan_moves(
         _check_sources(view, bundle)
         if taken := name_conflict(view, bundle, target):
             raise AlreadyExists(taken)
-        if obstacle := room.obstacle(bundle.slots, target) or node_refusal(VOLUME_MOVES, target):
+        if obstacle := room.obstacle(bundle.slots, target):
             raise FailedPrecondition(obstacle)
         room.reserve(bundle.slots, target)
         moves.append(bundle.planned(view, target))
@@ -92,7 +89,6 @@ def plan_drain(view: View, node_id: str, ruled_out: Mapping[str, str]) -> list[P
         _check_sources(view, bundle)
         obstacles = [
             room.obstacle(bundle.slots, other)
-            or node_refusal(VOLUME_MOVES, other)
             or name_conflict(view, bundle, other)
             or next(filter(None, (ruled_out.get(location_id(other.id, s.name)) for s in bundle.sources)), "")
             for other in others
@@ -208,11 +204,8 @@ def _find_source(view: View, name: str, node_id: str) -> VolumeLocation:
 
 def no_such_volume(view: View, name: str, node_id: str) -> NotFound:
     """Return the error for a volume that is not on the given node or, if `node_id` is empty, on any node."""
-    nodes = [find_node(view, node_id)] if node_id else view.all(Node)
-    unknown = next(filter(None, map(partial(node_refusal, VOLUME_MOVES), nodes)), "")
     where = f" on node {name_of_node(view, node_id)}" if node_id else ""
-    remedy = f"it may be unknown, as {unknown}" if unknown else "`covey volume ls` lists all volumes"
-    return NotFound(f"there is no volume {name}{where}; {remedy}")
+    return NotFound(f"there is no volume {name}{where}; `covey volume ls` lists all volumes")
 
 
 def find_bundles(
@@ -288,8 +281,6 @@ def _check_sources(view: View, bundle: VolumeBundle) -> None:
                 f"volume {name} is on node {node_name(node)}, which is {node.status.state.name.lower()}; start it "
                 f"again, or {instead}"
             )
-        if text := node_refusal(VOLUME_MOVES, node):
-            raise FailedPrecondition(text)
         _check_files(view, source, node)
         check_stoppable(view, source)
     for slot in bundle.slots:

@@ -8,14 +8,12 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.feature_level import REWINDS, VOLUME_LOCATIONS, VOLUME_MOVES
 from covey.ids import new_id
 from covey.model.objects import VolumeLocation
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import is_folder
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
-from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
@@ -69,7 +67,6 @@ class VolumeServer:
     async def _plan_moves(
         self, request: pb.PlanVolumeMovesRequest, caller: Caller
     ) -> pb.PlanVolumeMovesResponse:
-        require(self._store, VOLUME_MOVES)
 
         def plan() -> tuple[list[PlannedMove], list[str]]:
             if request.names:
@@ -85,7 +82,6 @@ class VolumeServer:
     async def _begin_move(
         self, request: pb.BeginVolumeMoveRequest, caller: Caller
     ) -> pb.BeginVolumeMoveResponse:
-        require(self._store, VOLUME_MOVES)
         move = from_message(request.move, PlannedMove)
 
         def begin(draft: Draft) -> list[str]:
@@ -108,7 +104,6 @@ class VolumeServer:
         return pb.EndVolumeMoveResponse(complete=complete)
 
     async def _use(self, request: pb.UseVolumeRequest, caller: Caller) -> pb.UseVolumeResponse:
-        require(self._store, VOLUME_LOCATIONS._replace(name="covey volume use"))
         name, node_id = request.name, request.node_id
         done = await self._store.update(
             lambda draft: use_volume(draft, name, node_id, request.from_node_id, self._rng, time.time_ns())
@@ -126,6 +121,5 @@ class VolumeServer:
     async def _spare_dependents(
         self, request: pb.SpareDependentsRequest, caller: Caller
     ) -> pb.SpareDependentsResponse:
-        require(self._store, REWINDS)
         await self._store.update(lambda draft: spare_dependents(draft, request.names, spares=request.spares))
         return pb.SpareDependentsResponse()

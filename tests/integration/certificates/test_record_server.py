@@ -222,9 +222,6 @@ def test_bad_requests_change_nothing(server: NameServer) -> None:
             server.sql("delete from tsigkeys")
             with pytest.raises(FailedPrecondition, match="nothing was changed"):
                 await manager.enable(NAME)
-            await manager.set(feature_level=7)
-            with pytest.raises(FailedPrecondition, match="covey route dns can be used once"):
-                await manager.enable(NAME)
             assert get_cluster(manager.store).address_records is None
 
     asyncio.run(scenario())

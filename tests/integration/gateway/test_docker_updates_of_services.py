@@ -192,16 +192,6 @@ def test_tuning_and_labels_of_the_cluster_are_kept(api: Api) -> None:
     )
 
 
-def test_nothing_is_stored_that_older_managers_cannot_read(api: Api) -> None:
-    api.set_level(2)
-    api.post("/services/create", service("old", "nginx:2"), 201)
-    api.update("/services/old")
-    api.update("/services/old", service("old", "nginx:3"))
-    assert [each.docker_wording for each in api.revisions("old")] == ["", ""]
-    api.update("/swarm", {"Raft": {"ElectionTick": 77}})
-    assert api.get("/swarm")["Spec"]["Raft"]["ElectionTick"] != 77
-
-
 def test_what_docker_takes_in_other_forms(api: Api) -> None:
     for name in ("db", "db-old"):
         api.post("/configs/create", {"Name": name, "Data": "YQ==", "Labels": {"empty": None}}, 201)

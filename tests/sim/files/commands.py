@@ -153,15 +153,9 @@ def roll_back(world: "FilesWorld") -> bool:
     )
     to = rng.choice(numbers) if rng.random() < 0.2 else 0
     fields = {"service_id": service.id, "version": service.meta.version, "revision": to}
-    automatic = service.update_status.state.paused and not to and rng.random() < 0.7
-    request = pb.RollBackServiceRequest(**fields, automatic=automatic)
-    plan = None if automatic else (Control.plan_service, pb.PlanServiceRequest(**fields, roll_back=True))
-    world.type(
-        f"rollback {service.name} {to or ''}{' automatic' * automatic}",
-        Control.roll_back_service,
-        request,
-        plan,
-    )
+    plan = Control.plan_service, pb.PlanServiceRequest(**fields, roll_back=True)
+    request = pb.RollBackServiceRequest(**fields)
+    world.type(f"rollback {service.name} {to or ''}", Control.roll_back_service, request, plan)
     return True
 
 

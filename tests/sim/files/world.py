@@ -197,7 +197,7 @@ class FilesWorld(OperatorWorld):
         if planned and was_at_rest and not planned.error and (answer.risks or not answer.error):
             _check_same(planned.risks, answer.risks, "the plan")
         if answer.risks and not isinstance(answer.error, errors.Unavailable):
-            self._check_refusal(answer, is_automatic=getattr(request, "automatic", False))
+            self._check_refusal(answer)
         if is_refused and answer.risks and self.choices.random() < 0.75:
             refused, answer = answer, requests.call(self, method, request, accepts_risk=True)
             is_refused = isinstance(answer.error, errors.Refused)
@@ -218,13 +218,12 @@ class FilesWorld(OperatorWorld):
         self._is_at_rest &= self.tables.index == index
         return not is_refused
 
-    def _check_refusal(self, answer: requests.Answer, *, is_automatic: bool) -> None:
-        """A change with risks is refused if, and only if, the cluster has asked for that and a person has sent it."""
-        if answer.error is None and self.refuses and not is_automatic:
+    def _check_refusal(self, answer: requests.Answer) -> None:
+        """A change with risks is refused if, and only if, the cluster has asked for that."""
+        if answer.error is None and self.refuses:
             raise InvariantViolation(f"a risky change is not refused: {answer.risks[0].text}")
-        if answer.error is not None and (is_automatic or not self.refuses):
-            why = "an automatic change" if self.refuses else "without the cluster's setting, a change"
-            raise InvariantViolation(f"{why} is refused: {answer.error}")
+        if answer.error is not None and not self.refuses:
+            raise InvariantViolation(f"without the cluster's setting, a change is refused: {answer.error}")
         self.refusals += answer.error is not None
 
     # --- hosts and their files ---

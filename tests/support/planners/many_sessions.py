@@ -194,11 +194,9 @@ class ManySessions:
 
 def _event(id: str, message: messages.OutgoingMessage) -> events.Event:
     match message:
-        case messages.Register(description, last_seen, held, takes_batches):
+        case messages.Register(description, last_seen, held):
             digests = tuple((each.network_id, each.digest) for each in held)
-            return events.Registered(
-                id, id, id, description, last_seen, _versions(held), digests, takes_batches
-            )
+            return events.Registered(id, id, id, description, last_seen, _versions(held), digests)
         case messages.Heartbeat(tables=tables):
             return events.HeartbeatReceived(id, versions=_versions(tables))
         case messages.TablesApplied(tables):

@@ -12,7 +12,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from covey import errors
-from covey.feature_level import FEATURE_LEVEL, VOLUME_LOCATIONS
+from covey.feature_level import FEATURE_LEVEL
 from covey.ids import new_id
 from covey.model.assignments import ReportedVolume
 from covey.model.lingering import desired_on_node
@@ -28,6 +28,7 @@ from covey.model.objects import (
     Task,
     TaskStatus,
 )
+from covey.model.past_agents import has_reported_volumes
 from covey.model.reasons import with_reason
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec, Platform, Resources, ServiceSpec
 from covey.model.states import Availability, NodeState, TaskState
@@ -299,7 +300,7 @@ class PlannerCluster:
             self._report_volumes(draft, node.id)
 
     def _report_volumes(self, draft: Draft, node_id: str) -> None:
-        if draft.get(Node, node_id).description.feature_level >= VOLUME_LOCATIONS.level:
+        if has_reported_volumes(draft.get(Node, node_id)):
             write_inventory(draft, node_id, self.disks.get(node_id, {}).values(), now_ns=self.now_ns())
 
     def volume(self, node_id: str, name: str, **fields: Any) -> None:

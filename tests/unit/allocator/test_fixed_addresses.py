@@ -228,16 +228,6 @@ def test_a_deploy_refuses_an_impossible_address(cluster: PlannerCluster) -> None
         file.deploy()
 
 
-def test_with_an_older_node_a_flag_and_a_key_are_refused(cluster: PlannerCluster) -> None:
-    cluster.describe("b", feature_level=4)
-    with pytest.raises(FailedPrecondition, match="upgrade or remove b"):
-        create(cluster, spec("dns", ON_LAN))
-    file = StackFile(cluster)
-    file.services = {"x": spec("x", ON_LAN)}
-    with pytest.raises(FailedPrecondition, match="upgrade or remove b"):
-        file.deploy()
-
-
 @pytest.mark.parametrize("network", ["lan", "net-lan"])
 def test_an_older_client_does_not_remove_the_address(cluster: PlannerCluster, network: str) -> None:
     create(cluster, spec("dns", ON_LAN))

@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.errors import AlreadyExists, FailedPrecondition
-from covey.feature_level import FEATURE_LEVEL, RESERVATIONS
+from covey.errors import FailedPrecondition
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Endpoint, Network, NetworkReservation, Node, Service
 from covey.model.specs import (
     ClusterSpec,
@@ -38,10 +38,10 @@ PORT = PortConfig(target_port=80, published_port=8080)
 MARGIN_S = limits.reservation_margin_ms / 1000
 
 
-def two_nodes(level: int = FEATURE_LEVEL) -> PlannerCluster:
-    cluster = PlannerCluster(ingress=True, spec=ClusterSpec(data_wait=DataWait()), feature_level=level)
+def two_nodes() -> PlannerCluster:
+    cluster = PlannerCluster(ingress=True, spec=ClusterSpec(data_wait=DataWait()))
     for name in ("a", "b"):
-        cluster.describe(cluster.node(name).id, feature_level=level)
+        cluster.describe(cluster.node(name).id, feature_level=FEATURE_LEVEL)
     return cluster
 
 
@@ -332,15 +332,3 @@ def test_a_deploy_that_prunes_names_the_node(cluster: PlannerCluster) -> None:
     del file.services["web"]
     warnings = file.deploy(replace(file.wanted(), prune=True)).warnings
     assert "node a is down, so web may still run there; it stops when a is back" in warnings
-
-
-def test_with_an_older_manager_the_network_waits_and_says_why() -> None:
-    cluster = two_nodes(RESERVATIONS.level - 1)
-    old = network(cluster)
-    id = create(cluster, web("a"))
-    lose_a(cluster)
-    remove(cluster, id, old)
-    with pytest.raises(
-        AlreadyExists, match=r"also on a \(down\); to go on without that, upgrade the managers"
-    ):
-        network(cluster)

@@ -218,10 +218,10 @@ def test_deploys_and_rollbacks_keep_the_count(with_replicas: bool) -> None:
     cluster.change(spec("max=10,cpu=0.5", "web:2"))
     cluster.cpus = 3.5
     assert cluster.go(40) == 7
-    wanted = [(cluster.id, cluster.service(cluster.id).meta.version, 0)]
+    version = cluster.service(cluster.id).meta.version
     cluster.write(
-        lambda draft: changes.roll_back_together(
-            draft, wanted, cluster.rng, now_ns=1, with_replicas=with_replicas
+        lambda draft: changes.roll_back_service(
+            draft, cluster.id, version, 0, cluster.rng, now_ns=1, with_replicas=with_replicas
         )
     )
     assert (cluster.revision(cluster.id).spec.task.container.image, cluster.replicas) == ("web:1", 7)

@@ -372,12 +372,6 @@ async def test_the_command_that_loads_a_dump_has_a_time_limit(
     assert (ended, cluster.service(plan.service_id).unloaded) == (["psql"], ("1",))
 
 
-def test_an_older_agent_is_named(cluster: BackupCluster) -> None:
-    cluster.back_up(cluster.deploy_on_c())
-    cluster.describe("c", feature_level=3)
-    assert "once the node runs this release" in cluster.begun(MINUTE_S)[0].obstacle
-
-
 def test_a_rollback_brings_back_the_same_series(cluster: BackupCluster) -> None:
     id = cluster.back_up(cluster.deploy())
     before = cluster.saved()

@@ -13,7 +13,6 @@ from covey.backups.retention import expired
 from covey.backups.selection import choose_backups, choose_removals
 from covey.cli.spec.apply_options import update_spec
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import BASELINE, Feature, needed_by_agents, needed_by_managers
 from covey.model.backups import Backup, SeriesEntry, command_argv, policy_text
 from covey.model.objects import BackupSource, StoredFile
 from covey.model.one_offs import like
@@ -45,7 +44,6 @@ def test_flags_and_labels_set_and_remove_backups() -> None:
     spec = update_spec(DB, {"backup": text, "backup_command": " pg_dumpall "})
     assert spec.backup is not None
     assert (policy_text(spec.backup), spec.backup_command) == (text, "pg_dumpall")
-    assert (needed_by_managers(spec), needed_by_agents(spec)) == (Feature(4, "backup"), BASELINE)
     labelled = update_spec(
         DB, {"label_add": [("covey.backup", text), ("covey.backup-command", "pg_dumpall")]}
     )

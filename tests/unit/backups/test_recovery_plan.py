@@ -134,13 +134,6 @@ def test_a_task_that_has_left_the_silent_node_gets_the_same_advice(cluster: Losi
     assert in_order(task.status.err, ["loses nothing", "the backup of ", "node recover c", "--empty"])
 
 
-def test_until_the_managers_are_upgraded_the_advice_is_the_older_command(cluster: LosingCluster) -> None:
-    id = cluster.add("files")
-    cluster.set_cluster(feature_level=6)
-    cluster.lose_c()
-    assert "(covey backup restore files)" in cluster.waiting(id)[0].status.err
-
-
 def test_dependencies_come_first_and_the_restores_are_spread(cluster: LosingCluster) -> None:
     db = cluster.add("db", POSTGRES, mount("uploads"), backup_database="postgres")
     app = cluster.add("app", words="depends=db")

@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup
 from covey.errors import CoveyError, FailedPrecondition
-from covey.feature_level import needed_by_managers
 from covey.model.assignments import ReportedVolume
 from covey.model.backups import Backup, SeriesEntry
 from covey.model.objects import (
@@ -30,10 +29,9 @@ from manager.backups.restore_plan import (
     set_awaits_dump,
 )
 from manager.backups.sources import lacks_its_dump
-from manager.control.services.backup_notes import require_able_nodes
 from manager.control.volumes.empty_start import start_empty
 from manager.volumes.inventory import write_inventory
-from tests.support.planners.data_cluster import mount, with_mounts
+from tests.support.planners.data_cluster import mount
 from tests.support.planners.problems import problems_of
 from tests.unit.backups.test_backup_planning import MINUTE_S, BackupCluster
 
@@ -304,43 +302,6 @@ def test_a_dump_is_not_loaded_into_another_kind_of_database(cluster: BackupClust
     cluster.run(2)
     with pytest.raises(FailedPrecondition, match="is a dump of postgres, but cache has"):
         plan_restore(cluster.tables, chosen[:1], "", "", force=True, into="cache")
-
-
-def test_a_database_is_refused_until_all_nodes_know_it(cluster: BackupCluster) -> None:
-    before = with_mounts(cluster.revision(cluster.deploy()).spec, PG)
-    after = replace(before, backup_database="postgres")
-    cluster.describe("b", feature_level=4)
-    with pytest.raises(FailedPrecondition, match="upgrade or remove b"):
-        require_able_nodes(cluster.tables, after, before)
-    require_able_nodes(cluster.tables, after, after)
-
-
-def test_mongodb_is_refused_until_all_nodes_know_it(cluster: BackupCluster) -> None:
-    before = replace(cluster.revision(cluster.deploy()).spec, backup_database="postgres")
-    after = replace(before, backup_database="mongodb")
-    assert (needed_by_managers(before).level, needed_by_managers(after).level) == (5, 8)
-    cluster.describe("b", feature_level=7)
-    with pytest.raises(FailedPrecondition, match=r"backup-database mongodb .* upgrade or remove b"):
-        require_able_nodes(cluster.tables, after, before)
-    require_able_nodes(cluster.tables, before, None)
-    require_able_nodes(cluster.tables, after, after)
-
-
-def test_an_older_node_is_not_emptied_for_a_dump_of_mongodb(cluster: BackupCluster) -> None:
-    id = cluster.deploy("db", "", replace(PG, target="/data/db"))
-    cluster.update(
-        id, lambda spec: replace(spec, backup=backup_policy("* * * * *"), backup_database="mongodb")
-    )
-    cluster.begun()
-    (dump,) = cluster.begun(MINUTE_S)
-    cluster.finish(dump)
-    cluster.stop(id)
-    cluster.run(2)
-    chosen = [newest(dump.series, database="mongodb")]
-    node = plan_restore(cluster.tables, chosen, "", "", force=True).node
-    cluster.describe(node.id, feature_level=7)
-    with pytest.raises(FailedPrecondition, match="backup-database mongodb can be used once the node runs"):
-        plan_restore(cluster.tables, chosen, "", "", force=True)
 
 
 # --- checks ---

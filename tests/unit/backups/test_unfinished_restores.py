@@ -13,7 +13,7 @@ from agent.health.check import Check
 from agent.health.health_checks import HealthChecks, ProbeFinished
 from agent.runtime.runtime import ExecResult
 from covey.errors import FailedPrecondition
-from covey.model.objects import Node, Task, UnfinishedRestore, location_id
+from covey.model.objects import Task, UnfinishedRestore, location_id
 from covey.model.reasons import TaskReason
 from covey.model.specs import Mount, NetworkAttachmentSpec, ServiceSpec
 from covey.model.states import HealthState, MountKind, NodeState
@@ -120,12 +120,9 @@ def test_a_restored_service_is_not_said_to_lack_its_data() -> None:
 
 def test_networks_that_cannot_be_closed_are_named() -> None:
     cluster, spec = DataCluster(), ServiceSpec(name="db")
-    cluster.describe("b", feature_level=5)
-    new, old = (cluster.tables.get(Node, id) for id in "ab")
     on_host = replace(spec, task=replace(spec.task, networks=(NetworkAttachmentSpec(target="host"),)))
-    assert open_way(cluster.tables, spec, new) == ""
-    assert "older release" in open_way(cluster.tables, spec, old)
-    assert "host's network" in open_way(cluster.tables, on_host, new)
+    assert open_way(cluster.tables, spec) == ""
+    assert "host's network" in open_way(cluster.tables, on_host)
 
 
 @pytest.mark.parametrize(("target", "count"), [("/var/lib/mysql", 1), ("/etc/mysql", 0)])

@@ -26,7 +26,7 @@ from covey.model.objects import (
 from covey.model.root_rotation import RotationPhase, phase_of, progress_text, trusted_roots, wanted_trust
 from covey.model.states import Availability, NodeRole, NodeState
 from manager.api.status.advice import notes_on_root
-from manager.ca.admission import admit, join_token
+from manager.ca.admission import join_token
 from manager.ca.rotation import advance_rotation, begin_rotation, choose_root, require_lasting_root
 from manager.control.visible import visible
 from manager.store.draft import Draft
@@ -193,19 +193,6 @@ def test_client_certificates_are_named_beforehand_and_end_when_the_new_root_sign
     world.step()
     assert world.cluster.client_certificates == ()
     require_lasting_root(world.draft, new)
-
-
-def test_older_releases_are_named_and_can_neither_start_nor_join_a_rotation() -> None:
-    world = Rotating()
-    new = world.node("w1")
-    world.draft.put(replace(new, description=replace(new.description, feature_level=2)))
-    with pytest.raises(FailedPrecondition, match="upgrade or remove w1 first"):
-        world.begin()
-    world.draft.put(new)
-    world.begin()
-    token = str(join_token(world.cluster, NodeRole.WORKER))
-    with pytest.raises(FailedPrecondition, match="w3 runs an older release"):
-        admit(world.draft, token, "n" * 25, "w3", Availability.ACTIVE, 2)
 
 
 def test_no_key_of_any_root_is_shown() -> None:

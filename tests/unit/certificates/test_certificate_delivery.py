@@ -34,7 +34,7 @@ from tests.support.routes.certificate_cluster import CertificateCluster
 
 
 class Nodes:
-    """Nodes with sessions; all but `out` serve routes, and `old` is of 0.3.0. `sent` has the last step's messages."""
+    """Nodes with sessions; all but `out` serve routes. `sent` has the last step's messages."""
 
     def __init__(self, *ids: str) -> None:
         self.cluster = CertificateCluster()
@@ -50,7 +50,7 @@ class Nodes:
     def _registered(self, id: str) -> Registered:
         description = NodeDescription(
             networking=NodeNetworking(serves_routes=id != "out"),
-            feature_level=3 if id == "old" else FEATURE_LEVEL,
+            feature_level=FEATURE_LEVEL,
         )
         return Registered(id, id, "", description, ClusterVersion(), certificates_digest=self.held[id].digest)
 

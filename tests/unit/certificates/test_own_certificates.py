@@ -10,7 +10,6 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.feature_level import needed_by_managers
 from covey.identity.certificates import private_pem
 from covey.model.objects import FileContent, FileVersion, RouteCertificate, StoredFile
 from covey.model.route_certificates import CERTIFICATE_LABEL, status_text
@@ -139,10 +138,6 @@ def test_a_label_that_comes_later_has_the_data_checked() -> None:
 def test_the_label_is_refused_where_it_cannot_be_followed(spec: StoredFileSpec, message: str) -> None:
     with pytest.raises(InvalidArgument, match=message):
         check_file(spec, b"x")
-
-
-def test_the_label_waits_for_older_managers() -> None:
-    assert (needed_by_managers(SPEC).level, needed_by_managers(StoredFileSpec(name="tls")).level) == (3, 1)
 
 
 def test_garbage_that_an_older_release_stored_stops_nothing() -> None:

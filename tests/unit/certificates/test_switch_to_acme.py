@@ -3,7 +3,6 @@
 import pytest
 
 from covey.errors import FailedPrecondition
-from covey.feature_level import needed_by_managers
 from covey.model.objects import RouteCertificate
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME, status_text
 from covey.model.specs import StoredFileSpec
@@ -18,9 +17,9 @@ SWITCH = StoredFileSpec(name="tls", labels={CERTIFICATE_LABEL: UNTIL_ACME})
 SECRET, ACME = CertificateIssuer.SECRET, CertificateIssuer.ACME
 
 
-def with_own(*failing: str, level: int = 4) -> CertificateCluster:
+def with_own(*failing: str) -> CertificateCluster:
     """ACME is on, and a wildcard serves two hosts. The CA cannot validate those that are `failing`."""
-    cluster = CertificateCluster(level)
+    cluster = CertificateCluster()
     cluster.ca = lambda call: (
         CallFailed("dns", "NXDOMAIN", True)
         if isinstance(call, AdvanceOrder) and call.host in failing
@@ -114,10 +113,3 @@ def test_a_valid_secret_that_is_no_stand_in_wins() -> None:
     cluster.secret("exact", HOST, label=UNTIL_ACME)
     cluster.run(10)
     assert (cluster.of(HOST).source, cluster.calls) == ("tls", [])
-
-
-def test_there_are_no_stand_ins_while_a_manager_could_not_read_them() -> None:
-    assert needed_by_managers(SWITCH).level == 4
-    cluster = with_own(level=3)
-    cluster.skip(31)
-    assert (cluster.of(HOST).issuer, cluster.calls) == (SECRET, [])

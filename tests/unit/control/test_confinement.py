@@ -3,9 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.errors import FailedPrecondition
-from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Cluster, Node, Task, TaskStatus
+from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
+from covey.model.objects import Cluster, Task, TaskStatus
 from covey.model.one_offs import as_one_off
 from covey.model.specs import (
     Canary,
@@ -29,12 +28,6 @@ from tests.support.planners.planner_cluster import PlannerCluster
 WEB = ServiceSpec("web", task=TaskSpec(container=ContainerSpec(image="web:1")))
 
 
-def set_level(tables: Tables, level: int) -> None:
-    for node in list(tables.all(Node)):
-        description = replace(node.description, feature_level=level, data_address="192.0.2.1")
-        change(tables, replace(node, description=description))
-
-
 def update(tables: Tables, *, strict: bool | None) -> list[str]:
     """Returns the notes afterwards."""
     (cluster,), draft = tables.all(Cluster), Draft(tables)
@@ -45,13 +38,8 @@ def update(tables: Tables, *, strict: bool | None) -> list[str]:
 
 def test_the_status_names_what_is_not_confined_strictly() -> None:
     tables = two_nodes_one_service()
-    change(tables, *(replace(each, feature_level=7) for each in tables.all(Cluster)))
+    change(tables, *(replace(each, feature_level=FEATURE_LEVEL) for each in tables.all(Cluster)))
     change(tables, *(replace(each, status=TaskStatus(state=TaskState.RUNNING)) for each in tables.all(Task)))
-    set_level(tables, 6)
-    assert update(tables, strict=None)[0].startswith("nodes of an earlier release lack strict confinement")
-    with pytest.raises(FailedPrecondition, match="--confinement strict can be used once"):
-        update(tables, strict=True)
-    set_level(tables, 7)
     assert "becomes strict with the next update" in update(tables, strict=None)[0]
     assert update(tables, strict=False) == []
     (note,) = update(tables, strict=True)
@@ -59,8 +47,6 @@ def test_the_status_names_what_is_not_confined_strictly() -> None:
     assert update(tables, strict=None) == [note], "an older client changes nothing"
     change(tables, *(replace(each, strict_confinement=True) for each in tables.all(Task)))
     assert list(notes_on_confinement(tables)) == []
-    set_level(tables, 6)
-    assert "lack strict confinement; upgrade or remove" in update(tables, strict=True)[0]
 
 
 class Upgraded(PlannerCluster):
@@ -127,13 +113,7 @@ def test_a_choice_holds_for_all_tasks(chosen: bool) -> None:
     assert cluster.ask(force=True) == cluster.ask("web:2") == {chosen}
 
 
-def test_an_update_changes_nothing_while_a_node_cannot_confine() -> None:
-    cluster = Upgraded()
-    cluster.describe("b", feature_level=6)
-    assert cluster.ask("web:2") == {False}
-
-
-@pytest.mark.parametrize("level", [8, FEATURE_LEVEL])
+@pytest.mark.parametrize("level", [OLDEST_LEVEL, FEATURE_LEVEL])
 def test_a_single_container_keeps_the_confinement_of_its_creation(level: int) -> None:
     cluster, spec = PlannerCluster(feature_level=level), as_one_off(WEB, restart=RestartPolicy())
     cluster.node("a")

@@ -7,7 +7,6 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument
-from covey.feature_level import Feature, needed_by_agents, needed_by_managers
 from covey.model.objects import (
     ClusterVersion,
     Endpoint,
@@ -409,11 +408,6 @@ def test_ipvlan_networks_on_one_interface_have_one_flag() -> None:
     created(stored(first), ipvlan(parent="eth2"))
     with pytest.raises(FailedPrecondition, match="network first has private on eth1"):
         created(stored(first), ipvlan())
-
-
-def test_ipvlan_needs_upgraded_managers_and_nodes() -> None:
-    assert needed_by_managers(ipvlan()) == needed_by_agents(ipvlan()) == Feature(3, "driver ipvlan")
-    assert needed_by_managers(macvlan()).level == 1
 
 
 @pytest.mark.parametrize("driver", ["macvlan", "ipvlan"])

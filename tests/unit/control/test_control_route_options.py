@@ -11,19 +11,16 @@ from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import ClusterVersion, Network, Node, NodeStatus, Service
-from covey.model.specs import ContainerSpec, EndpointSpec, PortConfig, ServiceSpec, TaskSpec
+from covey.model.specs import ContainerSpec, EndpointSpec, ServiceSpec, TaskSpec
 from covey.model.states import NodeState
-from covey.model.tables import NetworkTable, NetworkTableDelta, ServiceRow, table_digest
-from covey.older_nodes import without_withheld
+from covey.model.tables import NetworkTable, NetworkTableDelta, table_digest
 from covey.parse.routes import routes
-from covey.problems.routes import older_nodes
 from manager.control import services
 from manager.dispatcher.dirty_set import DirtyRows
 from manager.dispatcher.versioned_table import VersionedTable
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME
 from tests.support.planners.planner_cluster import PlannerCluster
-from tests.support.planners.problems import texts_of
 
 
 def spec(name: str, routed: str, image: str = "web:1") -> ServiceSpec:
@@ -136,18 +133,6 @@ def test_a_protocol_waits_for_the_nodes_of_the_release_before(cluster: PlannerCl
         write(cluster, spec("web", "a.test,protocol=h2c"))
 
 
-def test_an_older_node_that_joins_later_is_named_and_blocks_only_new_options(cluster: PlannerCluster) -> None:
-    write(cluster, spec("web", "a.test,sticky=true b.test"))
-    assert texts_of(older_nodes, cluster.tables) == []
-    join(cluster, "old", 3)
-    assert texts_of(older_nodes, cluster.tables) == [
-        "nodes with an older release do not serve a.test, as they lack the route option sticky; upgrade or remove old"
-    ]
-    write(cluster, spec("web", "a.test,sticky=true c.test", "web:2"))
-    with pytest.raises(FailedPrecondition, match="the route option hsts can be used once"):
-        write(cluster, spec("web", "a.test,sticky=true c.test,hsts=true"))
-
-
 def test_an_older_node_gets_no_route_of_the_host_until_the_option_goes_or_it_is_upgraded(
     cluster: PlannerCluster,
 ) -> None:
@@ -171,15 +156,3 @@ def test_an_older_node_gets_no_route_of_the_host_until_the_option_goes_or_it_is_
     assert table.first_for(FEATURE_LEVEL, held.version, table_digest(table.whole())) is None
     assert table.first_for(3, held.version, table_digest(table.whole())) == held
     assert change(held, spec("api", "a.test/api")) == table.whole()
-
-
-def test_an_allow_list_withholds_ports_and_routes_and_a_login_only_routes() -> None:
-    row = ServiceRow("web", ports=(PortConfig(target_port=80),), routes=routes("a.test/admin"))
-    other = ServiceRow("other", ports=row.ports, routes=routes("a.test"))
-    for limited, ports in (
-        (replace(row, allow_from=("192.0.2.0/24",)), ()),
-        (replace(row, route_login="x"), row.ports),
-    ):
-        reduced = without_withheld((limited, other), 3)
-        assert [(each.ports, each.routes) for each in reduced] == [(ports, ()), (row.ports, ())]
-        assert without_withheld((limited, other), FEATURE_LEVEL) == (limited, other)

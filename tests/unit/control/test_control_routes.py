@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, ResourceExhausted
-from covey.model.objects import Cluster, ClusterVersion, Network, Node, NodeNetworking, Service
+from covey.model.objects import Cluster, ClusterVersion, Network, NodeNetworking, Service
 from covey.model.specs import (
     Canary,
     ClusterSpec,
@@ -203,20 +203,11 @@ def test_an_update_pauses_if_its_rollback_would_take_the_route_of_another(cluste
     assert "no rollback: route shop.test is taken by service other" in status.message
 
 
-def test_the_proxy_protocol_waits_for_all_nodes_and_outlasts_an_older_client(cluster: PlannerCluster) -> None:
+def test_the_proxy_protocol_outlasts_a_client_that_leaves_it_out(cluster: PlannerCluster) -> None:
     def stored() -> RouteSettings | None:
         return next(iter(cluster.tables.all(Cluster))).spec.routes
 
-    asked, nodes = (
-        RouteSettings(proxy_protocol=ProxyProtocol(("192.0.2.0/24",))),
-        list(cluster.tables.all(Node)),
-    )
-    for node in nodes:
-        cluster.describe(node.id, feature_level=3)
-    with pytest.raises(FailedPrecondition, match="upgrade or remove n1, n2 first"):
-        set_routes(cluster, asked)
-    for node in nodes:
-        cluster.describe(node.id, feature_level=4)
+    asked = RouteSettings(proxy_protocol=ProxyProtocol(("192.0.2.0/24",)))
     with pytest.raises(InvalidArgument, match="every client forge"):
         set_routes(cluster, RouteSettings(proxy_protocol=ProxyProtocol(("0.0.0.0/0",))))
     set_routes(cluster, asked)

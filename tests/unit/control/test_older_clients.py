@@ -1,9 +1,8 @@
-"""What a client of release 0.3.0 sends back lacks the fields of level 4. The service keeps them."""
+"""What a client that says no level sends back may lack all fields from level 4 on. The service keeps them."""
 
-import pytest
 from msgspec.structs import replace
 
-from covey.feature_level import FEATURE_LEVEL, without_newer_fields
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Revision, Service
 from covey.model.specs import (
     ContainerSpec,
@@ -26,6 +25,7 @@ from covey.parse.routes import routes
 from manager.control.services import older_clients
 from manager.store.draft import Draft
 from manager.store.tables import Tables
+from tests.support.planners.earlier_data import as_of_level
 
 SPEC = ServiceSpec(
     one_off=OneOff(as_docker=True, made_sources=("/srv",), joined=JoinedTask("s2")),
@@ -74,24 +74,19 @@ def unset(values, fields, level):
             yield field.path
 
 
-@pytest.mark.parametrize(("level", "told"), [(3, 0), (4, 4)])
-def test_every_new_field_is_kept(level: int, told: int) -> None:
+def test_every_new_field_is_kept() -> None:
+    level = 3
     fields = fields_of(ServiceSpec, older_clients._newer_than(level))
     assert list(unset([SPEC], fields, level)) == [], "add it to SPEC"
-    sent = without_newer_fields(SPEC, level)
+    sent = as_of_level(SPEC, level)
     assert sent != SPEC
-    assert updated(sent, told) == SPEC
+    assert updated(sent) == SPEC
     assert updated(sent, FEATURE_LEVEL) == sent
 
 
 def test_a_route_keeps_its_options_when_its_port_changes_and_takes_them_along_when_it_goes() -> None:
-    sent = without_newer_fields(SPEC, 3)
+    sent = as_of_level(SPEC, 3)
     sent = replace(sent, endpoint=replace(sent.endpoint, routes=routes("a.test/api=81 c.test")))
     first, second = updated(sent).endpoint.routes
     assert first == replace(SPEC.endpoint.routes[0], target_port=81)
     assert second == sent.endpoint.routes[1]
-
-
-def test_a_changed_label_sets_its_option() -> None:
-    sent = replace(without_newer_fields(SPEC, 3), labels={"covey.backup-command": "none"})
-    assert updated(sent) == replace(SPEC, labels=sent.labels, backup_command="")

@@ -188,7 +188,7 @@ def test_it_decides_only_about_images() -> None:
     with pytest.raises(Conflict):
         cluster.ask(pb.PromoteServiceRequest, service, version=service.meta.version + 1)
     with pytest.raises(PermissionDenied):
-        cluster.ask(pb.RollBackServiceRequest, service, together=[{"service_id": "other"}])
+        cluster.ask(pb.RollBackServiceRequest, service, with_replicas=True)
     service = cluster.put("web", "shop/web:2", canary=Canary(1), user="root")
     for kind in (pb.UpdateServiceImageRequest, pb.PromoteServiceRequest, pb.RollBackServiceRequest):
         with pytest.raises(PermissionDenied, match="change more than the image"):

@@ -7,7 +7,6 @@ from covey.cli.spec.apply_options import update_spec
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import service_spec
 from covey.errors import InvalidArgument
-from covey.feature_level import Feature, needed_by_agents, needed_by_managers
 from covey.model.specs import ContainerSpec, Schedule, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import Overlap, ServiceModeKind
 from covey.parse.schedule import schedule
@@ -98,8 +97,6 @@ def test_a_step_beyond_its_field_is_taken_with_a_warning(text: str, said: str) -
 def test_flags_and_labels_set_and_remove_a_time_limit() -> None:
     limited = update_spec(JOB, {"time_limit": "1m30s"})
     assert limited.time_limit_ns == 90 * 10**9
-    assert needed_by_managers(limited) == Feature(4, "time-limit")
-    assert needed_by_agents(limited).level == 1
     assert update_spec(limited, {"time_limit": "None"}) == update_spec(limited, {"time_limit": "0"}) == JOB
     assert updated_service(limited, service_spec(limited), {}) == limited
     labelled = updated_service(JOB, replace(service_spec(JOB), Labels={"covey.time-limit": "90s"}), {})

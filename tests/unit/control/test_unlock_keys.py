@@ -3,7 +3,6 @@
 import pytest
 
 from covey.errors import FailedPrecondition
-from covey.feature_level import Feature, needed_by_managers
 from covey.model.objects import Cluster, UnlockKeys
 from covey.model.specs import ClusterSpec
 from manager.control.clusters import confirm_unlock_key, offer_unlock_key, update_cluster
@@ -53,7 +52,3 @@ def test_turning_it_off_deletes_the_key(draft: Draft) -> None:
     assert (changed.spec, changed.unlock_keys) == (ClusterSpec(), UnlockKeys())
     with pytest.raises(FailedPrecondition, match="autolock is off"):
         offer_unlock_key(draft)
-
-
-def test_it_needs_managers_of_level_3() -> None:
-    assert needed_by_managers(ClusterSpec(autolock=True)) == Feature(3, "autolock")

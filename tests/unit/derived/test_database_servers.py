@@ -4,7 +4,6 @@ import pytest
 from msgspec.structs import replace
 
 from covey.derived.database_servers import Evidence, database_server
-from covey.feature_level import needed_by_agents, needed_by_managers
 from covey.model.objects import MountInspection, Task, TaskStatus
 from covey.model.specs import ContainerSpec, Mount, Placement, ServiceSpec, TaskSpec
 from covey.model.states import MountKind
@@ -85,12 +84,11 @@ def test_an_application_with_sqlite_is_no_server() -> None:
     assert verdict(replace(service("gitea", "data:/data"), backup_database="sqlite:/data/gitea.db")) is None
 
 
-def test_exclusive_declares_any_program_and_needs_upgraded_hosts() -> None:
+def test_exclusive_declares_any_program() -> None:
     spec = service("nats", "data:/d", "/srv/more:/more", sharing="exclusive")
     assert verdict(spec) == ("a database", Evidence.DECLARATION, ["data", "/srv/more"])
     members = service("nats", "data-{{.Task.Slot}}:/d", "logs:/logs", sharing="exclusive")
     assert verdict(members) == ("a database", Evidence.DECLARATION, ["data-{{.Task.Slot}}"])
-    assert (needed_by_managers(spec).level, needed_by_agents(spec).level) == (7, 7)
     plain, separate = (
         service("nats", "data:/d", "/srv/more:/more", sharing=each) for each in ("", "separate")
     )

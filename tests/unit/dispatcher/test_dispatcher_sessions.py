@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
 from covey.model.assignments import Assignments, TaskReport
 from covey.model.objects import (
     Cluster,
@@ -385,32 +386,10 @@ def test_a_service_removed_before_its_commit_was_processed_leaves_nothing() -> N
     assert [each.name for each in sessions.tables["net"].services] == ["web"]
 
 
-def test_newer_parts_of_a_description_are_stored_once_all_managers_can_read_them() -> None:
-    tables = two_nodes_one_service()
-    (before,) = tables.all(Cluster)
-    sessions = Sessions(tables)
-    described = replace(DESCRIPTION, feature_level=2, boot_id="b1")
-    (written, *_) = sessions.step(Registered("s", "n1", "192.0.2.9", described, ClusterVersion()))
-    assert (sessions.boot_id_of("n1"), sessions.boot_id_of("n2")) == ("b1", None)
-
-    def stored() -> tuple[int, str]:
-        assert isinstance(written, WriteNode)
-        draft = Draft(tables)
-        write_node(draft, written)
-        node = draft.get(Node, "n1")
-        assert node is not None
-        return node.description.feature_level, node.description.boot_id
-
-    assert stored() == (1, "")
-    effects = commit(sessions, tables, replace(before, feature_level=2), now_ms=0)
-    (written,) = (effect for effect in effects if isinstance(effect, WriteNode))
-    assert stored() == (2, "b1")
-
-
 def test_each_field_that_an_agent_reports_is_stored_from_its_own_level_on() -> None:
     tables = two_nodes_one_service()
     sessions = Sessions(tables)
-    first = replace(DESCRIPTION, feature_level=4, boot_id="b1")
+    first = replace(DESCRIPTION, feature_level=FEATURE_LEVEL, boot_id="b1")
     sessions.step(Registered("s", "n1", "192.0.2.9", first, ClusterVersion()))
     latest = replace(
         first, engine_version="4", networking=NodeNetworking(encryption="kernel", without_ipv6=True)
@@ -420,11 +399,10 @@ def test_each_field_that_an_agent_reports_is_stored_from_its_own_level_on() -> N
     report = TaskReport(task.id, TaskStatus(TaskState.FAILED, pid=7))
     stored = {}
     with redeclared(
-        (NodeDescription, "engine_version", Option(since=3)),
-        (NodeNetworking, "without_ipv6", Option(since=4)),
-        (TaskStatus, "pid", Option(since=4)),
+        (NodeNetworking, "without_ipv6", Option(since=FEATURE_LEVEL)),
+        (TaskStatus, "pid", Option(since=FEATURE_LEVEL)),
     ):
-        for level in (2, 3, 4):
+        for level in (OLDEST_LEVEL, FEATURE_LEVEL):
             (cluster,) = tables.all(Cluster)
             effects = commit(sessions, tables, replace(cluster, feature_level=level), now_ms=0)
             (written,) = (effect for effect in effects if isinstance(effect, WriteNode))
@@ -435,14 +413,14 @@ def test_each_field_that_an_agent_reports_is_stored_from_its_own_level_on() -> N
             assert node is not None
             assert reported is not None
             stored[level] = node.description, reported.status.pid
-    at_3 = replace(latest, networking=NodeNetworking(encryption="kernel"))
-    assert stored == {2: (replace(at_3, engine_version=""), 0), 3: (at_3, 0), 4: (latest, 7)}
+    before = replace(latest, networking=NodeNetworking(encryption="kernel"))
+    assert stored == {OLDEST_LEVEL: (before, 0), FEATURE_LEVEL: (latest, 7)}
 
 
 def test_another_heartbeat_period_ends_no_session() -> None:
     tables = two_nodes_one_service()
     sessions = Sessions(tables)
-    sessions.step(Registered("s", "n1", "192.0.2.9", DESCRIPTION, ClusterVersion(), takes_batches=True))
+    sessions.step(Registered("s", "n1", "192.0.2.9", DESCRIPTION, ClusterVersion()))
     (cluster,) = tables.all(Cluster)
     changed = change(tables, replace(cluster, spec=ClusterSpec(heartbeat_period_ms=500)))
     assert sessions.step(CommitApplied(changed)) == [SendPace("s", 500, 0)]

@@ -12,7 +12,6 @@ from covey.errors import PeerFault
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.objects import (
-    Cluster,
     ClusterVersion,
     Meta,
     Node,
@@ -50,16 +49,13 @@ def says(*reports: VolumeReport) -> "asyncio.Queue[AgentMessage]":
     return said
 
 
-def test_a_report_is_stored_once_the_level_allows_it_and_only_for_its_node() -> None:
+def test_a_report_is_stored_in_parts_and_only_for_its_node() -> None:
     names = [f"v{number}" for number in range(2 * LOCATIONS_PER_COMMIT_MAX + 1)]
 
     async def scenario(harness: DispatcherHarness) -> None:
         store = harness.store
         started = await until_kind(session := harness.session(says(volumes(*names))), "session_started")
         assert started.session_started.takes_volumes
-        await until(lambda: any(each.volumes for each in harness.dispatcher.core.sessions.values()))
-        assert not list(store.all(VolumeLocation))
-        await store.update(lambda draft: draft.put(replace(next(iter(draft.all(Cluster))), feature_level=3)))
         await until(lambda: len(list(store.all(VolumeLocation))) == len(names))
         stored = list(store.all(VolumeLocation))
         assert {(each.node_id, each.reported, each.used) for each in stored} == {("n1", True, True)}
@@ -109,8 +105,8 @@ def test_only_a_volume_that_is_known_to_be_gone_loses_its_claims() -> None:
     assert (service.rewind.slots, copy) == ((1,), None)
 
 
-def start(sessions: Sessions, node_id: str, level: int = FEATURE_LEVEL) -> list[SendKeptVolumes]:
-    described = NodeDescription(feature_level=level)
+def start(sessions: Sessions, node_id: str) -> list[SendKeptVolumes]:
+    described = NodeDescription(feature_level=FEATURE_LEVEL)
     return told(sessions.step(Registered(node_id, node_id, "", described, ClusterVersion())))
 
 
@@ -177,14 +173,13 @@ def test_a_node_is_told_of_each_change_of_what_it_keeps() -> None:
         assert reason in after(replace(location, claims=(), **fields))["data"]
 
 
-def test_the_volumes_of_services_are_encoded_once_and_not_sent_to_older_agents() -> None:
+def test_the_volumes_of_services_are_encoded_once() -> None:
     cluster = DataCluster()
     db = cluster.deploy()
     sessions, encoder = Sessions(cluster.tables), Encoder()
     a, b = (encoder.encode(start(sessions, each)[-1].message) for each in "ab")
     assert a is b
     assert len(ManagerMessage.FromString(a).named_volumes.services) == 1
-    assert start(sessions, "c", level=2) == []
     service = cluster.tables.get(Service, db)
     assert service is not None
     assert told(sessions.step(CommitApplied(change(cluster.tables, replace(service, stopped=True))))) == []

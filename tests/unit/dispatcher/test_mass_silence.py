@@ -26,11 +26,11 @@ STEP_MS = 100
 class Workers:
     """A manager and workers w0, w1, ..., whose heartbeats are spread over a second."""
 
-    def __init__(self, number: int, level: int = FEATURE_LEVEL) -> None:
+    def __init__(self, number: int) -> None:
         self.tables, self.now_ms = Tables(), 0
         self.names = [f"w{each}" for each in range(number)]
         nodes = [Node(id="m", role=NodeRole.MANAGER), *(Node(id=name) for name in self.names)]
-        change(self.tables, Cluster(id="c", feature_level=level), *nodes)
+        change(self.tables, Cluster(id="c", feature_level=FEATURE_LEVEL), *nodes)
         self.silent: set[str] = set()
         self.evicted_s: dict[str, float] = {}  # since the last cut
         self.cut_ms = 0
@@ -153,13 +153,6 @@ def test_a_new_leader_goes_on_with_the_hold_and_ends_it() -> None:
     cluster.new_leader()
     cluster.run(75)
     assert sorted(cluster.evicted_s.values()) == pytest.approx([90, 100], abs=1)
-
-
-def test_nothing_is_held_while_older_managers_could_not_read_it() -> None:
-    cluster = Workers(3, level=2)
-    cluster.cut(cluster.names)
-    cluster.run(4.6)
-    assert len(cluster.evicted_s) == 3
 
 
 def recovered_without_w0_and_w1() -> Workers:

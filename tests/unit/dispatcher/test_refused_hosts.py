@@ -25,9 +25,9 @@ NEVER = ClusterVersion()
 class Leader:
     """A dispatcher whose writes are committed at once. The sessions in `beating` send heartbeats."""
 
-    def __init__(self, level: int = FEATURE_LEVEL) -> None:
+    def __init__(self) -> None:
         self.tables = two_nodes_one_service()
-        change(self.tables, replace(next(iter(self.tables.all(Cluster))), feature_level=level))
+        change(self.tables, replace(next(iter(self.tables.all(Cluster))), feature_level=FEATURE_LEVEL))
         self.now_ms = 1_000_000
         self.effects: list[events.Effect] = []
         self.elect()
@@ -106,15 +106,14 @@ def test_a_node_that_is_ahead_and_dies_is_down_and_still_ahead() -> None:
     assert not leader.register("again", seen=seen)
 
 
-@pytest.mark.parametrize("level", [2, FEATURE_LEVEL])
 @pytest.mark.parametrize("seen", [ClusterVersion(1, 500), ClusterVersion(2, 0)])
-def test_agents_follow_once_the_loss_is_accepted(level: int, seen: ClusterVersion) -> None:
-    leader = Leader(level)
+def test_agents_follow_once_the_loss_is_accepted(seen: ClusterVersion) -> None:
+    leader = Leader()
     with pytest.raises(FailedPrecondition, match="no loss to accept"):
         accept_loss(Draft(leader.tables), 0)
     assert leader.register("before")
     assert not leader.register("s", seen=seen)
-    assert (leader.status.lost_after is None) == (level == 2)
+    assert leader.status.lost_after is not None
     draft = Draft(leader.tables)
     assert len(accept_loss(draft, 77 * 10**9)) == 1
     leader.commit(draft)

@@ -32,23 +32,16 @@ def drain(queue: SendQueue) -> list[list[str] | None]:
     return asyncio.run(run())
 
 
-@pytest.mark.parametrize(
-    ("takes_batches", "expected"), [(True, [["a", "b"], None]), (False, [["a"], ["b"], None])]
-)
-def test_waiting_messages_are_batched_for_agents_that_take_that(
-    takes_batches: bool, expected: object
-) -> None:
+def test_waiting_messages_are_batched() -> None:
     queue = SendQueue()
-    queue.takes_batches = takes_batches
     queue.put(message("a"))
     queue.put(message("b"))
     queue.end("")
-    assert drain(queue) == expected
+    assert drain(queue) == [["a", "b"], None]
 
 
 def test_a_message_that_can_wait_goes_with_the_next() -> None:
     queue = SendQueue()
-    queue.takes_batches = True
     queue.put(message("a"), can_wait=True)
     assert drain(queue) == []
     queue.put(message("b"))
@@ -59,7 +52,6 @@ def test_a_message_that_can_wait_goes_with_the_next() -> None:
 def test_a_backlog_is_reported_when_it_begins_and_when_it_has_been_sent() -> None:
     reported = list[bool]()
     queue = SendQueue(reported.append)
-    queue.takes_batches = True
     for _ in range(4):
         queue.put(message("x" * (BACKLOG_BYTES // 3)))
     assert reported == [True]
@@ -84,7 +76,6 @@ def test_large_messages_go_in_pieces_and_keep_their_places() -> None:
         SendQueue(),
         ["a", "b" * 3 * limits.session_piece_bytes, "c" * limits.session_piece_bytes, "d"],
     )
-    queue.takes_batches = queue.takes_pieces = True
     for text in texts:
         queue.put(message(text))
     queue.end("")

@@ -7,7 +7,6 @@ from agent.dns.feed import OwnNames, Resolver, ResolverNetwork
 from agent.dns.view import DnsView
 from agent.dns.zone import Zone
 from covey.errors import InvalidArgument
-from covey.feature_level import CONTAINER_NAMES, needed_by_managers
 from covey.model.names import service_dns_name, task_dns_name
 from covey.model.objects import Task
 from covey.model.one_offs import as_one_off
@@ -54,10 +53,9 @@ def test_other_names_resolve_if_dns_allows_them() -> None:
 
 
 @pytest.mark.parametrize("name", ["db.example", "a" * 253, "db_"])
-def test_only_one_off_tasks_of_an_upgraded_cluster_have_such_names(name: str) -> None:
+def test_only_one_off_tasks_have_such_names(name: str) -> None:
     spec = ServiceSpec(name, task=TaskSpec(ContainerSpec("app")))
     check_service(as_one_off(spec))
-    assert needed_by_managers(as_one_off(spec)) == CONTAINER_NAMES
     for refused in (spec, as_one_off(ServiceSpec(f".{name}", task=spec.task))):
         with pytest.raises(InvalidArgument, match="not a valid name"):
             check_service(refused)

@@ -14,7 +14,7 @@ from covey.derived.stable_revision import current_revision
 from covey.docker_json.containers import DockerFileTarget, DockerSecretReference
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.feature_level import FEATURE_LEVEL, Feature, needed_by_agents, needed_by_managers
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.difference import flat
 from covey.model.objects import Node
 from covey.model.one_offs import like
@@ -107,11 +107,6 @@ def test_updates_replace_a_variable_by_its_name_and_remove_it_with_its_secret() 
 
 def test_a_task_like_the_service_has_the_variable() -> None:
     assert like(web(PASSWORD)).task.container.secrets == (PASSWORD,)
-
-
-def test_older_managers_and_agents_get_none() -> None:
-    """They would make a file of it."""
-    assert needed_by_managers(web(PASSWORD)) == needed_by_agents(web(PASSWORD)) == Feature(4, "secret env")
 
 
 def test_an_older_client_which_drops_the_field_keeps_the_variable() -> None:

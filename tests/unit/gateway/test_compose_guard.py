@@ -5,14 +5,13 @@ import pytest
 from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition
 from covey.model.compose_client import PROJECT_LABEL
-from covey.model.objects import Cluster, Network, Revision, Service
+from covey.model.objects import Network, Revision, Service
 from covey.model.specs import ContainerSpec, Mount, NetworkAttachmentSpec, NetworkSpec, ServiceSpec, TaskSpec
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import MountKind
 from gateway.docker_api.compose_guard import (
     check_container,
     check_new_volume,
-    check_project,
     check_volume_removal,
 )
 from gateway.read_model import StateTables
@@ -23,12 +22,6 @@ OF_STACK, IMPORTED = {NAMESPACE_LABEL: "shop"}, {PROJECT_LABEL: "shop"}
 def mounting(name: str, labels: dict[str, str]) -> ServiceSpec:
     mount = Mount(MountKind.VOLUME, name, "/data", labels=labels)
     return ServiceSpec(name="db", labels=labels, task=TaskSpec(container=ContainerSpec(mounts=(mount,))))
-
-
-def test_projects_wait_for_the_upgrade_of_all_managers() -> None:
-    check_project(StateTables(cluster={"c": Cluster(feature_level=5)}), "shop")
-    with pytest.raises(FailedPrecondition, match="`covey compose up`"):
-        check_project(StateTables(cluster={"c": Cluster(feature_level=4)}), "shop")
 
 
 @pytest.mark.parametrize("name", ["shop_data", "named"])

@@ -9,8 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey.derived.known_copies import KnownCopy
-from covey.errors import FailedPrecondition, Unavailable
-from covey.feature_level import FEATURE_LEVEL, KNOWN_COPIES
+from covey.errors import Unavailable
+from covey.feature_level import FEATURE_LEVEL
 from covey.model import objects as o
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import StandbyStatus
@@ -39,9 +39,9 @@ class Manager:
         return [each for each in self._copies if not volumes or each.volume in volumes]
 
 
-def visit_with(manager: Manager, standby_ns: int = 0, level: int = FEATURE_LEVEL, **query: str) -> Visit:
+def visit_with(manager: Manager, standby_ns: int = 0, **query: str) -> Visit:
     tables = StateTables(
-        cluster={"c": o.Cluster(feature_level=level)},
+        cluster={"c": o.Cluster(feature_level=FEATURE_LEVEL)},
         node={id: o.Node(id, description=o.NodeDescription(hostname=f"host-{id}")) for id in "ab"},
         revision={"r": o.Revision(spec=ServiceSpec(standby_ns=standby_ns))},
     )
@@ -86,7 +86,6 @@ LEFT = Manager((), [KnownCopy(volume="data"), KnownCopy(volume="gone"), KnownCop
         (visit_with(LEFT), ["data", "gone"]),
         (visit_with(LEFT, q="only copies"), ["gone"]),
         (visit_with(LEFT, node="a"), ["data"]),
-        (visit_with(LEFT, level=KNOWN_COPIES.level - 1), ["data"]),
     ],
 )
 def test_the_list_has_volumes_of_which_only_copies_are_left(visit: Visit, names: list[str]) -> None:
@@ -118,5 +117,3 @@ def test_copies_that_cannot_be_read_are_not_called_missing() -> None:
     page = html_of(volumes.volume, visit_with(Manager(None)))
     assert ("could not be read: there is no leader" in page, "No copy" in page) == (True, False)
     assert "No copy" in html_of(volumes.volume, visit_with(Manager(())))
-    with pytest.raises(FailedPrecondition, match="once all managers run this release"):
-        html_of(volumes.volume, visit_with(LEFT, level=KNOWN_COPIES.level - 1))

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
+from covey.feature_level import FEATURE_LEVEL
 from covey.images.registry import ResolvedImage
 from covey.model.objects import (
     Cluster,
@@ -66,9 +67,9 @@ def spec_of(container: ContainerSpec) -> ServiceSpec:
 class Bed:
     """A store with nodes, whose names begin with m for managers, and a planner whose copies succeed at once."""
 
-    def __init__(self, names: str, level: int = 3) -> None:
+    def __init__(self, names: str) -> None:
         self.tables, self.planner, self.now_ms = Tables(), CopyPlanner(), 0
-        self.write(lambda draft: draft.put(Cluster(id="c", feature_level=level)))
+        self.write(lambda draft: draft.put(Cluster(id="c", feature_level=FEATURE_LEVEL)))
         for name in names.split():
             self.join(name)
 
@@ -79,9 +80,9 @@ class Bed:
         assert not [each for each in validate(self.tables, at_rest=False) if "image" in each]
         return result
 
-    def join(self, name: str, level: int = 3) -> None:
+    def join(self, name: str) -> None:
         role = NodeRole.MANAGER if name[0] == "m" else NodeRole.WORKER
-        description = NodeDescription(hostname=name, platform=AMD64, feature_level=level)
+        description = NodeDescription(hostname=name, platform=AMD64, feature_level=FEATURE_LEVEL)
         node = Node(
             name,
             spec=NodeSpec(role=role),
@@ -148,13 +149,6 @@ DOWN, READY = NodeStatus(NodeState.DOWN), NodeStatus(NodeState.READY)
 def test_up_to_three_nodes_hold_an_image_managers_first(nodes: str, holders: str) -> None:
     bed = Bed(nodes)
     assert bed.holders(bed.load("1", "web:latest")) == holders
-
-
-def test_released_nodes_hold_nothing() -> None:
-    bed = Bed("m1")
-    bed.join("old", level=2)
-    assert bed.holders(bed.load("1", "web:latest")) == "m1"
-    assert not texts_of(images_without_copies, bed.tables)
 
 
 def test_the_next_version_goes_where_its_layers_are() -> None:
@@ -292,7 +286,7 @@ def left_after(bed: Bed, passed_ns: int) -> set[str]:
 
 
 def test_an_image_that_lost_its_name_stays_for_a_day_unless_it_is_removed_or_named() -> None:
-    bed = Bed("m1", level=6)
+    bed = Bed("m1")
     forgotten, removed, named, newest = (bed.load(version, "web:latest") for version in "1234")
     assert [each.id for each in catalog.images_in_use(bed.tables)] == [newest]
     bed.write(lambda draft: changes.untag_image(draft, removed, if_unused=True))
@@ -306,19 +300,18 @@ def test_an_image_that_lost_its_name_stays_for_a_day_unless_it_is_removed_or_nam
 def test_untagged_images_are_bounded_and_keep_no_load_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "cluster_images_max", 2)
     monkeypatch.setattr(limits, "cluster_images_untagged_max", 2)
-    bed = Bed("m1", level=6)
+    bed = Bed("m1")
     for version in "12345":
         bed.load(version, "web:latest")
     assert len(left_after(bed, 0)) == 3
 
 
-@pytest.mark.parametrize("level", [5, 6])
-def test_the_digest_of_a_push_goes_with_the_last_name_of_its_repository(level: int) -> None:
-    bed, pushed = Bed("m1", level), f"r.example/web@{OF_REGISTRY}"
+def test_the_digest_of_a_push_goes_with_the_last_name_of_its_repository() -> None:
+    bed, pushed = Bed("m1"), f"r.example/web@{OF_REGISTRY}"
     digest = bed.load("1", "web:1", "r.example/web:1", "r.example/web:2")
     bed.write(lambda draft: changes.record_push(draft, digest, pushed))
     bed.write(lambda draft: changes.untag_image(draft, "r.example/web:1"))
-    assert bed.get(digest).repo_digests == ((pushed,) if level == 6 else ())
+    assert bed.get(digest).repo_digests == (pushed,)
     bed.write(lambda draft: changes.untag_image(draft, "r.example/web:2"))
     assert not bed.get(digest).repo_digests
 

@@ -11,7 +11,6 @@ from manager.store.tables import Tables
 from manager.store.transaction import Change, Commit
 from manager.timeline import (
     AssignmentTimes,
-    can_store,
     planned_timeline,
     with_report,
     with_start_of_traffic,
@@ -102,14 +101,6 @@ def test_the_states_of_an_older_agent_make_a_coarse_time_line() -> None:
         "started": 500,
     }
     assert _reached(task, _report(S.FAILED), 9_000)["stopped"] == 9_000
-
-
-def test_nothing_is_written_that_an_older_manager_could_not_read() -> None:
-    old, bare = _view(feature_level=1), replace(ASSIGNED, timeline=Timeline())
-    report = _report(S.READY, 25, image=100)
-    assert with_report(old, bare, report, AssignmentTimes(), CREATED_NS) == bare
-    assert not can_store(old)
-    assert with_stop(old, bare, CREATED_NS) == bare
 
 
 def test_when_it_got_connections_is_written_before_its_endpoints_forget_it() -> None:

@@ -11,7 +11,6 @@ from covey.compose.write import write_stack
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.docker_json.services import service_spec
 from covey.errors import InvalidArgument
-from covey.feature_level import needed_by_agents, needed_by_managers
 from covey.model.difference import FieldChange, changes
 from covey.model.routes import DEFAULT_COOKIE, redirect_loops, route_text
 from covey.model.specs import ContainerSpec, EndpointSpec, HttpRoute, ServiceSpec, TaskSpec
@@ -40,13 +39,9 @@ def web(*routed: HttpRoute) -> ServiceSpec:
 
 
 @pytest.mark.parametrize(("text", "meant"), WRITTEN.items())
-def test_each_option_is_shown_as_it_is_written_and_needs_this_release(text: str, meant: HttpRoute) -> None:
+def test_each_option_is_shown_as_it_is_written(text: str, meant: HttpRoute) -> None:
     assert route(text) == route(route_text(meant)) == meant
     assert route_to_remove(text) == meant.host + meant.path
-    assert (needed_by_managers(web(meant)).level, needed_by_agents(web(meant)).level) == (
-        5 if meant.protocol else 4,
-        1,
-    )
 
 
 def test_options_that_are_off_need_nothing() -> None:

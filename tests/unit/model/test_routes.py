@@ -15,7 +15,6 @@ from covey.compose.write import write_stack
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.docker_json.services import DockerEndpointSpec, DockerPort, service_spec
 from covey.errors import InvalidArgument
-from covey.feature_level import needed_by_agents, needed_by_managers
 from covey.model.difference import FieldChange, changes
 from covey.model.routes import route_text, route_url
 from covey.model.specs import ContainerSpec, HttpRoute, RouteSettings, ServiceSpec, TaskSpec
@@ -108,7 +107,6 @@ def test_flags_add_replace_and_remove_by_host_and_path() -> None:
         FieldChange("route shop.test", "", "HTTPS to port 80"),
         FieldChange("route shop.test/api", "", "HTTP to port 8080"),
     ]
-    assert (needed_by_managers(spec).level, needed_by_agents(spec).level) == (3, 1)
 
 
 def test_one_host_and_path_cannot_be_given_twice() -> None:

@@ -119,21 +119,3 @@ def test_a_login_that_canaries_give_up_stays_with_its_secret_until_their_promoti
     shop.promote()
     assert login_told(shop) == ""
     shop.write(lambda draft: remove_file(draft, id))
-
-
-def test_an_older_node_that_has_a_task_gets_none_of_its_ports() -> None:
-    shop = Shop()
-    port = PortConfig(target_port=81, publish_mode=PublishMode.HOST)
-    shop.ask(replace(shop.spec, canary=None, endpoint=replace(shop.spec.endpoint, ports=(port,))), 60)
-    shop.ask(limited(shop.spec, OFFICE))
-    shop.describe("x", feature_level=3)
-    ports = {
-        name: {
-            port.target_port
-            for each in assignment_set(shop.tables, name).revisions
-            for port in each.spec.endpoint.ports
-        }
-        for name in "xy"
-    }
-    assert (ports["x"], 81 in ports["y"]) == (set(), True)
-    assert assignment_set(shop.tables, "x").tasks

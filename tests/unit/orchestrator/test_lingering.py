@@ -33,8 +33,8 @@ TRAEFIK = "label=traefik.http.routers.web.rule=Path(`/`)"
 KNOWN_FOR_MS = 17_000  # Traefik's period, and the time for which it may put a change off
 
 
-def serving(words: str, feature_level: int = 3) -> PlannerCluster:
-    cluster = PlannerCluster(feature_level=feature_level)
+def serving(words: str) -> PlannerCluster:
+    cluster = PlannerCluster()
     for name in "abc":
         cluster.node(name, cpus=4)
     cluster.create(spec_with(replace(FRESH, name="web"), words.split()))
@@ -104,9 +104,9 @@ def test_a_proxy_loses_nothing(words: str, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", CHANGES)
-@pytest.mark.parametrize(("words", "level"), [("", 3), (f"{TRAEFIK} linger=0s", 3), (TRAEFIK, 2)])
-def test_otherwise_tasks_stop_at_once(words: str, level: int, name: str) -> None:
-    cluster = serving(f"replicas=2 {words}", level)
+@pytest.mark.parametrize("words", ["", f"{TRAEFIK} linger=0s"])
+def test_otherwise_tasks_stop_at_once(words: str, name: str) -> None:
+    cluster = serving(f"replicas=2 {words}")
     CHANGES[name](cluster)
     assert losses(cluster, 20) == {"a task is gone"}
 
@@ -225,18 +225,11 @@ def test_plan_and_why_say_that_tasks_linger() -> None:
     assert sum(each.text.startswith("lingers on ") for each in why.tasks) == 1
 
 
-@pytest.mark.parametrize(
-    ("words", "level", "remedy"),
-    [
-        ("replicas=1", 3, "use --update-order start-first"),
-        ("replicas=2", 2, "once all managers are upgraded"),
-    ],
-)
-def test_plan_and_why_say_when_requests_are_lost_anyway(words: str, level: int, remedy: str) -> None:
-    cluster = serving(f"{TRAEFIK} {words}", level)
+def test_plan_and_why_say_when_requests_are_lost_anyway() -> None:
+    cluster = serving(f"{TRAEFIK} replicas=1")
     (warning,) = planned(cluster).warnings
     assert "Traefik loses requests" in warning
-    assert remedy in warning
+    assert "use --update-order start-first" in warning
     assert list(explain(cluster.tables, "web").advice) == [warning]
 
 

@@ -10,7 +10,7 @@ from covey import limits
 from covey.derived.container_limits import with_limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Cluster, Endpoint, Service, Task
+from covey.model.objects import Endpoint, Service, Task
 from covey.model.one_offs import as_one_off, connected, deciding_task, disconnected, on_node, with_restart
 from covey.model.specs import (
     ContainerSpec,
@@ -81,14 +81,6 @@ def test_a_task_is_prepared_and_waits_for_its_start() -> None:
     assert now(world, task).status.state is S.READY
     assert prepare(world, task).id == task.id
     assert start(world, task).status.state is S.RUNNING
-
-
-def test_a_node_of_an_earlier_release_gets_none() -> None:
-    world = cluster_of("a")
-    world.describe("a", feature_level=2)
-    task = create(world, as_one_off(PLAIN))
-    world.run(1)
-    assert (now(world, task).node_id, "upgrade" in now(world, task).status.err) == ("", True)
 
 
 def _fault(world: PlannerCluster, rng: Random, task: Task) -> None:
@@ -312,16 +304,16 @@ def test_a_new_leader_gives_no_container_the_dynamic_port_of_another() -> None:
 
 
 def test_one_that_was_never_started_frees_its_port_at_the_upgrade() -> None:
-    world = PlannerCluster(feature_level=4)
+    world = PlannerCluster()
     world.node("a")
     world.describe("a", feature_level=FEATURE_LEVEL)
     world.network("ingress", ingress=True)
     spec = replace(PLAIN, endpoint=EndpointSpec(ports=(PortConfig(target_port=80, published_port=8080),)))
     task = create(world, as_one_off(spec))
     world.run(1)
-    assert world.service(task.service_id).ports
-    (cluster,) = world.tables.all(Cluster)
-    world.write(lambda draft: draft.put(replace(cluster, feature_level=FEATURE_LEVEL)))
+    held = replace(world.service(task.service_id), ports=spec.endpoint.ports)  # as release 0.4.0 has left it
+    world.write(lambda draft: draft.put(held))
+    world.new_leader()
     world.run(1)
     assert not world.service(task.service_id).ports
 
@@ -354,23 +346,11 @@ def test_its_endpoints_follow_its_networks() -> None:
     assert [each.id for each in world.running(task.service_id)] == [task.id]
 
 
-def test_other_changes_and_those_on_an_older_node_are_refused() -> None:
+def test_other_changes_are_refused() -> None:
     world = cluster_of("a")
     task = start(world, create(world, as_one_off(PLAIN)))
     with pytest.raises(InvalidArgument, match="only the name"):
         change(world, task, lambda spec: replace(spec, labels={"a": "b"}))
-    world.describe("a", feature_level=4)
-    with pytest.raises(FailedPrecondition, match="upgrade a first"):
-        change(world, task, lambda spec: replace(spec, name="other"))
-
-
-def test_an_older_node_gets_no_cpu_set() -> None:
-    world = cluster_of("a")
-    task = start(world, create(world, as_one_off(PLAIN)))
-    world.describe("a", feature_level=5)
-    change(world, task, lambda spec: with_limits(spec, pids=9))
-    with pytest.raises(FailedPrecondition, match=r"--cpuset-cpus .* upgrade a first"):
-        change(world, task, lambda spec: with_limits(spec, cpuset_cpus="0"))
 
 
 def test_an_older_client_keeps_the_limits_that_it_does_not_know() -> None:

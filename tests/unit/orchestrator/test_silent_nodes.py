@@ -81,16 +81,6 @@ def test_it_is_stopped_when_its_replacement_gets_a_node_later() -> None:
     }
 
 
-def test_below_its_feature_level_it_is_stopped_at_once() -> None:
-    cluster = DataCluster(feature_level=2)
-    id = cluster.create(spec_with(FRESH, ["mode=global"]))
-    cluster.run(1)
-    cluster.set_node("c", NodeState.DOWN)
-    cluster.plan()
-    (task,) = (task for task in cluster.tasks(id) if task.node_id == "c")
-    assert (task.desired_state, task.silence) == (TaskState.SHUTDOWN, 0)
-
-
 def test_waits_for_data_pause_in_a_mass_silence() -> None:
     cluster = DataCluster()
     id = cluster.deploy_on_c("db", "data-wait=20s")

@@ -11,10 +11,10 @@ from covey.cli.commands.stack.restore import restored_number
 from covey.cli.show.service_convergence import ConvergeGoal, assess_service
 from covey.client.views import Progress, ServiceDetail
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
-from covey.feature_level import FEATURE_LEVEL, storable
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.autoscaling import with_replicas
 from covey.model.history import previous_revision
-from covey.model.objects import Cluster, ClusterVersion, Network, Revision, Service, StoredFile, Task
+from covey.model.objects import ClusterVersion, Network, Revision, Service, StoredFile, Task
 from covey.model.specs import (
     ContainerSpec,
     Dependency,
@@ -52,6 +52,7 @@ from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.routes import current_routes
 from manager.store.view import BY_SERVICE
+from tests.support.planners.earlier_data import upgrade_from
 from tests.support.planners.planner_cluster import PlannerCluster
 
 BLUE_GREEN = "all,preview=next"
@@ -69,11 +70,11 @@ def with_image(spec: ServiceSpec, image: str) -> ServiceSpec:
 class Shop(PlannerCluster):
     """`web` has three tasks of the image v1, with a secret, a port, a route, and an alias on the network `a`."""
 
-    def __init__(self, settings: str = BLUE_GREEN, level: int = FEATURE_LEVEL, **fields: object) -> None:
-        super().__init__(ingress=True, feature_level=level)
+    def __init__(self, settings: str = BLUE_GREEN, **fields: object) -> None:
+        super().__init__(ingress=True)
         for number, name in enumerate("xyz"):
             self.node(name)
-            self.describe(name, data_address=f"192.0.2.{number + 1}", feature_level=level)
+            self.describe(name, data_address=f"192.0.2.{number + 1}", feature_level=FEATURE_LEVEL)
         self.network("b")
         self.write(lambda draft: create_file(draft, StoredFileSpec(name="pw"), b"leaked", self.rng, 1))
         container = ContainerSpec(image="v1", secrets=(FileReference("pw"),))
@@ -503,26 +504,11 @@ def test_a_restart_replaces_both_sides_and_promotes_nothing() -> None:
 # --- upgrades ---
 
 
-@pytest.mark.parametrize(
-    ("fields", "said"), [({"endpoint": endpoint(8000)}, "ports or routes"), ({"replicas": 1}, "replicas")]
-)
-def test_below_level_4_no_update_takes_from_the_old_tasks(fields: dict[str, object], said: str) -> None:
-    shop = Shop(level=3)
-    with pytest.raises(FailedPrecondition, match=f"fewer {said} .* once all managers run"):
-        shop.deploy("v2", **fields)
-    shop.deploy("v2")
-    shop.new_secret(b"new")
-    shop.scale_to(4)
-    assert (shop.images(), shop.reached()) == ({"v1": 4, "v2*": 4}, OLD)
-    shop.promote()
-    assert shop.images() == {"v2": 4}
-    assert all(storable(each, 3) == each for kind in (Service, Revision) for each in shop.tables.all(kind))
-
-
 def _upgraded() -> Shop:
     """Release 0.3.0 has tried v2 and then v3, with another port and two replicas. It stored only the stable revision."""
-    shop = Shop(level=3)
+    shop = Shop()
     shop.deploy("v2")
+    upgrade_from(shop, 3)
 
     def update_as_released(draft: Draft) -> None:
         service, current = shop.service(shop.id), shop.revision(shop.id)
@@ -531,9 +517,7 @@ def _upgraded() -> Shop:
         draft.put(adopt(service, current, revision))
 
     shop.write(update_as_released)
-    shop.run(5)
-    shop.write(lambda draft: draft.put(replace(next(iter(draft.all(Cluster))), feature_level=FEATURE_LEVEL)))
-    shop.new_leader()
+    upgrade_from(shop, 3)
     shop.run(5)
     assert (shop.images(), shop.reached()[0]) == ({"v1": 2, "v3*": 2}, "9090->80")
     return shop

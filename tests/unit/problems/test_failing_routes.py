@@ -71,16 +71,6 @@ def test_the_route_of_a_service_that_fails_is_a_consequence() -> None:
     assert summary(cluster)[1] == "route:api.test route-failing critical service:api"
 
 
-def test_older_managers_get_nothing_that_they_cannot_read() -> None:
-    cluster = DataCluster(feature_level=3)
-    report(
-        cluster, "a", 5, route_faults=(REFUSED,), conditions=(NodeCondition("disk-slow", "cause", "remedy"),)
-    )
-    node = cluster.tables.get(Node, "a")
-    assert (node.description.route_faults, node.troubles_began_ns) == ((), {})
-    assert summary(cluster) == ["disk-slow:a node-condition warning"]
-
-
 def test_a_slow_disk_is_not_in_the_metric_that_raises_a_critical_alert() -> None:
     cluster = DataCluster()
     report(cluster, "a", 5, conditions=(NodeCondition("disk-slow", "cause", "remedy"),))

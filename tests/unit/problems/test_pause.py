@@ -32,10 +32,10 @@ def test_the_pause_is_a_problem_until_the_cluster_is_resumed() -> None:
     assert resume(draft) == []
 
 
-@pytest.mark.parametrize(("level", "is_paused"), [(2, False), (3, True), (FEATURE_LEVEL, True)])
-def test_a_pause_that_holds_nothing_back_is_no_problem(level: int, is_paused: bool) -> None:
+@pytest.mark.parametrize("level", [1, 3, FEATURE_LEVEL])
+def test_a_pause_that_holds_nothing_back_is_no_problem(level: int) -> None:
     draft = restored(ClusterSpec(), level)
-    assert get_cluster(draft).is_paused is is_paused
+    assert get_cluster(draft).is_paused
     assert not texts_of(pause.after_restore, draft)
 
 

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
+from covey.feature_level import OLDEST_LEVEL
 from covey.model.objects import Task
 from covey.model.specs import (
     ContainerSpec,
-    Dependency,
     NetworkAttachmentSpec,
     NetworkSpec,
     ServiceMode,
@@ -22,18 +22,19 @@ from tests.support.releases.later_release import redeclared
 
 @pytest.fixture
 def cluster() -> Iterator[PlannerCluster]:
-    """Node `nN` has level N."""
+    """Node `nN` has the Nth level from the oldest one on."""
     with redeclared(
-        (ContainerSpec, "init", Option(since=3)),
-        (ContainerSpec, "read_only", Option(since=4)),
-        (ContainerSpec, "user", Option(since=5)),
-        (NetworkSpec, "internal", Option(since=3)),
-        (ServiceSpec, "labels", Option(since=4, managers_only=True)),
+        (ContainerSpec, "tty", Option(since=OLDEST_LEVEL + 1)),
+        (ContainerSpec, "init", Option(since=OLDEST_LEVEL + 2)),
+        (ContainerSpec, "read_only", Option(since=OLDEST_LEVEL + 3)),
+        (ContainerSpec, "user", Option(since=OLDEST_LEVEL + 4)),
+        (NetworkSpec, "internal", Option(since=OLDEST_LEVEL + 2)),
+        (ServiceSpec, "labels", Option(since=OLDEST_LEVEL + 3, managers_only=True)),
     ):
-        cluster = PlannerCluster()
+        cluster = PlannerCluster(feature_level=OLDEST_LEVEL + 4)
         for level in (1, 2, 3, 4):
             cluster.node(f"n{level}")
-            cluster.describe(f"n{level}", feature_level=level)
+            cluster.describe(f"n{level}", feature_level=OLDEST_LEVEL + level - 1)
         yield cluster
 
 
@@ -64,21 +65,11 @@ def test_the_options_of_networks_count(cluster: PlannerCluster) -> None:
     assert nodes_of(cluster, service_id) == "n3 n4"
 
 
-def test_agents_need_not_know_dependencies() -> None:
-    cluster = PlannerCluster()
-    cluster.node("n1")
-    task = TaskSpec(ContainerSpec(image="img"))
-    cluster.create(ServiceSpec("db", task=task))
-    service_id = cluster.create(ServiceSpec("web", task=task, depends_on=(Dependency("db"),)))
-    cluster.run(5)
-    assert nodes_of(cluster, service_id) == "n1"
-
-
 def test_tasks_wait_with_the_reason_until_a_node_is_upgraded(cluster: PlannerCluster) -> None:
     service_id = create(cluster, "web", tty=True, user="app")
     cluster.run(1)
     (reason,) = {task.status.err for task in cluster.tables.all(Task)}
     assert "an older release of Covey, without user" in reason
-    cluster.describe("n1", feature_level=5)
+    cluster.describe("n1", feature_level=OLDEST_LEVEL + 4)
     cluster.run(1)
     assert nodes_of(cluster, service_id) == "n1"

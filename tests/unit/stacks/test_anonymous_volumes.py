@@ -2,6 +2,7 @@
 
 from random import Random
 from typing import NoReturn
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -20,7 +21,7 @@ from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
 from manager.control.services.changes import stop_service
 from manager.control.services.spec_checker import SpecChecker
-from manager.control.stacks.deploy import Deployment
+from manager.control.stacks.deploy import Deployment, _StackWriter
 from manager.control.stacks.stack_server import StackServer, with_maker_labels
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
@@ -38,13 +39,10 @@ CHANGED = with_mounts(service("db", "web:2"), CACHE)
 class Project(World):
     """A store on which the service `db` is deployed, whose image declares `/data`."""
 
-    def __init__(self, level: int = FEATURE_LEVEL) -> None:
+    def __init__(self) -> None:
         super().__init__()
-        self.set_level(level)
-
-    def set_level(self, level: int) -> None:
         (cluster,) = self.tables.all(Cluster)
-        change(self.tables, replace(cluster, feature_level=level))
+        change(self.tables, replace(cluster, feature_level=FEATURE_LEVEL))
 
     def up(
         self,
@@ -73,10 +71,10 @@ def new() -> Project:
 
 @pytest.fixture
 def old() -> Project:
-    """A project that was deployed before all managers were upgraded."""
-    project = Project(level=3)
-    project.up()
-    project.set_level(FEATURE_LEVEL)
+    """A project that was deployed by release 0.3.0, which named no volumes."""
+    project = Project()
+    with patch.object(_StackWriter, "_with_named_volumes", lambda _, spec, __: spec):
+        project.up()
     assert not project.kept
     return project
 

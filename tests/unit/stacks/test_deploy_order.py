@@ -5,13 +5,12 @@ from itertools import chain
 from random import Random
 
 import pytest
-from msgspec.structs import replace
 
 from covey.cli.show.convergence import Convergence
 from covey.cli.show.service_convergence import ConvergeGoal, assess_service
 from covey.cli.show.stacks import summary_text
 from covey.client.views import Progress, ServiceDetail
-from covey.model.objects import Cluster, Revision, Task
+from covey.model.objects import Revision, Task
 from covey.model.states import TaskState
 from covey.wire.codec import from_message
 from manager.control.diagnostics.explainer import explain
@@ -260,13 +259,6 @@ def test_a_stack_in_several_parts_is_ordered_too() -> None:
     for part in parts_of(world.file.wanted(), bytes_max=1):
         world.file.deploy(part)
     assert world.service("svc-app").hold
-
-
-def test_nothing_is_held_while_older_managers_could_not_read_it() -> None:
-    world = deployed()
-    world.write(lambda draft: draft.put(replace(next(iter(draft.all(Cluster))), feature_level=2)))
-    world.play("break m:2\ndeploy app image=app:2; migrate image=m:2\nrun 1s")
-    assert running(world) == ["app:2"]
 
 
 # --- what people are told ---

@@ -8,13 +8,10 @@ from covey.compose import convert
 from covey.compose.write import write_stack
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import service_spec
-from covey.feature_level import FEATURE_LEVEL, needed_by_managers
 from covey.model.specs import ServiceSpec
 from covey.model.task_changes import needs_new_tasks
-from manager.control.services.older_clients import with_unknown_fields
 from manager.control.stacks.kept_settings import with_kept_settings
 from tests.support.stacks.stack_files import load, problems, reader
-from tests.unit.stacks.test_deploy_stack import World, stack
 
 KEY = "x-drain-time: 45s"
 
@@ -46,19 +43,6 @@ def test_dockers_clients_set_it_by_the_label() -> None:
     plain = of_file("network_mode: host")
     sent = replace(service_spec(plain), Labels={"covey.drain-time": "1m"})
     assert seconds(updated_service(plain, sent, {})) == 60
-
-
-@pytest.mark.parametrize(("level", "time_s"), [(5, 45), (FEATURE_LEVEL, 5)])
-def test_a_client_that_ignores_the_key_does_not_reset_it(level: int, time_s: int) -> None:
-    world = World()
-    world.deploy(stack(of_file(KEY)))
-    world.deploy(stack(with_unknown_fields(world.tables, of_file(), level)))
-    assert seconds(world.spec("web")) == time_s
-
-
-def test_managers_that_would_ignore_the_key_refuse_it_but_take_the_flag() -> None:
-    assert needed_by_managers(of_file(KEY)).level == 6
-    assert needed_by_managers(update_spec(of_file(), {"drain_time": "9s"})).level == 1
 
 
 @pytest.mark.parametrize("text", ["45", "-1s", "long"])

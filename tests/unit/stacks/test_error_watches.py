@@ -5,14 +5,14 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from covey.errors import FailedPrecondition, InvalidArgument
+from covey.errors import InvalidArgument
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.error_limits import RouteAnswers, WatchOutcome
 from covey.model.objects import AnswerCounts, ErrorWatch
 from covey.model.specs import EndpointSpec, ErrorLimit, HttpRoute
 from covey.model.states import TaskState
 from covey.validation.validate import check_service
-from manager.control.services.changes import create_service, promote_service
+from manager.control.services.changes import promote_service
 from manager.control.stacks.rollback import roll_back_stack
 from manager.releases.stacks import stored_history
 from tests.support.planners.planner_cluster import PlannerCluster
@@ -237,13 +237,8 @@ def test_canaries_are_judged_after_their_promotion(shop: Shop) -> None:
     assert (shop.watch.outcome, shop.image("nginx")) == (WatchOutcome.FAILED, "web:1")
 
 
-def test_it_needs_a_route_and_upgraded_nodes(shop: Shop) -> None:
+def test_it_needs_a_route_and_a_sensible_time() -> None:
     with pytest.raises(InvalidArgument, match="set it on the service that has the route"):
         check_service(replace(ROUTED, endpoint=EndpointSpec()))
     with pytest.raises(InvalidArgument, match="use 30s to 1h"):
         check_service(replace(ROUTED, error_limit=ErrorLimit(5, 10**9)))
-    shop.describe("a", feature_level=6)
-    shop.deploy(nginx="image=web:2")
-    other = replace(ROUTED, name="blog", endpoint=EndpointSpec(routes=(HttpRoute("blog.test"),)))
-    with pytest.raises(FailedPrecondition, match="update-max-errors can be used once all nodes run"):
-        shop.write(lambda draft: create_service(draft, other, shop.rng))

@@ -3,13 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.errors import Refused, ResourceExhausted
+from covey.errors import Refused
 from covey.model.objects import Service
 from covey.model.reasons import UNTIL_REMOVED
 from covey.model.specs import EndpointSpec, PortConfig, ServiceMode, ServiceSpec
 from covey.model.states import MeshMode, PublishMode, ServiceModeKind
 from manager.control.services import create_service
-from manager.control.services.changes import roll_back_together
 from manager.control.stacks.deploy import deploy_stack
 from manager.control.stacks.parts import parts_of
 from manager.releases.stacks import services_of
@@ -126,15 +125,3 @@ def test_ports_move_between_the_parts_of_a_large_stack() -> None:
         shop.write(lambda draft, part=part: deploy_stack(draft, part, shop.rng, 1))  # type: ignore[misc]
         shop.plan()
     shop.check_complete(after)
-
-
-def test_a_swap_is_rolled_back_together() -> None:
-    before, after = MOVES["swap"]
-    shop = Shop(before)
-    shop.deploy(after)
-    shop.plan()
-    both = [(each.id, each.meta.version, 1) for each in shop.members().values()]
-    with pytest.raises(ResourceExhausted):
-        shop.write(lambda draft: roll_back_together(draft, both[:1], shop.rng, now_ns=1))
-    shop.write(lambda draft: roll_back_together(draft, both, shop.rng, now_ns=1))
-    shop.check_complete(before)

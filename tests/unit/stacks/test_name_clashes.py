@@ -3,11 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.model.objects import Node, NodeDescription
 from covey.model.specs import ContainerSpec, NetworkAttachmentSpec, NetworkSpec, ServiceSpec, TaskSpec
 from covey.model.stacks import NAMESPACE_LABEL
 from manager.control.stacks.deploy import WantedStack
-from tests.support.planners.cluster_objects import change
 from tests.unit.stacks.test_deploy_stack import World
 
 
@@ -48,9 +46,3 @@ def test_only_the_deploy_that_creates_a_clash_warns(world: World, blog_db: str, 
 def test_names_that_no_task_sees_together_do_not_clash(world: World) -> None:
     deploy(world, "blog", page="own proxy", db="own")
     assert deploy(world, "shop", web="own proxy", db="own") == []
-
-
-def test_older_nodes_are_named(world: World) -> None:
-    change(world.tables, Node(id="n1", description=NodeDescription(hostname="w1", feature_level=6)))
-    assert deploy(world, "blog", db="proxy") == []
-    assert "tasks on w1 may reach another stack's service by db" in deploy(world, "shop", db="proxy")[1]

@@ -34,6 +34,7 @@ from manager.releases.records import record_image_changes
 from manager.releases.stacks import services_of, stack_history
 from manager.store.draft import Draft
 from manager.store.tables import Tables
+from tests.support.planners.earlier_data import upgrade_from
 from tests.support.planners.scenario import World, spec_with
 from tests.unit.stacks.test_deploy_order import JOB, complete, deployed, failed, running
 
@@ -81,10 +82,6 @@ def update(world: World, name: str, *words: str) -> None:
 
     world.write(write)
     world.run(3)
-
-
-def set_level(world: World, level: int) -> None:
-    world.write(lambda draft: draft.put(replace(next(iter(draft.all(Cluster))), feature_level=level)))
 
 
 # --- outcomes ---
@@ -319,21 +316,17 @@ def test_more_databases_than_those_with_dumps_are_skipped(image: str) -> None:
 # --- the records of 0.6.0 ---
 
 
-@pytest.mark.parametrize("is_upgraded", [False, True])
-def test_a_deploy_from_before_the_upgrade_is_rolled_back(is_upgraded: bool) -> None:
+def test_a_deploy_from_before_the_upgrade_is_rolled_back() -> None:
     world = World()
-    set_level(world, 6)
     world.play("nodes a")
     for tag in "123":
         world.play(f"deploy app image=app:{tag} monitor=1s; worker image=w:1\nrun 3s")
+    upgrade_from(world, 6)
     assert not list(world.tables.all(Release))
     assert world.service("svc-app").last_deploy == LastDeploy(3, changed=True, revision_before=2)
-    set_level(world, 7 if is_upgraded else 6)
     done = roll_back(world)
-    assert ("until all managers are upgraded" in "".join(done.warnings)) != is_upgraded
     assert (done.target, images(world)) == (2, ["app:2", "w:1"])
-    assert outcomes(world) == ["unknown", "unknown", "succeeded" if is_upgraded else "unknown"]
-    set_level(world, 7)
+    assert outcomes(world) == ["unknown", "unknown", "succeeded"]
     roll_back(world)
     assert images(world) == ["app:2", "w:1"]
     roll_back(world, to=3)
@@ -357,11 +350,10 @@ def test_the_stack_that_release_0_6_0_has_stored_is_rolled_back() -> None:
 
 def test_an_old_record_of_many_merged_deploys_is_a_risk() -> None:
     world = World()
-    set_level(world, 6)
     world.play("nodes a\n" + "".join(f"deploy app image=app:{tag}\nrun 1s\n" for tag in "1234"))
     merged = LastDeploy(2, changed=True, revision_before=1, failed_before=2)
     world.write(lambda draft: draft.put(replace(draft.get(Service, "svc-app"), last_deploy=merged)))
-    set_level(world, 7)
+    upgrade_from(world, 6)
     assert "undoes 3 deploys" in roll_back(world).risks[0]
     assert running(world) == ["app:1"]
 

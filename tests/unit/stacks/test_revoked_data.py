@@ -17,6 +17,7 @@ from manager.control.services import roll_back_service
 from manager.control.stacks.rollback import roll_back_stack
 from manager.store.draft import Draft
 from tests.support.planners.cluster_objects import change
+from tests.support.planners.earlier_data import as_of_level
 from tests.unit.stacks.test_deploy_stack import World, secret, service, stack
 
 KEPT = "stays at version"
@@ -99,11 +100,12 @@ def test_what_equals_the_newest_version_is_not_revoked(shop: Shop) -> None:
 
 @pytest.mark.parametrize("again", [False, True])
 def test_a_revocation_from_before_the_upgrade_lets_no_other_data_in(shop: Shop, again: bool) -> None:
-    shop.set_level(6)
     shop.set_key(b"new", revoke=True)
+    change(
+        shop.tables, *(as_of_level(e, 6) for kind in (StoredFile, FileContent) for e in shop.tables.all(kind))
+    )
     assert "restores the revoked data" in stack_warning(secret(b"").spec, 6)
     assert "restores" not in stack_warning(secret(b"").spec, FEATURE_LEVEL)
-    shop.set_level(FEATURE_LEVEL)
     assert not shop.deploy_key(b"new")
     if again:
         shop.set_key(b"newer", revoke=True)
@@ -203,10 +205,3 @@ def test_data_that_a_deploy_has_had_is_no_longer_set_by_hand(shop: Shop) -> None
     done = shop.deploy(stack(service("web", "a:1", ("shop_key",)), files=(secret(b"rotated"),)))
     assert (done.warnings, done.release) == ((), 0)
     assert not shop.deploy_key(b"other")
-
-
-def test_older_managers_are_not_given_the_mark(shop: Shop) -> None:
-    shop.set_level(7)
-    shop.set_key(b"rotated")
-    assert b"by_hand" not in msgpack.encode(list(shop.tables.all(StoredFile)))
-    assert not shop.deploy_key(b"leaked")

@@ -4,7 +4,6 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.feature_level import without_newer_fields
 from covey.model.conditions import PATH_BLOCKED, PATH_MTU, bounded, first_texts, in_effect
 from covey.model.objects import Node, NodeCondition, NodeDescription, NodeNetworking, NodeStatus
 from covey.model.states import NodeState
@@ -54,11 +53,6 @@ def test_lists_are_bounded_and_printable() -> None:
     assert len(kept) == limits.node_conditions_max
     assert kept[0].cause == " " + "x" * (limits.node_condition_chars_max - 1)
     assert "10 more conditions" in first_texts(in_effect([node(1, *kept)]))[-1]
-
-
-def test_older_managers_are_not_given_conditions_and_have_nobody_probed() -> None:
-    stored = without_newer_fields(node(1, to(2)).description, 2)
-    assert stored == NodeDescription("host1")
 
 
 def test_why_names_the_paths_from_and_to_the_nodes_of_the_tasks() -> None:

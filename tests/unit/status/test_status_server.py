@@ -2,17 +2,13 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
-from typing import Any
 
 import pytest
-from msgspec.structs import replace
 
 from covey.errors import CoveyError, PermissionDenied, Unavailable
-from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import AuditSummary, Cluster, Node, NodeDescription, Revision, Service
-from covey.model.specs import EndpointSpec, NodeSpec, PortConfig, ServiceSpec
+from covey.model.objects import AuditSummary, Cluster, Node, NodeDescription
+from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole
-from covey.parse.routes import routes
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.method import Caller, Role
@@ -120,29 +116,6 @@ def test_the_leader_answers_from_its_own_view() -> None:
     assert told.leader_silent_ms == 0
     assert (told.audit.at_ns, told.audit.compared) == (7, 3)
     assert "m3 (10.0.0.3:2377)" in told.advice[0]
-
-
-@pytest.mark.parametrize(
-    ("limits", "said"),
-    [
-        ({"allow_from": ("192.0.2.0/24",)}, "a.test, the ports of web, as they lack allow-from"),
-        ({"route_login": "staff"}, "a.test, as they lack route-login"),
-    ],
-)
-def test_it_says_what_an_older_node_does_not_serve_because_of_a_limit(
-    limits: dict[str, Any], said: str
-) -> None:
-    def content(draft: Draft) -> None:
-        fill(draft)
-        for node in list(draft.all(Node)):
-            level = 3 if node.id == "n3" else FEATURE_LEVEL
-            draft.put(replace(node, description=replace(node.description, feature_level=level)))
-        endpoint = EndpointSpec(ports=(PortConfig(target_port=80),), routes=routes("a.test"), **limits)
-        draft.put(Revision(id="r", service_id="s", spec=ServiceSpec("web", endpoint=endpoint)))
-        draft.put(Service(id="s", name="web", revision_id="r"))
-
-    told = ask(filled_log(content), FakeGroup(MEMBERS[0], MEMBERS[1:]), {})
-    assert f"nodes with an older release do not serve {said}; upgrade or remove m3" in told.advice
 
 
 def test_without_a_leader_all_managers_are_asked() -> None:

@@ -137,12 +137,6 @@ def test_one_acceptance_is_enough(mounts, named) -> None:
     assert problems(cluster) == []
 
 
-def test_nobody_has_accepted_what_an_automatic_change_leaves() -> None:
-    cluster = started(service())
-    assert updated(cluster, mounting(volume("new")), automatic=True)
-    assert problems(cluster)
-
-
 def test_undoing_an_update_that_never_started_is_no_risk() -> None:
     cluster = started(service())
     cluster.holds = lambda task, state: state is TaskState.READY

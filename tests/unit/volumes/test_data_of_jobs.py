@@ -51,10 +51,9 @@ def as_of_the_last_release(cluster: MovingCluster) -> None:
     cluster.run(1)
 
 
-@pytest.mark.parametrize("level", [3, 4])
 @pytest.mark.parametrize("restart", [None, RestartPolicy(RestartCondition.ANY)])
-def test_a_one_off_task_elsewhere_takes_no_data_from_a_job(level: int, restart: RestartPolicy | None) -> None:
-    cluster, id = job_on_c(feature_level=level)
+def test_a_one_off_task_elsewhere_takes_no_data_from_a_job(restart: RestartPolicy | None) -> None:
+    cluster, id = job_on_c()
     before = cluster.location("c")
     left = left_data(one_off(cluster, "constraint=node.hostname==a", restart))
     assert (left.node_id, left.state, cluster.location("c")) == ("c", DataState.EMPTY, before)

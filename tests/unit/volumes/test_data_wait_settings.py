@@ -114,10 +114,8 @@ def test_the_setting_of_the_cluster_survives_dockers_updates() -> None:
     assert cluster_spec(DockerSwarmSpec(), present).data_wait == DataWait(MINUTE_NS, MINUTE_NS)
 
 
-def test_only_clusters_of_earlier_releases_get_a_note_and_it_names_no_command_that_is_refused() -> None:
-    assert not notes_on(Cluster(feature_level=3, spec=ClusterSpec(data_wait=DataWait(0, 0))))
-    (upgraded,), (mixed,) = (notes_on(Cluster(feature_level=level)) for level in (3, 2))
+def test_only_clusters_of_earlier_releases_get_a_note() -> None:
+    assert not notes_on(Cluster(spec=ClusterSpec(data_wait=DataWait(0, 0))))
+    (upgraded,) = notes_on(Cluster())
     assert "empty volume" in upgraded
     assert "`covey cluster update --data-wait auto`" in upgraded
-    assert "empty volume" in mixed
-    assert "covey" not in mixed

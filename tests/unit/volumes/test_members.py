@@ -19,6 +19,7 @@ from manager.store.tables import Tables
 from manager.store.view import BY_TASK
 from tests.support.planners.cluster_objects import change
 from tests.support.planners.data_cluster import NEW_CLUSTER, DataCluster, mount, with_mounts
+from tests.support.planners.earlier_data import upgrade_from
 from tests.support.planners.scenario import FRESH, spec_with
 
 OWN = mount("data-{{.Task.Slot}}")
@@ -209,21 +210,10 @@ def test_an_update_that_turns_to_start_first_takes_other_addresses() -> None:
     assert len({*cluster.addresses().values(), *cluster.first.values()}) == 6
 
 
-@pytest.mark.parametrize("older", ["a", "b"])
-def test_an_older_agent_gets_a_new_address(older: str) -> None:
-    cluster = Members()
-    cluster.describe(older, feature_level=5)
-    slot = cluster.where(cluster.id).index("a") + 1
-    cluster.change(cluster.id, "constraint=node.hostname==b")
-    cluster.run(30)
-    assert cluster.where(cluster.id) == ["b"] * 3
-    assert cluster.addresses()[slot] != cluster.first[slot]
-
-
 def test_tasks_from_before_the_upgrade_pass_their_addresses_on() -> None:
-    cluster = Members(feature_level=5)
+    cluster = Members()
+    upgrade_from(cluster, 5)
     assert not any(claim.addresses for each in cluster.tables.all(VolumeLocation) for claim in each.claims)
-    cluster.set_cluster(feature_level=6)
     cluster.crash(cluster.id)
     cluster.run(10)
     assert cluster.addresses() == cluster.first

@@ -250,8 +250,6 @@ REFUSALS: dict[str, Callable[[MovingCluster], object]] = {
     ),
     "a task of job migrate on node c; wait for it to end": job_runs,
     "is being moved to node b; wait": lambda c: c.begin("b"),
-    "upgrade a first": lambda c: c.describe("a", feature_level=2),
-    "upgrade c first": lambda c: c.describe("c", feature_level=2),
     "another name on each node": lambda c: c.deploy("app", "", mount("data"), mount("of-{{.Node.Hostname}}")),
 }
 

@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Task
 from covey.model.reasons import TaskReason, with_error
 from covey.model.specs import Mount, ServiceMode, ServiceSpec, SpreadPreference
@@ -113,11 +114,12 @@ def test_an_uploaded_database_file_does_not_split_a_shared_volume() -> None:
 
 
 def test_an_upgrade_moves_no_task_and_replicas_keep_their_copies() -> None:
-    cluster = DataCluster(feature_level=5)
+    cluster = DataCluster(agents=5)
     proxy = cluster.create(spec("proxy", "constraint=node.hostname==b", READ))
     app = cluster.deploy("app", "replicas=3")
     before = cluster.live(app) + cluster.live(proxy)
-    cluster.set_cluster(feature_level=6)
+    for name in "abc":
+        cluster.describe(name, feature_level=FEATURE_LEVEL)
     cluster.new_leader()
     cluster.run(2)
     assert cluster.live(app) + cluster.live(proxy) == before

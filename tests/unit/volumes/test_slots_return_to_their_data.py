@@ -1,17 +1,20 @@
 """A slot returns to the node of its volume, whatever is done to its service."""
 
 from collections.abc import Callable
+from contextlib import AbstractContextManager
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.missing_data import left_data
-from covey.model.objects import Task, VolumeLocation
+from covey.model.objects import Task
 from covey.model.specs import Mount
 from covey.model.states import MountKind, NodeState, TaskState
 from manager.volumes.inventory import write_inventory
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
+from tests.support.planners.earlier_data import upgrade_from
 from tests.support.planners.scenario import FRESH, spec_with
 
 NFS = {"type": "nfs", "device": ":/export"}
@@ -276,21 +279,27 @@ def test_the_claim_returns_to_the_old_task_when_an_update_is_rolled_back() -> No
     assert cluster.where(id) == ["c"]
 
 
+def volumes_bind_nothing() -> AbstractContextManager[object]:
+    """Place tasks as releases up to 0.2.0 did."""
+    return patch("manager.volumes.service_volumes._binding_mounts", return_value=())
+
+
 @pytest.mark.parametrize("agents", [2, FEATURE_LEVEL])
 @pytest.mark.parametrize("stopped", [False, True])
 def test_tasks_of_an_earlier_release_keep_the_copy_that_they_had_last(stopped: bool, agents: int) -> None:
-    cluster = DataCluster(feature_level=2, agents=agents)
-    id = cluster.deploy()
-    cluster.only("c")
-    cluster.crash(id)
-    cluster.run(6)
-    cluster.only("a", "b", "c")
-    cluster.stop(id, stopped)
-    cluster.run(1)
+    cluster = DataCluster(agents=2)
+    with volumes_bind_nothing():
+        id = cluster.deploy()
+        cluster.only("c")
+        cluster.crash(id)
+        cluster.run(6)
+        cluster.only("a", "b", "c")
+        cluster.stop(id, stopped)
+        cluster.run(1)
     assert set(cluster.disks) == {"a", "c"}
-    assert not list(cluster.tables.all(VolumeLocation)), "older managers could not read them"
-
-    cluster.set_cluster(feature_level=FEATURE_LEVEL)
+    upgrade_from(cluster, 2)
+    for name in "abc":
+        cluster.describe(name, feature_level=agents)
     cluster.run(1)
     for name in "abc":
         cluster.report_volumes(name)
@@ -302,12 +311,13 @@ def test_tasks_of_an_earlier_release_keep_the_copy_that_they_had_last(stopped: b
 
 
 def test_a_slot_of_an_earlier_release_comes_back_with_its_number() -> None:
-    cluster = DataCluster(feature_level=2)
-    id = cluster.deploy("db", "replicas=2", mount("data-{{.Task.Slot}}"))
-    cluster.report(cluster.running(id)[0], TaskState.FAILED)
-    cluster.scale(id, 1)
-    cluster.run(1)
-    cluster.set_cluster(feature_level=FEATURE_LEVEL)
+    cluster = DataCluster()
+    with volumes_bind_nothing():
+        id = cluster.deploy("db", "replicas=2", mount("data-{{.Task.Slot}}"))
+        cluster.report(cluster.running(id)[0], TaskState.FAILED)
+        cluster.scale(id, 1)
+        cluster.run(1)
+    upgrade_from(cluster, 2)
     cluster.run(1)
     scale_to_zero_and_back(cluster, id)
     cluster.run(1)

@@ -203,13 +203,6 @@ def test_new_volumes_begin_on_a_node_with_btrfs(plain: str, first: str) -> None:
     assert node != plain
 
 
-def test_a_node_of_an_earlier_release_needs_an_upgrade_and_not_another_disk() -> None:
-    cluster = StandbyCluster("c")
-    cluster.describe("b", feature_level=6)
-    cluster.add()
-    assert ["upgrade" in text and "node b needs Btrfs" not in text for text in troubles(cluster)] == [True]
-
-
 @pytest.mark.parametrize(
     ("lost", "remedy"), [("c", "no other copy is known"), ("b", "gets the standby within 10m")]
 )

@@ -188,16 +188,6 @@ def test_the_time_of_a_standby_is_stored_once_when_its_source_fails(cluster: Tra
     assert cluster.tables.index == index
 
 
-def test_managers_of_the_last_release_keep_passes_out_of_the_log() -> None:
-    cluster = StandbyCluster()
-    cluster.set_cluster(feature_level=7)
-    cluster.add()
-    index = cluster.tables.index
-    cluster.add_row("new")
-    cluster.keep(40)
-    assert (cluster.tables.index, cluster.calls["difference"]) == (index, 1)
-
-
 # --- pins ---
 
 
@@ -381,17 +371,6 @@ def test_the_copy_that_a_switch_has_left_is_named_if_its_successor_is_lost_too(c
     cluster.keep(2)
     (entry,) = cluster.nodes["c"].trash
     assert f"or give it up: `covey trash rm {entry.id}`" in cluster.problem("data-left")
-
-
-def test_a_node_of_the_last_release_keeps_such_a_standby_until_it_is_upgraded(cluster: TrashCluster) -> None:
-    cluster.describe(cluster.keeper, feature_level=7)
-    cluster.turn("c", NodeState.DOWN)
-    cluster.remove_service()
-    assert "upgrade" in cluster.remove_node("c")[0]
-    assert cluster.nodes[cluster.keeper].standby_rows("data") == {"first"}
-    cluster.describe(cluster.keeper, feature_level=8)
-    cluster.keep(4)
-    assert cluster.entry().is_pinned
 
 
 # --- removed services and nodes ---
