@@ -280,7 +280,7 @@ def reuse_reserved_addresses(patch: pytest.MonkeyPatch) -> None:
 
 def wait_for_down_nodes(patch: pytest.MonkeyPatch) -> None:
     """A network is not removed before all nodes have reported."""
-    patch.setattr("manager.orchestrator.deletion.can_reserve", lambda view: False)
+    patch.setattr("manager.orchestrator.deletion._stops_on_down_node", lambda view, task: False)
 
 
 PLANTS: list[tuple[Plant, str, str]] = [

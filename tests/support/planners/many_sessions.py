@@ -152,7 +152,7 @@ class ManySessions:
                 case events.AcknowledgeStatuses(id, sequence, can_wait):
                     self._send(id, messages.StatusAcknowledged(sequence), can_wait)
                 case _:
-                    assert isinstance(effect, events.SendMembership), effect
+                    assert isinstance(effect, events.SendMembership | events.SendKeptVolumes), effect
 
     def _write_statuses(self, write: events.WriteStatuses) -> None:
         self._commit(lambda draft: write_statuses(draft, write.reports, AssignmentTimes(), 0))

@@ -352,20 +352,19 @@ def test_the_heartbeat_period_has_a_minimum(period_ms: int) -> None:
     assert session.period_ms >= limits.heartbeat_period_ms_min
 
 
-def test_volumes_go_to_each_manager_that_takes_them_and_again_when_they_change() -> None:
-    def reports_at_start(*, takes: bool) -> list[object]:
+def test_volumes_go_to_each_manager_and_again_when_they_change() -> None:
+    def reports_at_start() -> list[object]:
         session.step(StreamClosed(session.number, "gone"))
         session.step(Tick(session.dial_at_ms))
         session.step(StreamOpened(session.number))
-        return sent(hear(session, replace(STARTED, takes_volumes=takes)))
+        return sent(hear(session, STARTED))
 
     session, one, two = new(), VolumeReport((ReportedVolume("data"),)), VolumeReport()
-    assert reports_at_start(takes=True) == [], "not yet listed is not the same as none"
+    assert reports_at_start() == [], "not yet listed is not the same as none"
     assert sent(list(session.step(VolumesListed(one)))) == [one]
     assert not session.step(VolumesListed(one))
-    assert reports_at_start(takes=False) == [], "a manager of an earlier release would end the session"
-    assert not session.step(VolumesListed(two))
-    assert reports_at_start(takes=True) == [two]
+    assert sent(list(session.step(VolumesListed(two)))) == [two]
+    assert reports_at_start() == [two]
 
 
 @pytest.mark.parametrize("used", [False, True])

@@ -3,7 +3,6 @@
 from collections.abc import Iterable
 
 import msgspec
-import pytest
 
 from agent.session.manager_streams import decode
 from covey.feature_level import FEATURE_LEVEL
@@ -25,7 +24,6 @@ from covey.v1.dispatcher_pb2 import ManagerMessage
 from manager.api.feed.history import CommitHistory
 from manager.certificates.authority import SECOND_NS
 from manager.control.nodes import update_node
-from manager.control.services.changes import remove_service
 from manager.dispatcher.encoding import Encoder
 from manager.dispatcher.events import CommitApplied, Effect, Registered, SendUpdate
 from manager.dispatcher.sessions import Sessions
@@ -146,38 +144,6 @@ def test_logins_go_as_digests_to_the_nodes_that_may_have_keys() -> None:
     nodes.cluster.route("http://one.test")
     nodes.deliver()
     assert not nodes.held["a"].logins
-
-
-@pytest.mark.parametrize(
-    ("routes", "login", "served"),
-    [
-        (("one.test", "two.test", "two.test/x,sticky=true"), "", ["one.test"]),
-        (("one.test", "two.test"), "staff", []),
-    ],
-)
-def test_an_older_node_has_only_the_keys_of_the_hosts_that_it_serves(
-    routes: tuple[str, ...], login: str, served: list[str]
-) -> None:
-    nodes = Nodes("a", "old")
-    nodes.cluster.put_secret(StoredFileSpec(name="staff"), b"ada:first")
-    for _ in range(2):
-        nodes.cluster.route("one.test", "two.test")
-        nodes.deliver()
-        assert nodes.held["old"] == nodes.held["a"]
-        nodes.cluster.route(*routes, login=login)
-        nodes.deliver()
-        assert (sorted(nodes.held["old"].by_host), nodes.held["old"].logins) == (served, {})
-        assert sorted(nodes.held["a"].by_host) == ["one.test", "two.test"]
-        nodes.elect()
-        assert not nodes.sent
-    nodes.held["old"] = ProxyCertificates()  # as one that joins now
-    nodes.elect()
-    assert sorted(nodes.held["old"].by_host) == served
-    nodes.cluster.write(
-        lambda draft: remove_service(draft, "web")
-    )  # its certificates stay until the next plan
-    nodes.deliver()
-    assert (len(nodes.held["a"].by_host), nodes.held["old"].by_host) == (2, {})
 
 
 def test_a_key_made_after_the_denial_is_not_sent_with_an_earlier_commit() -> None:

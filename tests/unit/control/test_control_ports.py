@@ -91,7 +91,7 @@ OF_STACK = {NAMESPACE_LABEL: "shop"}
 @pytest.mark.parametrize(
     ("holder", "hint"),
     [
-        ({"one_off": OneOff(), "mode": mode_for(RestartPolicy())}, "free it with `covey rm a`"),
+        ({"one_off": OneOff(), "mode": mode_for(RestartPolicy())}, "free it with `covey stop a`"),
         ({"labels": OF_STACK}, "add --prune"),
         ({"labels": with_maker(OF_STACK, StackMaker.COMPOSE)}, "add --remove-orphans"),
         ({"labels": {NAMESPACE_LABEL: "blog"}}, "publish another one$"),

@@ -3,21 +3,15 @@
 from random import Random
 
 import pytest
-from msgspec.structs import replace
 
-from agent.session.tables import apply_delta
 from covey import limits
 from covey.derived.stable_revision import current_revision
-from covey.errors import Conflict, FailedPrecondition, InvalidArgument, ResourceExhausted
+from covey.errors import Conflict, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import ClusterVersion, Network, Node, NodeStatus, Service
+from covey.model.objects import Service
 from covey.model.specs import ContainerSpec, EndpointSpec, ServiceSpec, TaskSpec
-from covey.model.states import NodeState
-from covey.model.tables import NetworkTable, NetworkTableDelta, table_digest
 from covey.parse.routes import routes
 from manager.control import services
-from manager.dispatcher.dirty_set import DirtyRows
-from manager.dispatcher.versioned_table import VersionedTable
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME
 from tests.support.planners.planner_cluster import PlannerCluster
@@ -106,53 +100,3 @@ def test_of_two_that_close_a_loop_at_once_one_must_ask_again(cluster: PlannerClu
     write(cluster, spec("a", "a.test,redirect=b.test"))
     with pytest.raises(Conflict):
         cluster.tables.commit(late.transaction())
-
-
-OPTIONS = ("sticky=true", "redirect=b.test", "hsts=0s", "strip-prefix=true", "timeout=1s", "acme=false")
-
-
-@pytest.mark.parametrize("text", ["*.a.test", *(f"a.test/x,{each}" for each in OPTIONS)])
-def test_an_option_waits_for_all_nodes_also_those_that_are_down(cluster: PlannerCluster, text: str) -> None:
-    for name in ("old1", "old2"):
-        join(cluster, name, 3)
-    down = cluster.tables.get(Node, "old2")
-    assert down is not None
-    cluster.write(lambda draft: draft.put(replace(down, status=NodeStatus(NodeState.DOWN))))
-    write(cluster, spec("web", "a.test/x"))
-    for name, routed in (("web", text), ("other", text.replace("a.test", "c.test"))):
-        with pytest.raises(FailedPrecondition, match="upgrade or remove old1, old2 first"):
-            write(cluster, spec(name, routed))
-    cluster.describe("old1", feature_level=FEATURE_LEVEL)
-    cluster.write(lambda draft: draft.delete(Node, "old2"))
-    write(cluster, spec("web", text))
-
-
-def test_a_protocol_waits_for_the_nodes_of_the_release_before(cluster: PlannerCluster) -> None:
-    join(cluster, "old", 4)
-    with pytest.raises(FailedPrecondition, match=r"the route option protocol .* upgrade or remove old first"):
-        write(cluster, spec("web", "a.test,protocol=h2c"))
-
-
-def test_an_older_node_gets_no_route_of_the_host_until_the_option_goes_or_it_is_upgraded(
-    cluster: PlannerCluster,
-) -> None:
-    def served(table: NetworkTable) -> set[str]:
-        return {each.host + each.path for row in table.services for each in row.routes}
-
-    def change(held: NetworkTable, wanted: ServiceSpec) -> NetworkTable:
-        dirty = DirtyRows(services={write(cluster, wanted).id})
-        assert table.update(ingress, dirty, ClusterVersion(1, cluster.tables.index))
-        delta = table.next_for(3, held.version)
-        assert isinstance(delta, NetworkTableDelta)
-        return apply_delta(held, delta)
-
-    write(cluster, spec("web", "a.test b.test"))
-    (ingress,) = cluster.tables.all(Network)
-    table = VersionedTable(cluster.tables, ingress, ClusterVersion(1, 0))
-    held = change(table.whole(), spec("api", "a.test/api,strip-prefix=true c.test *.d.test"))
-    assert served(held) == {"b.test", "c.test"}
-    assert table.first_for(3, None, b"") == held
-    assert table.first_for(FEATURE_LEVEL, held.version, table_digest(held)) == table.whole() != held
-    assert table.first_for(FEATURE_LEVEL, held.version, table_digest(table.whole())) is None
-    assert table.first_for(3, held.version, table_digest(table.whole())) == held
-    assert change(held, spec("api", "a.test/api")) == table.whole()

@@ -3,11 +3,14 @@
 import asyncio
 from base64 import b64encode
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import aclosing
 from random import Random
+from typing import Any, cast
 
 import pytest
 from msgspec.structs import replace
 
+from agent.session.manager_streams import unpack
 from covey import limits
 from covey.errors import FailedPrecondition, NotLeader, PeerFault
 from covey.model.assignments import TaskReport
@@ -69,7 +72,14 @@ class DispatcherHarness:
             while True:
                 yield await said.get()
 
-        return self.server._session(messages(), Caller(Role.WORKER, node_id, "c", "192.0.2.1"))
+        async def unpacked() -> AsyncIterator[ManagerMessage]:
+            caller = Caller(Role.WORKER, node_id, "c", "192.0.2.1")
+            async with aclosing(cast("Any", self.server._session(messages(), caller))) as sent:
+                async for batch in sent:
+                    for each in unpack(batch):
+                        yield each
+
+        return unpacked()
 
 
 def with_dispatcher(

@@ -35,6 +35,7 @@ from manager.dispatcher.events import (
     HeartbeatReceived,
     NodeDescribed,
     Registered,
+    SendKeptVolumes,
     SendMembership,
     SendPace,
     SendUpdate,
@@ -62,7 +63,7 @@ def register(
     sessions: Sessions, session_id: str, node_id: str, seen: ClusterVersion | None = None
 ) -> list[Effect]:
     event = Registered(session_id, node_id, "192.0.2.9", DESCRIPTION, seen or ClusterVersion())
-    return list(sessions.step(event))
+    return [each for each in sessions.step(event) if not isinstance(each, SendKeptVolumes)]
 
 
 def commit(sessions: Sessions, tables: Tables, *objects: object, now_ms: int) -> list[Effect]:
@@ -231,23 +232,6 @@ def test_a_new_leader_knows_the_configured_heartbeat_from_the_start() -> None:
     register(sessions, "s", "n1")
     effects = sessions.step(Tick(1_000_000_000))  # the first one: clocks do not begin at 0
     assert [each for each in effects if isinstance(each, WriteNode)] == []
-
-
-def test_the_oldest_agents_learn_another_heartbeat_period_by_a_new_session() -> None:
-    tables = two_nodes_one_service()
-    sessions = Sessions(tables)
-    sessions.step(Tick(0))
-    register(sessions, "s", "n1")
-    for number, period_ms in enumerate((60_000, 500)):
-        (cluster,) = tables.all(Cluster)
-        changed = change(tables, replace(cluster, spec=ClusterSpec(heartbeat_period_ms=period_ms)))
-        (end,) = sessions.step(CommitApplied(changed))
-        assert isinstance(end, EndSession)
-        (started,) = [
-            each for each in register(sessions, f"s{number}", "n1") if isinstance(each, StartSession)
-        ]
-        assert started.heartbeat_period_ms == period_ms
-        assert sessions.liveness.grace_ms == 3 * period_ms + 1_500
 
 
 def test_agents_learn_each_step_of_a_rotation_of_the_root_at_once_or_when_they_connect() -> None:

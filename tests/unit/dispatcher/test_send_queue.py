@@ -55,7 +55,7 @@ def test_a_backlog_is_reported_when_it_begins_and_when_it_has_been_sent() -> Non
     for _ in range(4):
         queue.put(message("x" * (BACKLOG_BYTES // 3)))
     assert reported == [True]
-    assert [len(each or ()) for each in drain(queue)] == [1, 1, 1, 1]
+    assert len(drain(queue)) > 4, "each goes in pieces"
     assert reported == [True, False]
 
 

@@ -115,8 +115,6 @@ def test_an_older_client_which_drops_the_field_keeps_the_variable() -> None:
     sent = web(*(replace(each, env="") for each in stored(world).task.container.secrets))
     assert with_unknown_fields(world.tables, sent, 0).task == stored(world).task
     assert with_unknown_fields(world.tables, sent, FEATURE_LEVEL) == sent
-    labelled = web(replace(file, target="A"), labels={SECRET_ENV_LABEL: "A"})
-    assert variables(with_unknown_fields(world.tables, labelled, 0)) == [("db", "A")]
 
 
 # --- Docker's clients ------------------------------------------------------------------------------

@@ -19,10 +19,12 @@ from covey.model import objects as o
 from covey.model import specs
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import NodeState, RunState, ServiceModeKind, SilenceState, TaskState, UpdateState
+from covey.problems.listing import find_problems
 from covey.v1.control_pb2 import ExplainServiceResponse
 from gateway.dashboard.live_cluster import LiveCluster
 from gateway.dashboard.page import PageHandler, Visit, url
 from gateway.dashboard.pages import cluster_map, networks, nodes, overview, schedules, service, services
+from gateway.dashboard.pages.problems import facts_of
 from gateway.dashboard.pages.states import shown_service
 from gateway.dashboard.rendering import render
 from gateway.dashboard.usage_recorder import UsageRecorder
@@ -125,7 +127,8 @@ def _lost() -> ClusterClient:
 
 
 def visit_of(tables: StateTables, match: dict[str, str] | None = None, **query: str) -> Visit:
-    status, usage = ClusterStatus(has_quorum=True), UsageRecorder(LiveCluster(Host(Path("/nonexistent"))))
+    status = ClusterStatus(has_quorum=True, problems=tuple(find_problems(facts_of(tables, NOW))))
+    usage = UsageRecorder(LiveCluster(Host(Path("/nonexistent"))))
     return Visit(
         tables=tables, status=status, client=_lost, now_ns=NOW, read_only=False,
         path=(), match=match or {}, query=query, form={}, usage=usage,

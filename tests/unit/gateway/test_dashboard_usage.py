@@ -28,7 +28,7 @@ from tests.unit.gateway.test_dashboard_pages import SECOND, S, html_of, tables_w
 GIB = 2**30
 
 
-def sample(second: int, *, old: bool = False, disk_free: int = 10**9) -> UsageSamples:
+def sample(second: int, *, disk_free: int = 10**9) -> UsageSamples:
     """Of four processors, three are busy, and one of those with the task."""
     host = HostUsage(
         busy_cpu_ns=3 * second * SECOND,
@@ -42,7 +42,7 @@ def sample(second: int, *, old: bool = False, disk_free: int = 10**9) -> UsageSa
         cpus=4,
         memory_bytes=8 * GIB,
         node_cpu_ns=4 * second * SECOND,
-        host=None if old else host,
+        host=host,
     )
 
 
@@ -53,11 +53,6 @@ def percents(*samples: UsageSamples) -> list[float | None]:
 def test_the_use_of_processors_needs_two_samples_of_one_boot() -> None:
     assert percents(sample(1), sample(3)) == [75, 50, 90]
     assert percents(sample(3)) == percents(sample(3), sample(1)) == [None, 50, 90]
-
-
-def test_a_node_of_an_earlier_release_tells_only_of_its_tasks() -> None:
-    samples = sample(1, old=True), sample(3, old=True)
-    assert (percents(*samples), node_use(samples).only_of_tasks) == ([25, 12.5, None], True)
 
 
 class NodesChannel:

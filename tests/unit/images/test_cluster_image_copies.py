@@ -267,15 +267,12 @@ def test_an_image_stays_while_a_name_or_a_revision_refers_to_it() -> None:
     first, nameless = bed.load("1", "web:latest"), bed.load("0")
     revision = bed.create("web")
     second, third = bed.load("2", "web:latest"), bed.load("3", "web:latest")
-    bed.plan(GRACE_MS)
-    assert {each.id for each in bed.tables.all(ClusterImage)} == {first, nameless, third}, second
+    assert left_after(bed, DAY_NS) == {first, nameless, third}, second
     with pytest.raises(FailedPrecondition, match="kept for the revisions of web"):
         bed.write(lambda draft: changes.untag_image(draft, first))
     bed.write(lambda draft: draft.delete(Revision, revision.id))
     bed.write(lambda draft: changes.untag_image(draft, nameless[7:19]))
-    bed.plan()
-    bed.plan(GRACE_MS)
-    assert [each.id for each in bed.tables.all(ClusterImage)] == [third]
+    assert left_after(bed, DAY_NS) == {third}
 
 
 def left_after(bed: Bed, passed_ns: int) -> set[str]:

@@ -62,9 +62,3 @@ def test_a_rollback_names_what_it_takes_back() -> None:
     world.play("deploy app image=app:2 replicas=2\nrun 3s")
     roll_back(world)
     assert sorted(history(world)[-1].services[0].changes) == ["image", "replicas"]
-
-
-def test_older_managers_are_not_given_the_names(shop: Shop) -> None:
-    shop.set_level(7)
-    shop.deploy(stack(web("A=1"), files=(secret(b"second"),)))
-    assert b"changes" not in msgpack.encode(stored_history(shop.tables, "shop")[-1])

@@ -8,7 +8,7 @@ from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, NotFound, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.autoscaling import with_replicas
-from covey.model.objects import Cluster, Service, StoredFile, UpdateStatus
+from covey.model.objects import Cluster, Release, Service, StoredFile, UpdateStatus
 from covey.model.problem import ProblemSeverity
 from covey.model.specs import EndpointSpec, Mount, Schedule, ServiceMode, ServiceSpec
 from covey.model.states import MountKind, ServiceModeKind, UpdateState
@@ -60,6 +60,12 @@ def test_it_refuses_without_a_record() -> None:
         roll_back(older)
     for image in ("web:1", "web:2"):
         older.deploy(stack(service("web", image)))
+    draft = Draft(older.tables)  # as release 0.2.0 has stored them
+    for each in older.tables.all(Release):
+        draft.delete(Release, each.id)
+    for one in older.tables.all(Service):
+        draft.put(replace(one, last_deploy=None))
+    older.tables.commit(draft.transaction())
     with pytest.raises(FailedPrecondition, match="covey service rollback"):
         roll_back(older)
 
