@@ -9,7 +9,7 @@ from typing import NamedTuple
 from covey import limits
 from covey.client.route_certificates import RouteCertificates
 from covey.client.route_traffic import read_route_traffic
-from covey.client.routes import RouteDetail, route_details, withheld_route_texts
+from covey.client.routes import RouteDetail, route_details
 from covey.model.access import access_in_force
 from covey.model.canaries import preview_name, settings_revision_id
 from covey.model.names import node_name
@@ -69,7 +69,7 @@ async def http_routes(visit: Visit) -> Html:
         paged=visit.paged(_ordered(visit, rows)),
         access={each.id: access_in_force(each, tables.revision.get) for each in routed},
         problems=list(problems.values())[: limits.dashboard_overview_services],
-        unserved=[*unserved_texts(nodes), *withheld_route_texts(nodes, services)] if routed else [],
+        unserved=list(unserved_texts(nodes)) if routed else [],
         published=published_texts(facts.cluster),
         silent=[node_name(each.node) for each in meter.readings.values() if each.error],
     )
