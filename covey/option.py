@@ -14,7 +14,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager
 from enum import Enum
 from functools import cache
-from typing import Annotated, Any, Literal, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -56,8 +56,6 @@ class Option(Struct, frozen=True, kw_only=True):
     - `since`: the feature level of the first release that stores the field. `members_since` has the same for members
       that were added to the field's enumeration later, and for new values of a text.
     - `managers_only`: agents do not act on it, so tasks that have it may run on nodes with an older release.
-    - `withholds`: every node acts on it when it serves the service's `routes` or `ports`. It is refused until all nodes
-      know it, and an older one is not sent those (`covey.older_nodes`).
     - `label`: its name in histories and errors, which is that of its flag. By default it is the label of the struct
       that has the field, and the field's name without its unit: `restart.delay_ns` is `restart-delay`. The empty label
       is for structs whose fields have no common prefix.
@@ -71,7 +69,6 @@ class Option(Struct, frozen=True, kw_only=True):
     since: int = 1
     members_since: tuple[tuple[Enum | str, int], ...] = ()
     managers_only: bool = False
-    withholds: tuple[Literal["routes", "ports"], ...] = ()
     label: str | None = None
     bounds: Bounds | None = None
     unset_at_zero: bool = False

@@ -1,6 +1,6 @@
 """Decides whether a feature may be used while hosts run different releases. Pure.
 
-A `Feature` declares who must be upgraded for it. Code that falls back or only warns compares the levels itself.
+A `Feature` declares who must be upgraded for it.
 """
 
 from collections.abc import Iterable
@@ -39,19 +39,9 @@ def require_nodes(feature: Feature, *nodes: Node) -> None:
         raise refusal(feature, names, feature.scope & FeatureScope.ALL_NODES or FeatureScope.NODE)
 
 
-def node_refusal(feature: Feature, node: Node) -> str:
-    """Return the error for a node that is too old, for plans and statuses; empty if it is not."""
-    return str(refusal(feature, names, FeatureScope.NODE)) if (names := older(feature, [node])) else ""
-
-
 def older(feature: Feature, nodes: Iterable[Node]) -> list[str]:
     """Name the nodes that lack a feature."""
     return sorted(node_name(each) for each in nodes if each.description.feature_level < feature.level)
-
-
-def older_agents(feature: Feature, nodes: Iterable[Node]) -> list[str]:
-    """Name the nodes that can have tasks, and lack a feature. One that has never described itself has none."""
-    return older(feature, (each for each in nodes if each.description.data_address))
 
 
 def older_managers(feature: Feature, nodes: Iterable[Node]) -> list[str]:

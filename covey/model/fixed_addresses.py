@@ -41,17 +41,3 @@ def fixed_numbers(spec: ServiceSpec) -> dict[str, int]:
 def without_address(attachment: NetworkAttachmentSpec) -> NetworkAttachmentSpec:
     """Return an attachment whose address the managers choose."""
     return replace(attachment, ipv4_address="", ipv6_address="")
-
-
-def with_plain_networks(spec: ServiceSpec) -> ServiceSpec:
-    """Return a spec without fixed addresses and gateway priorities."""
-    networks = tuple(replace(without_address(each), gw_priority=0) for each in spec.task.networks)
-    return replace(spec, task=replace(spec.task, networks=networks))
-
-
-def not_upgraded_text(service: str, nodes: str) -> str:
-    """Warn that a deploy has used `with_plain_networks`."""
-    return (
-        f"service {service}: ipv4_address, ipv6_address and gw_priority have no effect yet, so the cluster chooses its "
-        f"addresses and its default route; upgrade {nodes}, and deploy again"
-    )

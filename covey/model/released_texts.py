@@ -54,8 +54,3 @@ def awaits_port(service: Service) -> bool:
     return service.awaits_port or service.allocation_error.endswith(
         "which is being removed; it is free when the tasks of that service have ended"
     )
-
-
-def is_unknown_call(message: str) -> bool:
-    """Tell whether an older manager refused a call to a node because it does not know its kind."""
-    return message.startswith("the call does not say what to do")

@@ -536,7 +536,7 @@ def published_twice(ports: Iterable[PortConfig]) -> PortConfig | None:
 
 
 def _route_option(name: str, since: int = 4) -> Option:
-    return Option(since=since, withholds=("routes",), label=f"the route option {name}")
+    return Option(since=since, label=f"the route option {name}")
 
 
 class HttpRoute(Spec, frozen=True):
@@ -585,12 +585,12 @@ class EndpointSpec(Spec, frozen=True):
     affinity: Annotated[Affinity, Option(in_stack_files=False)] = Affinity.NONE
     linger_ns: Annotated[int | None, Option(since=3, managers_only=True, bounds=_LINGER)] = None
     routes: Annotated[tuple[HttpRoute, ...], Option(since=3, managers_only=True, label="route")] = ()
-    allow_from: Annotated[tuple[str, ...], Option(since=4, withholds=("routes", "ports"))] = ()
+    allow_from: Annotated[tuple[str, ...], Option(since=4)] = ()
     """The subnets whose clients reach its ports and routes; with none, everybody does (`covey.model.access`).
 
     The revisions that agents get have the list in force here, for ports in host mode, in the form of `ServiceRow`.
     """
-    route_login: Annotated[str, Option(since=4, withholds=("routes",))] = ""
+    route_login: Annotated[str, Option(since=4)] = ""
     """The name of the secret whose newest version has the users and passwords for its routes."""
 
 

@@ -59,9 +59,9 @@ class ServiceRow(Part, frozen=True):
     affinity: Affinity = Affinity.NONE
     routes: tuple[HttpRoute, ...] = ()
     route_settings: RouteSettings | None = None
-    allow_from: Annotated[tuple[str, ...], Option(since=4, withholds=("routes", "ports"))] = ()
+    allow_from: Annotated[tuple[str, ...], Option(since=4)] = ()
     """On the ingress network, the allow list in force; empty for everybody. IPv4 first, and no two subnets overlap."""
-    route_login: Annotated[str, Option(since=4, withholds=("routes",))] = ""
+    route_login: Annotated[str, Option(since=4)] = ""
     """The name of the login that its routes ask for."""
     stack: Annotated[str, Option(since=7)] = ""
     """Not on the ingress network: its stack, whose tasks get its names before equal ones of others."""

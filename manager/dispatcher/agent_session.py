@@ -31,7 +31,6 @@ class AgentSession:
     node_id: str
     host: NodeHost
     description: NodeDescription
-    takes_batches: bool = False
     is_backlogged: bool = False
     volumes: VolumeReport | None = None
     updated_at_ms: int = 0

@@ -181,9 +181,7 @@ def read_event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
                 from_message(message.register.last_seen, ClusterVersion),
                 _versions(message.register.tables),
                 tuple((table.network_id, table.digest) for table in message.register.tables),
-                message.register.takes_batches,
                 message.register.certificates_digest,
-                message.register.takes_pieces,
             )
         case kind:
             raise PeerFault(

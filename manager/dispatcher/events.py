@@ -23,10 +23,7 @@ from manager.store.transaction import Commit
 
 @dataclass(frozen=True, slots=True)
 class Registered:
-    """An agent opened a session. `last_seen` is the newest version it has seen; `tables` are the versions it has.
-
-    Agents of earlier releases send no `digests` of these tables, and take no batches.
-    """
+    """An agent opened a session. `last_seen` is the newest version it has seen; `tables` are the versions it has."""
 
     session_id: str
     node_id: str
@@ -35,9 +32,7 @@ class Registered:
     last_seen: ClusterVersion
     tables: tuple[tuple[str, ClusterVersion], ...] = ()
     digests: tuple[tuple[str, bytes], ...] = ()
-    takes_batches: bool = False
     certificates_digest: bytes = b""
-    takes_pieces: bool = False
 
 
 @dataclass(frozen=True, slots=True)
