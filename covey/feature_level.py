@@ -6,20 +6,10 @@ needs a higher level is refused until all managers have been upgraded. A field t
 needs no level.
 
 Fields declare their level (`covey.option.Option.since`). Raise `FEATURE_LEVEL` in the first release that stores a new
-field, member of an enumeration, kind of object, or format of the log:
+field, member of an enumeration, kind of object, or format of the log. Release 0.N.0 has level N.
 
-* 1: release 0.1.0.
-* 2: release 0.2.0. Besides the fields with `since=2`: secrets and configs, and managers read log entries that have new
-  tasks as columns.
-* 3: release 0.3.0. Besides the fields with `since=3`: the locations of volumes, which agents of this level report,
-  the images that the cluster keeps, and the certificates of routes.
-* 4: release 0.4.0. From this level on, `storable` keeps new fields out of the store until the cluster has their level.
-* 5: release 0.5.0. Besides the fields with `since=5`: agents set aside what a restore replaces, know databases, and
-  keep the files of one-off tasks.
-* 6: release 0.6.0.
-* 7: release 0.7.0.
-* 8: release 0.8.0. Besides the fields with `since=8`: agents report and pin their trash, and stamp snapshots.
-* 9: the release after 0.8.0.
+Only the newest level has gates. No host or command below `OLDEST_LEVEL` is served, and no leader writes below it, so
+what that level has is always there. A gate refuses a new `Feature`; it never leads to a second implementation.
 """
 
 from collections.abc import Iterable, Sequence
@@ -29,36 +19,22 @@ from typing import NamedTuple, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.model.log_limits import other_file_options
-from covey.model.names import name_fault, one_off_name_fault
 from covey.model.objects import (
     BackupSeries,
-    ClientCertificate,
     Cluster,
     ClusterImage,
-    Endpoint,
-    ErrorWatch,
     FileContent,
     Network,
-    Node,
     NotificationReceiver,
     Release,
     Revision,
     RouteAuthority,
     RouteCertificate,
-    Service,
     SpareCopy,
-    Standby,
     StoredFile,
     SwitchRecord,
-    Task,
-    VolumeClaim,
     VolumeLocation,
 )
-from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
-from covey.model.routes import is_wildcard
-from covey.model.specs import ClusterSpec, EndpointSpec, Placement, Resources, ServiceSpec, StoredFileSpec
-from covey.model.volume_sharing import EXCLUSIVE
 from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
@@ -108,98 +84,13 @@ def _feature(
     return Feature(option_of(kind, field).since, name, FeatureScope.MANAGERS | also)
 
 
-BASELINE = Feature(1, "")
-FILES = Feature(KINDS_SINCE[StoredFile], "secrets and configs")
-STACKS = Feature(2, "covey stack")
-STACK_ROLLBACKS = _feature(Service, "last_deploy", "covey stack rollback (unlike `covey service rollback`)")
-RELEASES = Feature(KINDS_SINCE[Release], "the releases of stacks")
-FOLLOW_UPS = _feature(Release, "follow_up", "rollbacks on failure that the leader carries out")
-JUDGED_IMAGES = _feature(ErrorWatch, "other_revision_ids", "watches of the images of other services")
-CLIENT_CERTIFICATES = _feature(Cluster, "client_certificates", "client certificates")
-VIEWERS = _feature(ClientCertificate, "role", "client certificates with the role viewer")
-PIPELINES = _feature(ClientCertificate, "stack", "--deploys")
-REGISTRY_LOGINS = _feature(Cluster, "registry_logins", "logins at registries")
-ROOT_ROTATION = _feature(Cluster, "root_rotation", "rotation of the root certificate", FeatureScope.ALL_NODES)
-HOLDS = _feature(Service, "hold", "the order of a deploy's updates")
-CERTIFICATE_ENDS = _feature(Node, "certificate_expires_at_ns", "when the certificates of nodes expire")
-TIMELINES = _feature(Task, "timeline", "time lines")
-SILENT_TASKS = _feature(Task, "silence", "tasks that stay on unresponsive nodes")
-LINGERING = _feature(Task, "lingers", "tasks that linger")
-DRAIN_TIME_LABEL = Feature(6, "x-drain-time or the label covey.drain-time")  # earlier deploys ignore it
-DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that have no effect")
-DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
-ONE_OFFS = _feature(Service, "unstarted", "single containers")
-SINGLE_CONTAINERS = _feature(Service, "ended", "changes of single containers", FeatureScope.NODE)
-CONTAINER_LIMITS = _feature(
-    Resources, "swap_bytes", "--cpu-shares, --cpuset-cpus and --memory-swap", FeatureScope.NODE
-)
-LOG_DETAILS = Feature(6, "a log option of json-file or local other than max-size and max-file")
-CONTAINER_NAMES = Feature(5, "a name that no service can have, such as one with dots")
-OWN_NAMES_FIRST = Feature(7, "the names of a task's own stack answer first", FeatureScope.NODE)
-REVOKED_DATA = _feature(FileContent, "revoked", "deploys that recognize revoked data")
-ERROR_LIMITS = _feature(ServiceSpec, "error_limit", "update-max-errors", FeatureScope.ALL_NODES)
-REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
-ROUTES = _feature(EndpointSpec, "routes", "routes")
-CLOSED_INGRESS = _feature(ClusterSpec, "closed_ingress", "a closed ingress network")
-STRICT_CONFINEMENT = _feature(
-    ClusterSpec, "strict_confinement", "--confinement strict", FeatureScope.ALL_NODES
-)
+BASELINE = Feature(0, "")
+"""What every supported release has."""
+
 STRICT_REVISIONS = _feature(Revision, "strict_confinement", "strict confinement from the next update")
-COMPOSE = Feature(3, "covey compose", instead="use `covey stack deploy`")
-COMPOSE_CLIENT = Feature(SINGLE_CONTAINERS.level, "docker compose", instead="use `covey compose up`")
-EMPTY_ENTRYPOINT = Feature(4, "an empty entrypoint")  # earlier agents take the empty word for a program
-SERVICE_INPUT = Feature(4, "open-stdin for services")  # earlier managers refuse each update of such a service
-WILDCARD_HOSTS = Feature(4, "a wildcard host")
-CREATED_STOPPED = Feature(4, "a service that is created stopped")
-PROJECT_DATA = Feature(4, "anonymous volumes and folders that stay with the services of a project")
-PROBLEMS = Feature(4, "the list of problems")
-VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
-VOLUME_MOVES = Feature(VOLUME_LOCATIONS.level, "moves of volumes", FeatureScope.MANAGERS | FeatureScope.NODE)
-RESTORED_VOLUMES = _feature(Cluster, "unheard_nodes", "the comparison of volumes with a restored backup")
-BACKUPS = Feature(KINDS_SINCE[BackupSeries], "scheduled backups", FeatureScope.MANAGERS | FeatureScope.NODE)
-BACKUP_CHECKS = _feature(BackupSeries, "checked_ns", "checks of backups")
-DATABASES = _feature(ServiceSpec, "backup_database", "backups of databases", FeatureScope.ALL_NODES)
-RESTORE_INTO = Feature(5, "a restore into another service")
-GUARDED_RESTORES = _feature(Service, "unchecked", "restores that close networks and hold back tasks")
-SET_ASIDE = Feature(5, "files that are set aside")
-TRASH = Feature(6, "the trash", FeatureScope.NODE)
-EMPTIED_VOLUMES = _feature(VolumeLocation, "emptied_ns", "volumes whose files have vanished")
-LOST_VOLUMES = _feature(VolumeLocation, "lost", "the wait for volumes whose files have vanished")
-VOLUME_SHARING = _feature(Placement, "volume_sharing", "--volume-sharing")
-EXCLUSIVE_VOLUMES = Feature(7, "volume-sharing exclusive")  # agents act only on this mode
-CHECKED_LOADS = Feature(7, "loads that wait for a first start, and check passwords", FeatureScope.NODE)
-NODE_RECOVERY = Feature(7, "covey node recover", instead="restore each service: covey backup restore SERVICE")
-STANDBYS = _feature(ServiceSpec, "standby_ns", "standby", FeatureScope.ALL_NODES)
-KNOWN_COPIES = Feature(KINDS_SINCE[SpareCopy], "the list of a volume's copies")
-REWINDS = _feature(Service, "rewind", "restarts of dependents")
-STORED_SWITCHES = Feature(KINDS_SINCE[SwitchRecord], "switches that the leader carries out")
-TRASH_PINS = Feature(KNOWN_COPIES.level, "pins in the trash", FeatureScope.NODE)
-STANDBY_MOVES = _feature(Standby, "leaves_at_ns", "moving standbys to other nodes")
-REBOOTS = _feature(Node, "reboot", "covey cluster patch")
-MOVES_BACK = Feature(8, "--move-back")  # it needs `NodeReboot.moves`
-VOLUME_CREATION_TIMES = _feature(VolumeLocation, "created_ns", "the creation times of volumes")
-FOLDER_COPIES = _feature(VolumeLocation, "copied_from", "copies of folders", FeatureScope.NODE)
-SUBFOLDER_COPIES = Feature(8, "copies of a folder in a volume", FeatureScope.NODE)
-USAGE_HISTORY = Feature(8, "the usage history", FeatureScope.NODE)
 ENCRYPTION_SWITCH = _feature(
     Network, "protection", "switching the encryption of networks", FeatureScope.ALL_NODES
 )
-RISKY_CHANGES = _feature(ClusterSpec, "refuse_risky_changes", "--risky-changes")
-CLUSTER_IMAGES = Feature(
-    KINDS_SINCE[ClusterImage], "images that the cluster keeps", FeatureScope.MANAGERS | FeatureScope.NODE
-)
-FIXED_ADDRESSES = _feature(
-    Endpoint, "standby", "fixed addresses and gateway priorities", FeatureScope.ALL_NODES
-)
-RESERVATIONS = _feature(Node, "network_reservation", "the removal of networks while a node is down")
-LAST_ADDRESSES = _feature(
-    VolumeClaim, "addresses", "the last addresses of replicas", FeatureScope.MANAGERS | FeatureScope.NODE
-)
-DRAINS_KEEP_MEMBERS = Feature(6, "drains that wait for missing replicas")
-ROUTE_CERTIFICATES = Feature(KINDS_SINCE[RouteCertificate], "certificates for routes")
-DNS_CHALLENGES = _feature(Cluster, "dns_secret_id", "--dns")
-ADDRESS_RECORDS = _feature(Cluster, "address_records", "covey route dns", FeatureScope.ALL_NODES)
-STAND_INS = _feature(RouteCertificate, "stand_in", f"the label {CERTIFICATE_LABEL}={UNTIL_ACME}")
 
 
 def cluster_level(clusters: Iterable[Cluster]) -> int:
@@ -212,67 +103,23 @@ def newest(features: Iterable[Feature]) -> Feature:
     return max(features, key=lambda feature: feature.level, default=BASELINE)
 
 
-def needed_for_dumps(setting: str) -> Feature:
-    """Return what a node needs to make and load the dumps of a value of `--backup-database`, which may be empty."""
-    kinds = dict(option_of(ServiceSpec, "backup_database").members_since)
-    if setting in kinds:
-        return DATABASES._replace(level=kinds[setting], name=f"backup-database {setting}")
-    return DATABASES if setting else BACKUPS
-
-
 def needed_by_managers(value: Struct) -> Feature:
-    """Return the newest option that is set in a spec; `BASELINE` if the first release knows them all."""
-    if isinstance(value, StoredFileSpec) and CERTIFICATE_LABEL in value.labels:
-        return STAND_INS if value.labels[CERTIFICATE_LABEL].lower() == UNTIL_ACME else ROUTE_CERTIFICATES
-    has_input = isinstance(value, ServiceSpec) and value.one_off is None and value.task.container.open_stdin
-    least = SERVICE_INPUT if has_input else BASELINE
-    if isinstance(value, ServiceSpec) and any(is_wildcard(each.host) for each in value.endpoint.routes):
-        least = WILDCARD_HOSTS
-    if (
-        isinstance(value, ServiceSpec)
-        and value.one_off
-        and name_fault(value.name)
-        and not one_off_name_fault(value.name)
-    ):
-        least = CONTAINER_NAMES
-    if isinstance(value, ServiceSpec) and "covey.drain-time" in value.labels:
-        least = DRAIN_TIME_LABEL
-    if _has_log_details(value):
-        least = LOG_DETAILS
-    return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=False)
+    """Return the newest option that is set in a spec; `BASELINE` if all supported releases know them all."""
+    return _newest_option(value, fields_of(type(value), _is_new), BASELINE, for_agents=False)
 
 
 def needed_by_agents(value: Struct) -> Feature:
     """Return the newest option in a spec that agents act on. An older agent would ignore it."""
-    lacks_entrypoint = isinstance(value, ServiceSpec) and value.task.container.command == ("",)
-    least = EMPTY_ENTRYPOINT if lacks_entrypoint else BASELINE
-    if _has_log_details(value):
-        least = LOG_DETAILS
-    if isinstance(value, ServiceSpec) and value.task.placement.volume_sharing == EXCLUSIVE:
-        least = EXCLUSIVE_VOLUMES
-    return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=True)
-
-
-def _has_log_details(value: Struct) -> bool:
-    return isinstance(value, ServiceSpec) and bool(other_file_options(value.task.container.log))
-
-
-def without_newer_fields(value: S, level: int) -> S:
-    """Return what an agent reported, with the defaults in the fields that managers of `level` cannot read."""
-    return _reset(value, fields_of(type(value), _is_new), level)
+    return _newest_option(value, fields_of(type(value), _is_new), BASELINE, for_agents=True)
 
 
 def storable(value: S, level: int) -> S:
-    """Return an object as a cluster of `level` may store it. Those who write fields of levels 2 and 3 check them."""
-    return _reset(value, fields_of(type(value), _is_held_back), max(level, 3))  # theirs may hold new fields
-
-
-def _is_held_back(option: Option) -> bool:
-    return option.since >= 4
+    """Return an object as a cluster of `level` may store it. It loses nothing that all supported releases know."""
+    return _reset(value, fields_of(type(value), _is_new), max(level, OLDEST_LEVEL))
 
 
 def _is_new(option: Option) -> bool:
-    return option.since > 1 or bool(option.members_since)
+    return option.since > OLDEST_LEVEL or any(level > OLDEST_LEVEL for _, level in option.members_since)
 
 
 def _level(field: DeclaredField, value: object) -> int:
@@ -289,7 +136,7 @@ def _newest_option(
         item = getattr(value, field.name)
         if item == field.default or (for_agents and field.option.managers_only):
             continue
-        if _is_new(field.option) and (level := _level(field, item)) > found.level:
+        if _is_new(field.option) and (level := _level(field, item)) > max(found.level, OLDEST_LEVEL):
             # The label of a list is that of one entry: `secret`.
             name = field.name.replace("_", "-") if field.container else field.label
             is_new_text = field.element is str and field.option.members_since

@@ -14,7 +14,7 @@ from covey.derived.stable_revision import current_revision
 from covey.docker_json.containers import DockerFileTarget, DockerSecretReference
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.feature_level import FEATURE_LEVEL, Feature, needed_by_agents, needed_by_managers
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.difference import flat
 from covey.model.objects import Node
 from covey.model.one_offs import like
@@ -109,19 +109,12 @@ def test_a_task_like_the_service_has_the_variable() -> None:
     assert like(web(PASSWORD)).task.container.secrets == (PASSWORD,)
 
 
-def test_older_managers_and_agents_get_none() -> None:
-    """They would make a file of it."""
-    assert needed_by_managers(web(PASSWORD)) == needed_by_agents(web(PASSWORD)) == Feature(4, "secret env")
-
-
 def test_an_older_client_which_drops_the_field_keeps_the_variable() -> None:
     world, file = world_with(b"one"), FileReference("db", "db")
     world.do(create_service, web(file, PASSWORD), RNG)
     sent = web(*(replace(each, env="") for each in stored(world).task.container.secrets))
     assert with_unknown_fields(world.tables, sent, 0).task == stored(world).task
     assert with_unknown_fields(world.tables, sent, FEATURE_LEVEL) == sent
-    labelled = web(replace(file, target="A"), labels={SECRET_ENV_LABEL: "A"})
-    assert variables(with_unknown_fields(world.tables, labelled, 0)) == [("db", "A")]
 
 
 # --- Docker's clients ------------------------------------------------------------------------------
