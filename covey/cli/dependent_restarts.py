@@ -18,7 +18,7 @@ from covey.model.objects import DataRewind, Dependent
 from covey.model.rewinds import RewindStatus
 from covey.wording.rewinds import due_text, left_alone_text, mere_neighbours, plan_lines, restarting_text
 
-from .app import SomeFailedError, print_error, print_notes, print_warnings, run
+from .app import SomeFailedError, print_error, print_notes, run
 
 REWIND_POLL_S = 0.25
 
@@ -38,13 +38,12 @@ class DependentRestarts:
         self._flagged = dict[
             str, DataRewind
         ]()  # those whose `--no-restart` it has changed, as they were before
-        self._is_unknown = False  # the managers are too old to restart the dependents that there are
 
     async def plan(self, services: Sequence[str]) -> list[str]:
         """Return the lines for the plan of a recovery of these services."""
         async with connect(self._host) as cluster:
             client = RewindClient(cluster.channel)
-            found = await client.listed(services) if services and await client.is_offered() else []
+            found = await client.listed(services) if services else []
         return plan_lines(found, spared=self._spared)
 
     async def begin(
@@ -57,10 +56,6 @@ class DependentRestarts:
     ) -> None:
         """Call this before any data is changed. If the command `rewinds` nothing itself, an earlier choice stays."""
         client = RewindClient(cluster.channel)
-        if not await client.is_offered():
-            if rewinds and not self._spared:
-                self._is_unknown |= await _has_dependents(cluster, services, volumes)
-            return
         found = await client.listed(services, volumes)
         self._counts = {each.service: each.rewind.count for each in found} | self._counts
         if rewinds or self._spared:
@@ -87,13 +82,6 @@ class DependentRestarts:
             self._waits = False
             self._report(has_failed=True)
             raise
-        if self._is_unknown:
-            print_warnings(
-                [
-                    "the managers run an earlier release, which restarts no services when the data that they depend on "
-                    "goes back in time; once that data is served, run `covey service restart` for them"
-                ]
-            )
         if not self._report():
             raise SomeFailedError
 
@@ -164,10 +152,3 @@ async def _comes_up(cluster: ClusterClient, dependent: Dependent) -> bool:
         return False
     print_notes([f"{dependent.service} is restarted"])
     return True
-
-
-async def _has_dependents(cluster: ClusterClient, services: Sequence[str], volumes: Sequence[str]) -> bool:
-    copies = [each for name in volumes for each in await cluster.list_volume_locations(name)]
-    names = {*services, *(claim.service for each in copies for claim in each.claims)}
-    running = (each for each in await cluster.services() if not each.service.stopped) if names else ()
-    return any(one.service in names for each in running for one in each.stable.spec.depends_on)

@@ -8,8 +8,7 @@ from msgspec.structs import replace
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.localhost import LocalhostForwards, localhost_forwards
-from covey.errors import FailedPrecondition, Unavailable
-from covey.feature_level import ROUTES
+from covey.errors import Unavailable
 from covey.model.conditions import should_serve_routes
 from covey.model.objects import Cluster, Node
 from covey.model.routes import route_settings, route_url, unserved_texts
@@ -38,10 +37,6 @@ def print_routes(host: Host, specs: Iterable[ServiceSpec], *, err: bool = False)
             return await manager.cluster(), await manager.nodes()
 
     cluster, nodes = run(read)
-    if cluster.feature_level < ROUTES.level:  # a manager that knows routes would have refused them
-        raise FailedPrecondition(
-            f"this manager's release has no routes, so {routes[0][0]} got none; upgrade all managers first"
-        )
     settings = _on_this_machine(host, route_settings([cluster]))
     for name, route in routes:
         echo(f"{name} answers at {route_url(route, settings)}", err=err)

@@ -10,8 +10,6 @@ from covey.client.all_nodes import ask_nodes
 from covey.client.cluster import ClusterClient
 from covey.client.volume_removal import RemovedFiles, VolumeRemoval, files_from
 from covey.errors import CoveyError
-from covey.feature_level import TRASH
-from covey.model.objects import Node
 from covey.model.states import NodeState
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.trash_pb2 import PreviewTrash
@@ -56,7 +54,9 @@ async def preview_removal(
         async with asyncio.timeout(_PREVIEW_S):
             ids = {each.node_id for each in await cluster.tasks(service_id=service_id)} - {""}
             nodes = [
-                each for each in (await cluster.nodes() if ids else ()) if each.id in ids and _has_trash(each)
+                e
+                for e in (await cluster.nodes() if ids else ())
+                if e.id in ids and e.status.state is NodeState.READY
             ]
             await ask_nodes(
                 cluster.channel,
@@ -67,7 +67,3 @@ async def preview_removal(
                 ),
             )
     return found
-
-
-def _has_trash(node: Node) -> bool:
-    return node.description.feature_level >= TRASH.level and node.status.state is NodeState.READY

@@ -4,7 +4,6 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 
 from covey.derived.recovery_plan import RecoveryPlan
-from covey.errors import Unsupported
 from covey.model.backups import SeriesEntry
 from covey.model.objects import BackupSeries
 from covey.v1 import backups_pb2 as pb
@@ -26,20 +25,15 @@ class BackupClient:
         self._channel = channel
 
     async def series(self) -> list[BackupSeries]:
-        """Return the series that are being written, with their last results. Managers of older releases have none."""
+        """Return the series that are being written, with their last results."""
         return await self.known_series(ended=False)
 
     async def known_series(self, *, ended: bool = True) -> list[BackupSeries]:
         """As `series`, and also those that have `ended`, as far as the managers know them."""
 
         async def read() -> list[BackupSeries]:
-            try:
-                pages = self._channel.stream(
-                    Calls.list_backup_series, pb.ListBackupSeriesRequest(ended=ended)
-                )
-                return [from_message(each, BackupSeries) async for page in pages for each in page.series]
-            except Unsupported:
-                return []
+            pages = self._channel.stream(Calls.list_backup_series, pb.ListBackupSeriesRequest(ended=ended))
+            return [from_message(each, BackupSeries) async for page in pages for each in page.series]
 
         return await retry_unavailable(read)
 
@@ -86,7 +80,7 @@ class BackupClient:
         request = pb.RestoreBackupsRequest(
             names=names, node=node, force=force, command=command, into=into, no_keep=not keep
         )
-        await require_known_options(self._channel, request)  # an older leader would restore the original
+        await require_known_options(self._channel, request)
         async with aclosing(self._channel.stream(Calls.restore_backups, request)) as steps:
             async for step in steps:
                 yield step

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from typing import Self
 
 from covey import limits
-from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.objects import Node, VolumeLocation
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.channel import Channel
@@ -33,17 +32,15 @@ class ChosenNodes:
         """Ask the nodes. Raises the error if there is only one node, and it has one."""
         return checked(await ask_nodes(self.channel, self.nodes, request, timeout_s))
 
-    async def locations(self, name: str = "") -> Sequence[VolumeLocation] | None:
-        """Return what the managers know of the volumes of all nodes; None while some run an earlier release."""
-        cluster = ClusterClient(self.channel)
-        tracked = (await cluster.cluster()).feature_level >= VOLUME_LOCATIONS.level
-        return await cluster.list_volume_locations(name) if tracked else None
+    async def locations(self, name: str = "") -> Sequence[VolumeLocation]:
+        """Return what the managers know of the volumes of all nodes."""
+        return await ClusterClient(self.channel).list_volume_locations(name)
 
     async def copies(self, name: str = "", *, sizes: bool = False) -> VolumeCopies:
         """Return the volumes of the nodes with what the managers know of them, even if no node answers."""
         answers = await find_volumes(self.channel, self.nodes, name, sizes=sizes)
         locations = await self.locations(name)
-        moves = any(each.move for each in locations or ())
+        moves = any(each.move for each in locations)
         return VolumeCopies(
             answers, locations, await ClusterClient(self.channel).nodes() if moves else self.nodes
         )

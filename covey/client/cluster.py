@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from covey import limits
 from covey.derived.known_copies import KnownCopy
-from covey.errors import Unavailable, Unsupported
+from covey.errors import Unavailable
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.audit import AuditReport
 from covey.model.host_files import HostFile
@@ -37,9 +37,9 @@ from covey.wire.services import ControlService
 from .host import Host
 from .log_stream import log_responses
 from .manager_connection import open_manager
-from .older_managers import require_known_options, without_unknown_keys
+from .older_managers import require_known_options
 from .pages import joined
-from .retry import NOT_DONE, change_once, retry_unavailable  # noqa: F401  programs import NOT_DONE from here
+from .retry import change_once, retry_unavailable
 from .views import (
     AuditedNode,
     ClusterAudit,
@@ -246,32 +246,21 @@ class ClusterClient:
         return [from_message(each, VolumeLocation) for page in pages for each in page.locations]
 
     async def list_standbys(self) -> list[StandbyStatus]:
-        """Return the standbys of all volumes, with their lags. It needs a leader of feature level 7."""
+        """Return the standbys of all volumes, with their lags."""
         pages = await self._pages(ControlService.list_standbys, pb.ListStandbysRequest())
         return [from_message(each, StandbyStatus) for page in pages for each in page.standbys]
 
     async def move_standbys(self, node_id: str) -> None:
-        """Have other nodes get the standbys of a drained node now. It needs managers of feature level 8."""
+        """Have other nodes get the standbys of a drained node now."""
         request = pb.MoveStandbysRequest(node_id=node_id)
-        await require_known_options(self._channel, request)
         await retry_unavailable(lambda: self._channel.call(ControlService.move_standbys, request))
 
     async def list_known_copies(self, volumes: Sequence[str] = ()) -> list[KnownCopy]:
-        """Return all copies of these volumes, or of all: by name, the best first. It needs a leader.
-
-        Raises `FailedPrecondition` while a manager is below feature level 8.
-        """
-        request = pb.ListKnownCopiesRequest(volumes=volumes)
-
-        async def read() -> list[KnownCopy]:
-            try:
-                async with aclosing(self._channel.stream(ControlService.list_known_copies, request)) as pages:
-                    return [from_message(each, KnownCopy) async for page in pages for each in page.copies]
-            except Unsupported:  # name the hosts to upgrade, instead of trying again
-                await require_known_options(self._channel, request)
-                raise
-
-        return await retry_unavailable(read)
+        """Return all copies of these volumes, or of all: by name, the best first. It needs a leader."""
+        pages = await self._pages(
+            ControlService.list_known_copies, pb.ListKnownCopiesRequest(volumes=volumes)
+        )
+        return [from_message(each, KnownCopy) for page in pages for each in page.copies]
 
     async def plan_volume_moves(
         self,
@@ -426,25 +415,6 @@ class ClusterClient:
         warn(list(answer.warnings))
         return answer.revision
 
-    async def roll_back_together(
-        self,
-        services: Sequence[tuple[str, int, int]],
-        *,
-        automatic: bool = False,
-        warn: Callable[[Sequence[str]], object] = lambda _warnings: None,
-    ) -> None:
-        """Roll back services that exchange ports in one change. Each is given as for `roll_back_service`.
-
-        If it is `automatic`, it follows a failure, and is not refused for its risks.
-        """
-        (service_id, version, revision), *others = services
-        request = pb.RollBackServiceRequest(
-            service_id=service_id, version=version, revision=revision, automatic=automatic
-        )
-        for service_id, version, revision in others:
-            request.together.add(service_id=service_id, version=version, revision=revision)
-        warn(list((await self._change(ControlService.roll_back_service, request)).warnings))
-
     async def stop_service(self, service_id: str) -> None:
         """Stop all tasks of a service, and keep everything else."""
         await self._change(ControlService.stop_service, pb.StopServiceRequest(service_id=service_id))
@@ -539,7 +509,6 @@ class ClusterClient:
 
         If the call `continues` the last deploy, a rollback treats both as one.
         """
-        specs, warnings = await without_unknown_keys(self.channel, specs)
         request = pb.DeployStackRequest(
             feature_level=FEATURE_LEVEL,
             name=name,
@@ -563,7 +532,6 @@ class ClusterClient:
             request.warns_first = False
             answer = await self._change(ControlService.deploy_stack, request)
             answer.warnings[:] = [each for each in answer.warnings if each not in said]
-        answer.warnings.extend(warnings)
         return from_message(answer, StackDeployment)
 
     async def roll_back_stack(
@@ -579,8 +547,7 @@ class ClusterClient:
 
     async def stack_history(self, name: str) -> list[Release]:
         """Return the releases of a stack and the changes of its images, oldest first."""
-        await require_known_options(self._channel, request := pb.ListReleasesRequest(name=name))
-        pages = await self._pages(ControlService.list_releases, request)
+        pages = await self._pages(ControlService.list_releases, pb.ListReleasesRequest(name=name))
         return [from_message(each, Release) for page in pages for each in page.releases]
 
     async def tasks(self, service_id: str = "", node_id: str = "") -> list[Task]:

@@ -3,10 +3,10 @@
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from contextlib import aclosing, asynccontextmanager, suppress
+from contextlib import aclosing, asynccontextmanager
 
 from covey import limits
-from covey.errors import CoveyError, NotFound, Unsupported
+from covey.errors import CoveyError, NotFound
 from covey.model.cluster_images import ClusterImage, ListedImage, RemovedNames
 from covey.model.specs import ServiceSpec
 from covey.v1 import cluster_images_pb2 as pb
@@ -73,7 +73,7 @@ class ClusterImages:
     async def why_missing(self, spec: ServiceSpec, service_id: str = "") -> str:
         """Say why neither the cluster nor a registry gives the image of a spec; nothing if one does.
 
-        The login of the service `service_id` counts, too. Managers before release 0.5.0 raise `Unsupported`.
+        The login of the service `service_id` counts, too.
         """
         request = CheckImageRequest(spec=to_message(spec, specs_pb2.ServiceSpec), service_id=service_id)
         answer = await retry_unavailable(
@@ -86,11 +86,8 @@ class ClusterImages:
             answers = self._channel.stream(
                 ClusterImagesService.list_cluster_images, request, limits.rpc_timeout_s
             )
-            try:
-                async with aclosing(answers):
-                    return [each async for each in answers]
-            except Unsupported:  # managers of older releases keep none
-                return ()
+            async with aclosing(answers):
+                return [each async for each in answers]
 
         return await retry_unavailable(read)
 
@@ -134,12 +131,9 @@ class ClusterImages:
         return from_message(answer, RemovedNames)
 
     async def record_push(self, digest: str, repo_digest: str) -> None:
-        """Record an image's REPOSITORY@DIGEST in a registry. Managers before release 0.6.0 record none."""
+        """Record an image's REPOSITORY@DIGEST in a registry."""
         request = pb.RecordImagePushRequest(digest=digest, repo_digest=repo_digest)
-        with suppress(Unsupported):
-            await retry_unavailable(
-                lambda: self._channel.call(ClusterImagesService.record_image_push, request)
-            )
+        await retry_unavailable(lambda: self._channel.call(ClusterImagesService.record_image_push, request))
 
     async def read_blob(
         self, image_digest: str, blob_digest: str, offset: int = 0

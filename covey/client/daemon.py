@@ -9,7 +9,7 @@ import msgspec
 
 from covey import limits
 from covey.errors import FailedPrecondition
-from covey.feature_level import ENCRYPTION_SWITCH, RISKY_CHANGES
+from covey.feature_level import ENCRYPTION_SWITCH, OLDEST_LEVEL
 from covey.model.objects import Part
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2 as pb
@@ -141,10 +141,12 @@ class DaemonClient:
         The networks are encrypted, unless the data path is a VPN or `plain_networks` is set; with `encrypt_networks`
         also in a VPN.
         """
-        is_default = not encrypt_networks and not plain_networks
-        await self._require("encryption by default", ENCRYPTION_SWITCH.level, is_used=is_default)
-        await self._require("--encrypt-networks", 1, is_used=encrypt_networks)
-        await self._require(RISKY_CHANGES.name, RISKY_CHANGES.level, is_used=refuse_risky_changes)
+        info, is_default = await self.info(), not encrypt_networks and not plain_networks
+        if info.feature_level < (ENCRYPTION_SWITCH.level if is_default else OLDEST_LEVEL):
+            lacks = "encryption by default" if is_default else "this command"  # it would ignore options
+            raise FailedPrecondition(
+                f"coveyd {info.version} does not support {lacks}; upgrade and restart it first"
+            )
         request = pb.InitRequest(
             advertise_address=advertise_address,
             listen_address=listen_address,
@@ -167,13 +169,6 @@ class DaemonClient:
         timeout_s = limits.membership_timeout_s + limits.manager_starting_ms / 1000
         answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=timeout_s)
         return from_message(answer, Initialised)
-
-    async def _require(self, option: str, level: int, *, is_used: bool) -> None:
-        """Refuse an option that a coveyd below this feature level would ignore."""
-        if is_used and (info := await self.info()).feature_level < level:
-            raise FailedPrecondition(
-                f"coveyd {info.version} does not support {option}; upgrade and restart it first"
-            )
 
     async def join(
         self,

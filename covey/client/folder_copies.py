@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from covey.derived.copied_folder import folder_text, parse_folder
 from covey.errors import FailedPrecondition, NotFound
-from covey.feature_level import FOLDER_COPIES, SUBFOLDER_COPIES
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
 from covey.model.objects import MissingData, Node, Storage, Task
@@ -17,7 +16,6 @@ from covey.model.storage import storage_of
 from covey.model.volume_doubts import copies_to_follow
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CopyFolder
-from covey.version_gate import older_managers, refusal, require_nodes
 
 from .cluster import ClusterClient
 from .volume_changes import change_on_node, wait_for_report
@@ -49,14 +47,11 @@ async def copy_folder(cluster: ClusterClient, path: str, name: str, node: Node |
     `path` is absolute, or `VOLUME:/PATH` for a folder in a volume.
     """
     source, nodes = parse_folder(path), await cluster.nodes()
-    folder, feature = folder_text(source), SUBFOLDER_COPIES if source.volume else FOLDER_COPIES
-    if (await cluster.cluster()).feature_level < feature.level:
-        raise refusal(feature, older_managers(feature, nodes))
+    folder = folder_text(source)
     writers = await _find_writers(cluster, source)
     if node is None and source.volume:
         node = await _node_of_volume(cluster, nodes, source.volume)
     node = node or _only_node(nodes, writers, folder)
-    require_nodes(feature, node)
     awaited = {
         one.node_id for each in writers if each.mounted == name for one in each.awaited
     }  # a note names them

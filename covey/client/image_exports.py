@@ -142,25 +142,9 @@ def archive_of(images: Sequence[ArchivedImage]) -> AsyncGenerator[bytes, None]:
     return archive_stream([each.image for each in images], lambda _, blob: blob_pieces(sources[blob.digest]))
 
 
-async def images_to_save(channel: Channel, references: Sequence[str]) -> list[ClusterImage]:
-    """As `KnownImages.select`, among only the cluster's images."""
-    return [
-        each.image for each in KnownImages(channel, await ClusterImages(channel).list()).select(references)
-    ]
-
-
 def save_images(channel: Channel, images: Sequence[ClusterImage]) -> AsyncGenerator[bytes, None]:
     """Yield an archive of these images, which Docker, skopeo and Covey can load. Each blob is verified."""
     return archive_stream(images, lambda image, blob: ClusterImages(channel).read_blob(image.id, blob.digest))
-
-
-async def image_to_push(channel: Channel, wanted: str, target: str = "") -> tuple[ListedImage, str]:
-    """Find an image, and the name that it gets in the registry: `target`, or else the one by which it was found."""
-    try:
-        listed = await ClusterImages(channel).find(wanted)
-    except NotFound:
-        raise not_kept(wanted) from None
-    return listed, push_name(listed.image, wanted, target)
 
 
 def push_name(image: ClusterImage, wanted: str, target: str = "") -> str:

@@ -49,8 +49,7 @@ async def prune_cluster_images(channel: Channel, is_wanted: Callable[[ClusterIma
     kept = await images.list()
     for image in (each.image for each in kept if not each.services):
         with suppress(NotFound):  # it was removed, or came into use, since it was listed
-            # Managers before release 0.6.0 ignore `if_unused`, so look again.
-            if not image.names and is_wanted(image) and not (await images.find(image.id)).image.names:
+            if not image.names and is_wanted(image):
                 await images.remove(image.id, if_unused=True)
                 await _remove_unpacked(channel, image)
                 gone[image.id] = image

@@ -27,11 +27,6 @@ async def log_responses(
             async with aclosing(channel.stream(LogsService.read_logs, request)) as responses:
                 async for response in responses:
                     resumable = response.resumable
-                    if request.resumed and not resumable:
-                        raise Unavailable(
-                            "the new leader runs an older release, and cannot resume the log "
-                            "stream; run the command again"
-                        )
                     if lost is not None:  # the first response has all tasks that still exist
                         positions, lost = {}, None
                     positions.update((each.task_id, each) for each in response.positions)

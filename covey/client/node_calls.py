@@ -5,10 +5,9 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager
 
 from covey import limits
-from covey.errors import InvalidArgument, Unavailable
+from covey.errors import Unavailable
 from covey.io.input_queue import InputQueue
 from covey.io.waiting import cancel_and_wait
-from covey.model.released_texts import is_unknown_call
 from covey.v1.exec_pb2 import TerminalSize
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from covey.wire.channel import Channel
@@ -93,15 +92,8 @@ async def call_node(channel: Channel, request: NodeCallRequest) -> AsyncIterator
     The call ends with the block.
     """
     call = NodeCall(channel, NodeCallsService.call_node, request)
-    try:
-        async with aclosing(call.responses):
-            yield call
-    except InvalidArgument as error:
-        if request.WhichOneof("kind") is None or not is_unknown_call(str(error)):
-            raise
-        raise InvalidArgument(
-            "a manager's release is too old for this; upgrade all managers first"
-        ) from error
+    async with aclosing(call.responses):
+        yield call
 
 
 @asynccontextmanager

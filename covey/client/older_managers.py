@@ -1,4 +1,4 @@
-"""Keeps new options from managers of release 0.3.0 or earlier.
+"""Keeps the options of this release from managers of the one before.
 
 They would drop what they do not know, and answer with success: the service would admit everybody, or have no backups.
 """
@@ -7,12 +7,9 @@ from contextlib import aclosing
 from typing import TYPE_CHECKING
 
 from google.protobuf.message import Message
-from msgspec.structs import replace
 
-from covey.feature_level import FIXED_ADDRESSES, Feature
-from covey.model.fixed_addresses import not_upgraded_text, with_plain_networks
+from covey.feature_level import OLDEST_LEVEL, Feature
 from covey.model.objects import Node
-from covey.model.stacks import StackSpecs
 from covey.v1 import control_pb2 as pb
 from covey.version_gate import older_managers, refusal
 from covey.wire.codec import from_message
@@ -24,28 +21,17 @@ from .retry import retry_unavailable
 if TYPE_CHECKING:
     from covey.wire.channel import Channel
 
-_FIRST_CHECKED_LEVEL = 4
-
 
 async def require_known_options(channel: "Channel", request: Message) -> None:
     """Raise `FailedPrecondition` if a request has an option that the cluster's managers may not know."""
     needed = needed_by_request(request)
-    if needed.level < _FIRST_CHECKED_LEVEL:
+    if needed.level <= OLDEST_LEVEL:
         return
     if await _cluster_level(channel) >= needed.level:
         return
     async with aclosing(channel.stream(ControlService.list_nodes, pb.ListNodesRequest())) as pages:
         nodes = [from_message(each, Node) async for page in pages for each in page.nodes]
     raise refusal(needed, older_managers(needed, nodes))
-
-
-async def without_unknown_keys(channel: "Channel", specs: StackSpecs) -> tuple[StackSpecs, list[str]]:
-    """Leave out what release 0.4.0 ignored in stack files, while it has managers. Returns the rest, and warnings."""
-    names = [each.name for each in specs.services if with_plain_networks(each) != each]
-    if not names or await _cluster_level(channel) >= FIXED_ADDRESSES.level:
-        return specs, []
-    plain = replace(specs, services=tuple(map(with_plain_networks, specs.services)))
-    return plain, [not_upgraded_text(name, "all nodes") for name in names]
 
 
 async def has_feature(channel: "Channel", feature: Feature) -> bool:

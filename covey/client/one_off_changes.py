@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, Unavailable
-from covey.feature_level import FEATURE_LEVEL, SINGLE_CONTAINERS
+from covey.feature_level import FEATURE_LEVEL
 from covey.io.waiting import Poll
 from covey.model.objects import Revision
 from covey.model.one_offs import OneOffState, connected, disconnected
@@ -16,7 +16,6 @@ from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.v1.containers_pb2 import PauseContainer
 from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.version_gate import require_nodes
 from covey.wire.codec import to_message
 from covey.wire.services import ControlService
 
@@ -135,8 +134,6 @@ class OneOffChanges:
         found = await self._runs.get(self._id)
         if found.state not in (OneOffState.RUNNING, OneOffState.PAUSED) or not found.task.node_id:
             raise FailedPrecondition(f"{found.name} is not running; `covey ps --all` shows its state")
-        node = await self._cluster.get_node(found.task.node_id)
-        require_nodes(SINGLE_CONTAINERS._replace(name="pause"), node)
         request = NodeCallRequest(task_id=found.task.id, pause_container=PauseContainer(paused=paused))
         async with call_node(self._cluster.channel, request) as call:
             async for _ in call.responses:

@@ -20,10 +20,8 @@ from typing import NamedTuple
 from covey import limits
 from covey.derived.container_lifecycle import ContainerRequest, check_request
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Refused, Unavailable
-from covey.feature_level import SINGLE_CONTAINERS
 from covey.ids import abbreviates
 from covey.io.waiting import Poll
-from covey.model.names import node_name
 from covey.model.objects import Task
 from covey.model.one_offs import (
     NOT_RUN,
@@ -154,19 +152,6 @@ class OneOffs:
         request = pb.PrepareOneOffRequest(service_id=service_id, leased=held)
         answer = await retry_unavailable(lambda: self._channel.call(ControlService.prepare_one_off, request))
         return answer.task_id
-
-    async def start_warnings(self, found: OneOffTask) -> Sequence[str]:
-        """Warn that another start loses the files of a one-off task, if its node or the managers are not upgraded."""
-        if found.state is not OneOffState.EXITED:
-            return ()
-        node_id = node_with_files(await self._cluster.tasks(service_id=found.id))
-        loss = f"{found.name} will lose all files outside its named volumes"
-        for node in await self._cluster.nodes():
-            if node.id == node_id and node.description.feature_level < SINGLE_CONTAINERS.level:
-                return [f"{loss}; upgrade {node_name(node)}"]
-        if (await self._cluster.cluster()).feature_level < SINGLE_CONTAINERS.level:
-            return [f"{loss} if it starts on another node; upgrade all managers"]
-        return ()
 
     @asynccontextmanager
     async def starting(self, service_id: str) -> AsyncIterator[str | None]:

@@ -2,14 +2,12 @@
 
 from collections.abc import Sequence
 
-from covey.feature_level import REWINDS
 from covey.model.rewinds import RewindStatus
 from covey.v1 import control_pb2 as pb
 from covey.wire.channel import Channel
 from covey.wire.codec import from_message
 from covey.wire.services import ControlService
 
-from .older_managers import has_feature
 from .retry import retry_unavailable
 
 
@@ -18,10 +16,6 @@ class RewindClient:
 
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
-
-    async def is_offered(self) -> bool:
-        """Tell whether the managers restart dependents. Those of release 0.7.0 do not."""
-        return await has_feature(self._channel, REWINDS)
 
     async def listed(self, services: Sequence[str], volumes: Sequence[str] = ()) -> list[RewindStatus]:
         """Describe these services, those that share their data, and those that write to these volumes."""

@@ -1,6 +1,5 @@
 """The certificates of routes, and what issues them."""
 
-from covey.errors import Unsupported
 from covey.model.objects import AcmeSettings
 from covey.model.route_certificates import AcmeRegistration, CertificateStatus, DnsChallenges
 from covey.v1 import route_certificates_pb2 as pb
@@ -27,18 +26,11 @@ class RouteCertificates:
         return await change_once(lambda: self._channel.call(method, request))
 
     async def statuses(self) -> dict[str, CertificateStatus]:
-        """Return the status of each host that has a route with HTTPS. Managers of older releases have none."""
-
-        async def read() -> dict[str, CertificateStatus]:
-            try:
-                answer = await self._channel.call(
-                    Calls.list_route_certificates, pb.ListRouteCertificatesRequest()
-                )
-            except Unsupported:
-                return {}
-            return {each.host: from_message(each, CertificateStatus) for each in answer.statuses}
-
-        return await retry_unavailable(read)
+        """Return the status of each host that has a route with HTTPS."""
+        answer = await retry_unavailable(
+            lambda: self._channel.call(Calls.list_route_certificates, pb.ListRouteCertificatesRequest())
+        )
+        return {each.host: from_message(each, CertificateStatus) for each in answer.statuses}
 
     async def root(self) -> str:
         """Return the cluster's root for routes as PEM. It is made if there is none yet, which viewers may not do."""

@@ -18,7 +18,6 @@ from .node_calls import call_node
 
 _ANSWER_S = 10.0  # for a node's first answer
 _NODES_PERIOD_S = 3.0  # between two looks for nodes that have joined or come back
-_LEVEL = 4  # of the first release that keeps requests
 _WAITING_MAX = 16  # answers; then the nodes wait for the reader
 
 
@@ -82,8 +81,6 @@ class _Readers:
         try:
             if node.status.state is not NodeState.READY:
                 raise Unavailable("it is not ready")
-            if node.description.feature_level < _LEVEL:
-                raise Unavailable("its release has no request log; upgrade it")
             async with asyncio.timeout(_ANSWER_S) as timeout, call_node(self._channel, request) as call:
                 async for response in call.responses:
                     timeout.reschedule(None)

@@ -3,14 +3,11 @@
 from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 
-from msgspec.structs import replace
-
-from covey.model.objects import Node, Part
+from covey.model.objects import Part
 from covey.model.route_certificates import CertificateStatus, status_text
 from covey.model.routes import option_texts, route_settings, route_url
 from covey.model.specs import RouteSettings
 from covey.model.states import EndpointState
-from covey.older_nodes import withheld_texts
 
 from .cluster import ClusterClient
 from .route_certificates import RouteCertificates
@@ -68,14 +65,6 @@ def route_details(
         for route in each.stable.spec.endpoint.routes
     )
     return sorted(found, key=lambda each: (each.host, each.path))
-
-
-def withheld_route_texts(nodes: Iterable[Node], services: Iterable[ServiceDetail]) -> list[str]:
-    """Say which nodes are too old to serve which hosts."""
-    present = (each for each in services if not each.service.pending_delete)
-    return withheld_texts(
-        nodes, ((each.service.name, replace(each.stable.spec.endpoint, ports=())) for each in present)
-    )
 
 
 async def list_routes(cluster: ClusterClient) -> list[RouteDetail]:

@@ -3,14 +3,12 @@
 from collections.abc import Sequence
 
 from covey.derived.recovery_plan import RecoveryPlan
-from covey.feature_level import STORED_SWITCHES
 from covey.model.objects import SwitchRecord
 from covey.v1 import backups_pb2 as pb
 from covey.wire.channel import Channel
 from covey.wire.codec import from_message, to_message
 from covey.wire.services import BackupsService as Calls
 
-from .older_managers import has_feature
 from .retry import retry_unavailable
 
 
@@ -19,10 +17,6 @@ class SwitchClient:
 
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
-
-    async def is_offered(self) -> bool:
-        """Tell whether the managers carry out switches. Those of release 0.7.0 leave that to the command."""
-        return await has_feature(self._channel, STORED_SWITCHES)
 
     async def request(self, plan: RecoveryPlan) -> None:
         """Ask for the switches of a plan that are not skipped, and for its steps with a `switch_id`."""

@@ -8,7 +8,6 @@ from msgspec import Struct
 from covey import limits
 from covey.derived.copy_state import CopyState, copy_state
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import TRASH
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation
 from covey.model.quantity import ago, first_few
@@ -16,7 +15,6 @@ from covey.model.volumes import is_volume_name
 from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, TrashKind
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.trash_pb2 import ListTrash, RemoveTrash, RestoreTrash, TrashEntry
-from covey.version_gate import node_refusal, require_nodes
 
 from .chosen_nodes import ChosenNodes
 from .cluster import ClusterClient
@@ -61,21 +59,15 @@ class TrashRemoval(Struct, frozen=True):
 async def list_trash(
     cluster: ClusterClient, nodes: Sequence[Node] | None = None, *, sizes: bool = False
 ) -> TrashListing:
-    """List the trash of `nodes`, or of all nodes. Raises an error if none has a trash, or none answers."""
-    wanted = (await ChosenNodes.of(cluster, nodes)).nodes
-    if not (able := [each for each in wanted if not node_refusal(TRASH, each)]):
-        require_nodes(TRASH, *wanted)
+    """List the trash of `nodes`, or of all nodes. Raises an error if none answers."""
     timeout_s = limits.volume_node_answer_s + (limits.volume_size_timeout_s if sizes else 0)
     request = NodeCallRequest(list_trash=ListTrash(sizes=sizes))
-    found = await ChosenNodes(cluster.channel, able).ask(request, timeout_s)
+    found = await (await ChosenNodes.of(cluster, nodes)).ask(request, timeout_s)
     items = [_item(node, each) for node, answer in found.answers for each in answer.trash.entries]
     return TrashListing(
         tuple(sorted(items, key=lambda each: -each.removed_at_ns)),
         tuple(node_name(node) for node, _ in found.problems),
-        (
-            *filter(None, (node_refusal(TRASH, each) for each in wanted)),
-            *(f"cannot read the trash of {node_name(node)}: {error}" for node, error in found.problems),
-        ),
+        tuple(f"cannot read the trash of {node_name(node)}: {error}" for node, error in found.problems),
     )
 
 
@@ -141,11 +133,11 @@ async def restore_trash(
     copies = await chosen.copies(name)
     current = next((each for each in copies.named(name) if each.node_id == item.node_id), None)
     keep = current is not None and not current.options  # the node refuses one with options
-    pending = PendingRestore(chosen, name, FoundCopy(copies, current, (), ()), keep=keep, warn=warn)
+    pending = PendingRestore(chosen, name, FoundCopy(copies, current, ()), keep=keep, warn=warn)
     request = NodeCallRequest(node_id=item.node_id, restore_trash=RestoreTrash(id=item.id, name=name))
     remedy = "repeat it only if `covey trash ls` still lists the entry"
     response = await change_on_node(chosen.channel, request, f"the restore of {item.id}", remedy)
-    warnings = _copy_warnings(item, name, copies.locations or ())
+    warnings = _copy_warnings(item, name, copies.locations)
     return await pending.outcome(response.volumes, force=False, if_unclaimed=warnings)
 
 

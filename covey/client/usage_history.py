@@ -6,14 +6,12 @@ from itertools import groupby
 from typing import NamedTuple
 
 from covey import limits
-from covey.feature_level import USAGE_HISTORY
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.states import NodeState
 from covey.usage_metrics import DISK_FREE, EVENTS, STEPS_S, UsageMetric
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.usage_pb2 import ReadUsageHistory, UsageSeries
-from covey.version_gate import older
 from covey.wire.channel import Channel
 
 from .all_nodes import NodeAnswer, ask_nodes
@@ -156,7 +154,7 @@ async def read_history(
     asked = ReadUsageHistory(
         since_s=since_s, until_s=until_s, step_s=step_s, services=services, all_services=services is None
     )
-    reasons = {node.id: _why_not_asked(node) for node in nodes}
+    reasons = {node.id: "it is down" if node.status.state is NodeState.DOWN else "" for node in nodes}
     answers, left = dict[str, NodeAnswer](), [node for node in nodes if not reasons[node.id]]
     for _ in STEPS_S:
         request = NodeCallRequest(read_usage_history=asked)
@@ -167,12 +165,6 @@ async def read_history(
         left = [answers[id].node for id, step_s in steps.items() if step_s < asked.step_s]
     problems = [f"no usage history from node {node_name(n)}: {reasons[n.id]}" for n in nodes if reasons[n.id]]
     return _merged([each for each in answers.values() if each.responses], problems)
-
-
-def _why_not_asked(node: Node) -> str:
-    if node.status.state is NodeState.DOWN:
-        return "it is down"
-    return "it runs an earlier release; upgrade it" if older(USAGE_HISTORY, [node]) else ""
 
 
 def _merged(answers: Sequence[NodeAnswer], problems: list[str]) -> UsageHistory:

@@ -4,7 +4,6 @@ from collections.abc import Awaitable, Callable, Mapping
 
 from covey import limits
 from covey.errors import Interrupted, Unavailable, Unsupported
-from covey.feature_level import VOLUME_CREATION_TIMES
 from covey.io.waiting import poll_until
 from covey.model.objects import Node, VolumeLocation
 from covey.model.volume_moves import is_reported
@@ -50,12 +49,11 @@ async def wait_for_report(
 async def wait_for_removal(cluster: ClusterClient, node: Node, created_ns: Mapping[str, int]) -> str:
     """Like `wait_for_report`, for removed volumes. `created_ns` has their times of creation, by name.
 
-    A task may create a volume again at once. Earlier releases cannot tell the two apart, so they are not waited for.
+    A task may create a volume again at once.
     """
 
     async def is_known() -> bool:
-        level = min(node.description.feature_level, (await cluster.cluster()).feature_level)
-        return level < VOLUME_CREATION_TIMES.level or not any(
+        return not any(
             each.name in created_ns and is_reported(each, created_ns[each.name])
             for each in await cluster.list_volume_locations(only, node.id)
         )

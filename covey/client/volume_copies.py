@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
 from covey.errors import InvalidArgument, Unavailable
-from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.conditions import DISK_UNMOUNTED, in_effect
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation
@@ -22,17 +21,17 @@ from .volumes import NodeAnswers, NodeVolume
 
 @dataclass(frozen=True)
 class VolumeCopies:
-    """What some nodes have answered, and what the managers know of all. `locations` is None if they track nothing."""
+    """What some nodes have answered, and what the managers know of all."""
 
     answers: NodeAnswers
-    locations: Sequence[VolumeLocation] | None
+    locations: Sequence[VolumeLocation]
     nodes: Sequence[Node]
 
     @cached_property
     def volumes(self) -> list[NodeVolume]:
         """The volumes of the nodes that were asked, by name and node; also of those that did not answer."""
         names = {node.id: node_name(node) for node in self.nodes}
-        known = {(each.name, each.node_id): each for each in self.locations or ()}
+        known = {(each.name, each.node_id): each for each in self.locations}
         silent = {node.id: node_name(node) for node, _ in self.answers.problems}
         faults = {node.id: UNMOUNTED if _lacks_disk(node) else "" for node, _ in self.answers.problems}
         remembered = (
@@ -63,7 +62,7 @@ class VolumeCopies:
 
     def doubts(self, names: Collection[str]) -> list[str]:
         """Say which of these volumes are in doubt since a restore of the cluster, and how to choose a copy."""
-        known = self.locations or ()
+        known = self.locations
         doubted = sorted({each.name for each in known if copy_state(each) in IN_DOUBT and each.name in names})
         return doubt_texts(([each for each in known if each.name == name] for name in doubted), self.nodes)
 
@@ -78,7 +77,7 @@ class VolumeCopies:
             return None
         for doubt in self.doubts([name]) if len(copies) > 1 else ():
             raise InvalidArgument(f"{doubt}; or name a node with --node")
-        known = [each for each in self.locations or () if each.name == name]
+        known = [each for each in self.locations if each.name == name]
         passed = {each.node_id for each in known} - {each.node_id for each in copies_to_follow(known)}
         filled = [each for each in copies if each.node_id not in passed]
         best = [each for each in copies if each.claimed_by] or filled or copies
@@ -100,13 +99,8 @@ class VolumeCopies:
         return best[0]
 
     def absence_warnings(self, wanted: Collection[str]) -> list[str]:
-        """Warn of each external volume that no node has. If some node cannot say, there is no warning."""
-        if any(
-            self.locations is None or node.description.feature_level < VOLUME_LOCATIONS.level
-            for node, _ in self.answers.problems
-        ):
-            return []
-        present = {each.name for each in self.answers.volumes} | {each.name for each in self.locations or ()}
+        """Warn of each external volume that no node has."""
+        present = {each.name for each in self.answers.volumes} | {each.name for each in self.locations}
         warnings = list[str]()
         for name in sorted(set(wanted) - present):
             close = get_close_matches(name, present, 1)

@@ -3,7 +3,6 @@
 from collections.abc import Collection, Iterable, Sequence
 
 from covey.errors import FailedPrecondition
-from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.names import node_name
 from covey.model.specs import ServiceSpec
@@ -15,7 +14,7 @@ from .volumes import NodeVolume, find_volumes
 
 async def find_copies(cluster: ClusterClient, names: Collection[str]) -> Sequence[NodeVolume]:
     """Ask the nodes that have these volumes. Of an `unreachable` copy, only the slots that claim it are known."""
-    if not names or (await cluster.cluster()).feature_level < VOLUME_LOCATIONS.level:
+    if not names:
         return ()
     known = [each for each in await cluster.list_volume_locations() if each.name in names and each.reported]
     if not known:

@@ -10,7 +10,6 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import TRASH
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.quantity import first_few
@@ -251,11 +250,8 @@ def _outcome(asked: NodeAnswers) -> VolumeRemoval:
 
 
 def outcome_of(node: Node | None, removed: Removed) -> VolumeRemoval:
-    """Return what the agent of `node` has answered. None is this host, whose agent is of this release."""
+    """Return what the agent of `node` has answered. None is this host."""
     host, files = node_name(node) if node else "", tuple(map(files_from, removed.trashed))
-    if node is not None and node.description.feature_level < TRASH.level:
-        why = f"node {host} runs an earlier release, which has no trash"
-        files = tuple(RemovedFiles(name, deleted_because=why) for name in removed.names)
     place = host or "this node"
     return VolumeRemoval(
         removed=tuple(RemovedVolume(host, name) for name in removed.names),

@@ -7,7 +7,6 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import SET_ASIDE, VOLUME_LOCATIONS
 from covey.io.waiting import Poll
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
@@ -41,22 +40,17 @@ class FoundCopy(NamedTuple):
     copies: VolumeCopies
     current: NodeVolume | None
     notes: Sequence[str]
-    warnings: Sequence[str]
 
 
 async def find_current(chosen: ChosenNodes, name: str) -> FoundCopy:
     """Find the copies of a volume, and the one that counts. Raises an error if that is not clear."""
     copies = await chosen.copies(name)
     current, all_copies = copies.current(name), copies.named(name)
-    warnings = [
-        f"cannot check whether {node_name(node)} also has the volume: {error}"
-        for node, error in checked(copies.answers).problems
-        if copies.locations is None  # else the managers know what it has
-    ]
+    checked(copies.answers)
     notes = list[str]()
     if current is not None and len(all_copies) > 1:
         notes.append(f"{len(all_copies)} nodes have a volume {name}; this is the one on {where(current)}")
-    return FoundCopy(copies, current, notes, warnings)
+    return FoundCopy(copies, current, notes)
 
 
 class PendingRestore:
@@ -68,7 +62,7 @@ class PendingRestore:
         """Choose the node. Refuses a volume that is being moved."""
         self._cluster, self._before = ClusterClient(chosen.channel), found.copies
         self.node = restore_target(chosen, name, found.current)
-        self._notes, self.warnings = list(found.notes), list(found.warnings)
+        self._notes, self.warnings = list(found.notes), list[str]()
         if keep and found.current is not None:
             self.warnings += not_kept_warnings(found.current, self.node)
         if warn is not None:
@@ -102,10 +96,8 @@ class PendingRestore:
         return VolumeRestore(now, tuple(notes), tuple(warnings))
 
     async def _wait_for_report(self, name: str) -> str:
-        """See `wait_for_report`. The earliest releases neither send nor store such reports."""
+        """See `wait_for_report`."""
         known = self._before.locations
-        if known is None or self.node.description.feature_level < VOLUME_LOCATIONS.level:
-            return ""
         earlier = {0, *(each.restored_ns for each in known if each.node_id == self.node.id)}
         return await wait_for_report(
             self._cluster, name, self.node.id, lambda each: each.restored_ns not in earlier
@@ -160,7 +152,7 @@ async def revert_volume(
     if found.current is None:
         raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
     node = restore_target(chosen, name, found.current)
-    aside = choose_set_aside(found.copies, found.current, node, oldest=oldest, newest=newest)
+    aside = choose_set_aside(found.copies, found.current, oldest=oldest, newest=newest)
     pending = PendingRestore(chosen, name, found, keep=keep, warn=warn)
     wanted = RevertVolume(name=name, set_aside_id=int(aside.id), force=force, no_keep=not keep)
     request = NodeCallRequest(node_id=node.id, revert_volume=wanted)
@@ -170,16 +162,9 @@ async def revert_volume(
     return await pending.outcome(response.volumes, force=force)
 
 
-def choose_set_aside(
-    copies: VolumeCopies, found: NodeVolume, node: Node, *, oldest: bool, newest: bool
-) -> SetAsideCopy:
+def choose_set_aside(copies: VolumeCopies, found: NodeVolume, *, oldest: bool, newest: bool) -> SetAsideCopy:
     """Choose the files to bring back to the volume `found`. Raises an error if there are none, or it is not clear."""
     name, aside = found.name, list(found.set_aside)
-    if node.description.feature_level < SET_ASIDE.level:
-        raise FailedPrecondition(
-            f"node {found.node} runs an earlier release, which does not keep replaced files; "
-            f"restore a backup of volume {name}"
-        )
     if not aside:
         others = [each.node for each in copies.named(name) if each.set_aside]
         remedy = (
@@ -212,7 +197,7 @@ def restore_target(chosen: ChosenNodes, name: str, found: NodeVolume | None) -> 
 
 async def restore_notes(cluster: ClusterClient, before: VolumeCopies, name: str, node: Node) -> list[str]:
     """Say whether a task that waited starts on the node of a restored volume, or else how to switch to it."""
-    claimed = [each for each in before.locations or () if each.name == name and each.claims]
+    claimed = [each for each in before.locations if each.name == name and each.claims]
     if not claimed or any(each.node_id == node.id for each in claimed):
         return []
     slots = {slot for each in claimed for slot in claimants(each)}
@@ -272,8 +257,6 @@ def not_kept_warnings(item: NodeVolume, node: Node) -> list[str]:
         why = "it has options"
     elif item.trash_off:
         why = f"the trash of node {node_name(node)} is turned off"
-    elif node.description.feature_level < SET_ASIDE.level:
-        why = f"node {node_name(node)} runs an earlier release"
     else:
         return []
     return [

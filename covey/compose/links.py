@@ -43,11 +43,6 @@ def with_links(stack: Stack, problems: Problems) -> Stack:
     return replace(stack, services=services)
 
 
-def linked(stack: Stack) -> set[str]:
-    """Return the services at both ends of all links."""
-    return {each for key, target, _ in _links(stack) for each in (key, target)}
-
-
 def _links(stack: Stack) -> Iterator[tuple[str, str, str]]:
     for key, service in stack.services.items():
         for target, _, alias in (link.partition(":") for link in service.links):

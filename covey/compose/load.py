@@ -36,15 +36,14 @@ T = TypeVar("T")
 class LoadedStack(Struct, frozen=True):
     """A stack, and what to tell the user about it.
 
-    `from_dotenv` are the variables that came from a file `.env`, which Docker does not read. `corrected` are the names
-    and values of those to which earlier releases gave another value. `file_data` has the values for secrets and configs
-    that name a variable, by their paths. `left_out` are the services whose profiles are not chosen.
+    `from_dotenv` are the variables that came from a file `.env`, which Docker does not read. `file_data` has the values
+    for secrets and configs that name a variable, by their paths. `left_out` are the services whose profiles are not
+    chosen.
     """
 
     stack: Stack
     problems: Problems
     from_dotenv: tuple[str, ...] = ()
-    corrected: tuple[tuple[str, str], ...] = ()
     file_data: Mapping[Path, str] = {}
     left_out: tuple[str, ...] = ()
     is_project: bool = False
@@ -123,8 +122,7 @@ def load_project(
     of_named = (layer for key in named for layer in layers.sections["services"].get(key, ()))
     profiles = {*project.profiles, *(profile for layer in of_named for profile in _profiles(layer.item))}
     loaded = _loaded(name, layers, profiles, variables, problems, named, deploy)
-    # Earlier releases had no projects.
-    return replace(loaded, corrected=(), is_project=True, named=tuple(named))
+    return replace(loaded, is_project=True, named=tuple(named))
 
 
 def _project_sources(
@@ -179,10 +177,8 @@ def _loaded(
     Guesses(stack, layers, variables, problems).check(named, deploy)
     problems.check()
     data = _file_data(stack, layers)
-    used, corrected = sorted(variables.from_dotenv), sorted(variables.corrected)
-    return LoadedStack(
-        stack, problems, tuple(used), tuple(corrected), data, tuple(left_out), variables=tuple(variables.used)
-    )
+    used = sorted(variables.from_dotenv)
+    return LoadedStack(stack, problems, tuple(used), data, tuple(left_out), variables=tuple(variables.used))
 
 
 def _objects(section: Mapping[str, Sequence[Layer]], read: Callable[[StackItem], T]) -> dict[str, T]:

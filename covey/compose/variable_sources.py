@@ -11,7 +11,6 @@ from covey.model.names import listed
 from covey.parse import environment
 
 from .dotenv import VariableLine, parse_dotenv
-from .earlier_dotenv import earlier_values
 from .files import ReadFile
 from .problems import Place, Problems, StackError
 from .variables import NamedValue, bounded
@@ -32,7 +31,7 @@ def read_text(read: ReadFile, path: str, *, required: bool) -> str:
 class VariableSources:
     """The variables of the files in `home`. The shell wins over `.env`, and that over the `.env` of an included folder.
 
-    `used`, `from_dotenv` and `corrected` cover the variables that were looked up so far, also in included files.
+    `used` and `from_dotenv` cover the variables that were looked up so far, also in included files.
 
     With `as_compose`, the files are read for `covey compose`, and `shell` has the variables of `.env` already.
     """
@@ -53,15 +52,12 @@ class VariableSources:
         """For a variable of a stack's env file: the file, and the other value that Compose reads there."""
         self.used = set[tuple[str, str]]()
         self.from_dotenv = set[str]()
-        self.corrected = set[tuple[str, str]]()
-        """Names and values of the variables to which earlier releases gave another value, or none."""
         self.lookup = bounded(self._use)
         self._read = read
         self._problems = problems
         path = join(home, ".env")
         text = "" if as_compose else read_text(read, path, required=False)
         self._dotenv = parse_dotenv(text, path, shell.get, problems, lines=self.lines)
-        self._earlier = earlier_values(text, shell.get)
         self._project = dict[str, str]()
         self._included = dict[tuple[object, ...], VariableSources]()
         self._env_files = dict[tuple[str, bool, bool], dict[str, str]]()
@@ -154,9 +150,6 @@ class VariableSources:
         value = self._value(name)
         if value:
             self.used.add((name, value))
-        if name not in self.shell:
-            if name in self._dotenv:
-                self.from_dotenv.add(name)
-            if value != self._earlier.get(name):
-                self.corrected.add((name, value or ""))
+        if name not in self.shell and name in self._dotenv:
+            self.from_dotenv.add(name)
         return value

@@ -3,7 +3,6 @@
 from contextlib import suppress
 
 from covey.compose.dotenv import parse_dotenv
-from covey.compose.earlier_dotenv import earlier_values
 from covey.compose.problems import Problems
 from covey.compose.variables import bounded, substitute
 from covey.errors import InvalidArgument
@@ -21,7 +20,6 @@ def parse(data: bytes) -> None:
     assert parse_dotenv(f'V="{quoted}"', ".env", SHELL.get, Problems()) == {"V": text}
     with suppress(InvalidArgument):
         substitute(text, bounded(SHELL.get))
-    earlier_values(text, SHELL.get)
     parse_dotenv(text, ".env", SHELL.get, Problems())
 
 

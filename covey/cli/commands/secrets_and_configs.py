@@ -300,12 +300,6 @@ def _update_and_wait(
         run(lambda: check(holders))
 
 
-async def _stack_warnings(cluster: ClusterClient, spec: StoredFileSpec) -> list[str]:
-    return (
-        [show.stack_warning(spec, (await cluster.cluster()).feature_level)] if stack_of(spec.labels) else []
-    )
-
-
 async def _renew(
     cluster: ClusterClient,
     kind: FileKind,
@@ -338,7 +332,7 @@ async def _renew(
     if data is not None and newest == before.versions[-1].number:
         print_notes([f"{before.spec.name} already has this data, so there is no new version"])
     print_warnings(show.variable_warnings(before.id, data or b"", details))
-    print_warnings(await _stack_warnings(cluster, spec) if revoke else [])
+    print_warnings([show.stack_warning(spec)] if revoke and stack_of(spec.labels) else [])
     print_notes(logins := list(show.logins_changed(change, details)))
     is_login = revoke and kind is FileKind.SECRET and await was_login(cluster, spec.name, details)
     if (logins or is_login) and (planned or not revoke):

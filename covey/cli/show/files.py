@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from covey.client.views import ServiceDetail
-from covey.feature_level import REVOKED_DATA
 from covey.model.objects import StoredFile
 from covey.model.secret_variables import line_end_warning, variables_of
 from covey.model.specs import FileReference, StoredFileSpec, files_of
@@ -75,12 +74,11 @@ def _lines(change: FileUpdate) -> Iterator[str]:
         yield f"This is only a plan for {name}. Nothing was changed."
 
 
-def stack_warning(spec: StoredFileSpec, level: int) -> str:
-    """Warn that a stack's files may still have revoked data. `level` is the feature level of the cluster."""
-    risk = "" if level >= REVOKED_DATA.level else ", or the next deploy restores the revoked data"
+def stack_warning(spec: StoredFileSpec) -> str:
+    """Warn that a stack's files may still have revoked data."""
     return (
         f"{spec.name} belongs to stack {stack_of(spec.labels)}; make sure that the stack's file or "
-        f"variable has the new data{risk}"
+        "variable has the new data"
     )
 
 

@@ -62,10 +62,6 @@ class ShownImage:
         return "cluster" if self.kept or self.image.from_cluster else "registry"
 
 
-ClusterImage = ShownImage
-"""Its released name."""
-
-
 def images_of_nodes(answers: Iterable[NodeAnswer], kept: Iterable[ListedImage] = ()) -> list[ShownImage]:
     """Put together what the nodes have and what the cluster keeps, the newest image first."""
     found = dict[str, ShownImage]()

@@ -6,10 +6,6 @@ None of these protects anything. Those that do are honoured, or refused by `unsu
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from covey.derived.container_limits import CPU_SHARES_DEFAULT, with_limits
-from covey.feature_level import CONTAINER_LIMITS
-from covey.model.specs import ServiceSpec
-
 from .decode import decode
 from .one_offs import DEFAULT_NETWORKS
 
@@ -27,18 +23,6 @@ def of_update(body: bytes) -> tuple[str, ...]:
 def of_service(body: bytes) -> tuple[str, ...]:
     """Return the warning for the spec of a service, if there is one."""
     return _one_line(_of_task(_get(decode(body, dict[str, Any]), "TaskTemplate")))
-
-
-def without_newer_limits(spec: ServiceSpec, level: int) -> tuple[ServiceSpec, tuple[str, ...]]:
-    """Leave out the limits that a cluster of this feature level took without storing them. Also returns warnings."""
-    if level >= CONTAINER_LIMITS.level:
-        return spec, ()
-    limits = spec.task.resources.limits
-    shares = 0 if limits.cpu_shares == CPU_SHARES_DEFAULT else limits.cpu_shares
-    warning = (
-        "MemorySwap (--memory-swap) has no effect: upgrade all managers, then set it with `docker update`"
-    )
-    return with_limits(spec, cpu_shares=shares, swap_bytes=0), (warning,) if limits.swap_bytes else ()
 
 
 def _one_line(parts: Iterable[str]) -> tuple[str, ...]:

@@ -15,7 +15,7 @@ from covey import limits
 from covey.client.actions import plan_stop_or_start
 from covey.client.cluster_images import ClusterImages
 from covey.client.views import PlanAction, ServiceDetail
-from covey.errors import Refused, Unavailable, Unsupported
+from covey.errors import Refused, Unavailable
 from covey.io.waiting import poll_until
 from covey.model.specs import ServiceSpec
 
@@ -59,7 +59,6 @@ class ServiceImport:
         self._states = dict[str, _State]()
         self._stuck = dict[str, str]()  # by name: why a waiting service cannot be created again
         self._image_names = image_names(run.export)
-        self._checks_images = True
         self.left = list[str]()
         self.verdicts = dict[str, Verdict]()
         self.started = dict[str, str]()
@@ -218,7 +217,9 @@ class ServiceImport:
             list(run.nodes.values()),
             run.targets,
             outdated=self._stuck.get(spec.name, ""),
-            image_problem="" if source.image_id and not id else await self._image_problem(spec, id),
+            image_problem=""
+            if source.image_id and not id
+            else await ClusterImages(self._run.cluster.channel).why_missing(spec, id),
             volumes=volumes,
             anonymous=await filled_anonymous_volumes(run, source),
             folders=await bound_folders(run, source, spec, others),
@@ -235,20 +236,6 @@ class ServiceImport:
         cluster = self._run.cluster
         steps = (await plan_stop_or_start(cluster, await cluster.get_service(id), stopped=False)).steps
         return steps[0].reason if steps and all(each.action is PlanAction.WAIT for each in steps) else ""
-
-    async def _image_problem(self, spec: ServiceSpec, id: str) -> str:
-        try:
-            return (
-                await ClusterImages(self._run.cluster.channel).why_missing(spec, id)
-                if self._checks_images
-                else ""
-            )
-        except Unsupported:
-            self._checks_images = False
-            self._run.tell.warn(
-                "it is not known whether the registries have the images: the managers run an older release"
-            )
-            return ""
 
     async def _create(self, spec: ServiceSpec, old: ServiceDetail | None, verdict: Verdict) -> str:
         """Create a service stopped, and return its id. `verdict` only affects the message.

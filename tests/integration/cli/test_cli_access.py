@@ -37,13 +37,14 @@ services:
 """
 
 
-def set_cluster(cluster: FakeCluster, level: int = FEATURE_LEVEL, *, closed: bool = True) -> None:
+def set_cluster(cluster: FakeCluster, *, closed: bool = True) -> None:
     def change(draft: Draft) -> None:
         (present,) = draft.all(Cluster)
-        draft.put(replace(present, feature_level=level, spec=replace(present.spec, closed_ingress=closed)))
+        draft.put(
+            replace(present, feature_level=FEATURE_LEVEL, spec=replace(present.spec, closed_ingress=closed))
+        )
 
     cluster.change(change)
-    cluster.change(change)  # the setting is stored only once the level is
 
 
 @pytest.fixture
@@ -137,15 +138,8 @@ def test_neither_a_deploy_nor_its_automatic_rollback_opens_anything_unasked(
     assert limits(cluster, "shop_web") == ([], "")
 
 
-def test_older_managers_nodes_and_clients_open_nothing(cluster: FakeCluster) -> None:
+def test_a_client_that_sends_no_level_opens_nothing(cluster: FakeCluster) -> None:
     create = (*CREATE, "--publish", "8080:80", "--allow-from", OFFICE, "web")
-
-    def set_level(level: int) -> None:
-        def change(draft: Draft) -> None:
-            node = max(draft.all(Node), key=lambda each: each.id)
-            draft.put(replace(node, description=replace(node.description, feature_level=level)))
-
-        cluster.change(change)
 
     async def update_as_before() -> None:
         async with connect(Host(cluster.root / "covey.sock")) as client:
@@ -159,12 +153,6 @@ def test_older_managers_nodes_and_clients_open_nothing(cluster: FakeCluster) -> 
             )
             await client.channel.call(ControlService.update_service, request)
 
-    set_cluster(cluster, 3)  # this manager would take it all the same, as an older one does
-    assert "once all managers run this release" in covey(cluster, *create, code=1)[1]
-    set_cluster(cluster)
-    set_level(3)
-    assert "upgrade or remove w1" in covey(cluster, *create, code=1)[1]
-    set_level(FEATURE_LEVEL)
     covey(cluster, *(each for each in create if each != "-d"))
     cluster.start(update_as_before()).result(30)
     assert (limits(cluster), listed(cluster, "service", "ls")[0]["spec"]["labels"]) == (

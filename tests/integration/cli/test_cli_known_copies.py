@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.known_copies import files_of
 from covey.errors import Unavailable
-from covey.feature_level import FEATURE_LEVEL, KNOWN_COPIES
 from covey.model import objects as o
 from covey.model.states import NodeState
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
@@ -36,11 +35,6 @@ async def _call_node(requests: AsyncIterable[NodeCallRequest], _: Caller) -> Asy
     yield NodeCallResponse(volumes=VolumeList(volumes=[Volume(name="live", driver="local")]))
 
 
-def _set_level(draft: Draft, level: int) -> None:
-    (cluster,) = draft.all(o.Cluster)
-    draft.put(replace(cluster, feature_level=level))
-
-
 def _spare(name: str, entry: str) -> o.SpareCopy:
     return o.SpareCopy(o.location_id(M1, entry), name=name, node_id=M1, entry_id=entry, removed_ns=AT_NS)
 
@@ -59,23 +53,12 @@ def _fill(draft: Draft) -> None:
     draft.put(o.BackupSeries("db.1/gone", source=source, good_id="b", good_at_ns=AT_NS, has_ended=True))
 
 
-def _cluster(level: int) -> Iterator[FakeCluster]:
-    nodes = [bind(NodeCallsService.call_node, _call_node)]
-    with TemporaryDirectory(prefix=f"{prefix()}-kc-") as folder, FakeCluster(Path(folder), nodes) as made:
-        made.change(lambda draft: _set_level(draft, level))
-        yield made
-
-
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[FakeCluster]:
-    for made in _cluster(FEATURE_LEVEL):
+    nodes = [bind(NodeCallsService.call_node, _call_node)]
+    with TemporaryDirectory(prefix=f"{prefix()}-kc-") as folder, FakeCluster(Path(folder), nodes) as made:
         made.change(_fill)
         yield made
-
-
-@pytest.fixture
-def during_an_upgrade() -> Iterator[FakeCluster]:
-    yield from _cluster(KNOWN_COPIES.level - 1)
 
 
 def test_a_volume_in_use_is_its_own_best_copy(cluster: FakeCluster) -> None:
@@ -130,12 +113,6 @@ def test_a_list_longer_than_a_page_is_whole(cluster: FakeCluster, monkeypatch: p
     monkeypatch.setattr(limits, "page_items_max", 1)
     shown, _ = covey(cluster, "volume", "inspect", *COPIES, "gone", "live", "away", code=1)
     assert [len(json.loads(line)) for line in shown.splitlines()] == [2, 1, 2]
-
-
-def test_during_an_upgrade_the_volume_is_shown_with_a_warning(during_an_upgrade: FakeCluster) -> None:
-    shown, warned = covey(during_an_upgrade, "volume", "inspect", "live")
-    assert [(each["name"], each["copies"]) for each in json.loads(shown)] == [("live", None)]
-    assert "Warning: the copies could not be read: the list of a volume's copies can be used once" in warned
 
 
 def test_the_dashboard_leads_to_the_copies_of_each_volume(cluster: FakeCluster) -> None:

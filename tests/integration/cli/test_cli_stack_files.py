@@ -93,20 +93,6 @@ def test_a_container_name_restarts_no_task(fake_cluster: FakeCluster, tmp_path: 
     assert said == "Updated service shop_a\n"
 
 
-def test_corrected_variables_are_named_without_their_values(
-    fake_cluster: FakeCluster, tmp_path: Path
-) -> None:
-    """The first deploy has what an earlier release made of the file."""
-    services = "{db: {image: web, environment: [PW], command: [login, '--password=$PW']}}"
-    (tmp_path / ".env").write_text("PW=secret-garbled")
-    assert "earlier releases" not in stack(fake_cluster, tmp_path, services, "deploy", "-d", "shop")
-    (tmp_path / ".env").write_text(r"PW='secret\'s'")
-    for words in (("diff",), ("deploy", "-d")):
-        said = stack(fake_cluster, tmp_path, services, *words, "shop")
-        assert "earlier releases of Covey read other values for PW;" in said
-        assert "secret" not in said.replace(str(tmp_path), "")
-
-
 def test_config_names_what_a_deploy_refuses_and_keeps_its_warnings(tmp_path: Path) -> None:
     said = stack(
         None, tmp_path, "{a: {image: a, networks: [my.net]}}\nnetworks: {my.net: }", "config", code=1

@@ -142,12 +142,7 @@ def test_a_bad_image_fails_every_deploy(fake_cluster: FakeCluster, tmp_path: Pat
     assert "Stack shop is complete" in deploy("web", 0)
 
 
-@pytest.mark.parametrize("is_upgraded", [False, True])
-def test_moved_ports_return_if_the_stack_does_not_run(
-    fake_cluster: FakeCluster, tmp_path: Path, is_upgraded: bool
-) -> None:
-    if is_upgraded:
-        fake_cluster.change(_upgrade)
+def test_moved_ports_return_if_the_stack_does_not_run(fake_cluster: FakeCluster, tmp_path: Path) -> None:
     file = tmp_path / "stack.yml"
     rules = (
         "update_config: {monitor: 50ms}, rollback_config: {monitor: 50ms}, restart_policy: {condition: none}"

@@ -13,7 +13,7 @@ from covey.v1.node_pb2 import InfoResponse
 def test_a_coveyd_that_would_ignore_the_flag_creates_no_cluster() -> None:
     channel = AsyncMock()
     channel.call.return_value = InfoResponse(version="0.4.0")
-    with pytest.raises(FailedPrecondition, match=r"0\.4\.0 does not support --encrypt-networks"):
+    with pytest.raises(FailedPrecondition, match=r"0\.4\.0 does not support this command"):
         asyncio.run(DaemonClient(channel).init(encrypt_networks=True))
     assert channel.call.await_count == 1
 

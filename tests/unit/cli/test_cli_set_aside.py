@@ -14,7 +14,7 @@ from covey.v1.images_pb2 import DiskUsage
 from covey.wording.volumes import table
 
 FIRST, LAST = SetAsideCopy("1", 10**9, "restore", 2000), SetAsideCopy("2", 6 * 10**9, "revert")
-NEW, OLD = (Node(description=NodeDescription(hostname="w1", feature_level=level)) for level in (5, 4))
+NODE = Node(description=NodeDescription(hostname="w1"))
 
 
 def data(*aside: SetAsideCopy) -> NodeVolume:
@@ -45,17 +45,14 @@ def test_a_restore_says_how_to_undo_it_only_if_it_has_set_files_aside() -> None:
 
 
 def test_a_restore_warns_if_nothing_can_be_kept() -> None:
-    assert not_kept_warnings(data(), NEW) == []
-    assert "node w1 runs an earlier release" in not_kept_warnings(data(), OLD)[0]
-    assert "it has options" in not_kept_warnings(NodeVolume("data", options={"type": "nfs"}), NEW)[0]
+    assert not_kept_warnings(data(), NODE) == []
+    assert "it has options" in not_kept_warnings(NodeVolume("data", options={"type": "nfs"}), NODE)[0]
 
 
 def test_a_revert_does_not_guess() -> None:
-    def chosen(
-        volume: NodeVolume, node: Node = NEW, *, oldest: bool = False, newest: bool = False
-    ) -> SetAsideCopy:
+    def chosen(volume: NodeVolume, *, oldest: bool = False, newest: bool = False) -> SetAsideCopy:
         return choose_set_aside(
-            VolumeCopies(NodeAnswers([], []), [], []), volume, node, oldest=oldest, newest=newest
+            VolumeCopies(NodeAnswers([], []), [], []), volume, oldest=oldest, newest=newest
         )
 
     assert chosen(data(FIRST)) == chosen(data(FIRST, LAST), oldest=True) == FIRST
@@ -64,5 +61,3 @@ def test_a_revert_does_not_guess() -> None:
         chosen(data(FIRST, LAST))
     with pytest.raises(NotFound, match="no files of volume data are set aside on node w1"):
         chosen(data())
-    with pytest.raises(FailedPrecondition, match="runs an earlier release"):
-        chosen(data(), OLD)

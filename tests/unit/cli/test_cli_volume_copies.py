@@ -29,18 +29,14 @@ def on(node: str, *, used: bool = True, **fields: Any) -> VolumeLocation:
     return VolumeLocation(name="data", node_id=f"id-{node}", reported=True, used=used, **fields)
 
 
-def copies(
-    having: str, *locations: VolumeLocation, down: str = "", level: int = 3, tracked: bool = True
-) -> VolumeCopies:
+def copies(having: str, *locations: VolumeLocation, down: str = "") -> VolumeCopies:
     """Nodes a, b and c, of which those in `having` answer that they have the volume `data`."""
-    nodes = {
-        n: Node(id=f"id-{n}", description=NodeDescription(hostname=n, feature_level=level)) for n in "abc"
-    }
+    nodes = {n: Node(id=f"id-{n}", description=NodeDescription(hostname=n)) for n in "abc"}
     answer = NodeCallResponse(volumes=VolumeList(volumes=[Volume(name="data", driver="local")]))
     answers = NodeAnswers(
         [(nodes[n], answer) for n in having], [(nodes[n], Unavailable("down")) for n in down]
     )
-    return VolumeCopies(answers, locations if tracked else None, list(nodes.values()))
+    return VolumeCopies(answers, locations, list(nodes.values()))
 
 
 def test_the_list_says_what_the_managers_know_after_the_released_columns() -> None:
@@ -64,7 +60,7 @@ def test_the_list_says_what_the_managers_know_after_the_released_columns() -> No
         copies("b", on("a", superseded=True), on("b", claims=DB), down="a"),
         copies("b", on("a", shared=True), on("b", shared=True), down="a"),
         copies("b", on("b", superseded=True)),
-        copies("b", down="a", tracked=False),
+        copies("b", down="a"),
     ],
 )
 def test_backup_and_restore_take_the_one_copy_that_counts(found: VolumeCopies) -> None:
@@ -74,8 +70,8 @@ def test_backup_and_restore_take_the_one_copy_that_counts(found: VolumeCopies) -
 @pytest.mark.parametrize(
     ("found", "message"),
     [
-        (copies("ab", tracked=False), "2 nodes have a volume data: a, b; choose one with --node"),
-        (copies("ab", on("a")), "2 nodes"),  # b runs an earlier release
+        (copies("ab"), "2 nodes have a volume data: a, b; choose one with --node"),
+        (copies("ab", on("a")), "2 nodes"),  # b has not reported it yet
         (copies("a", on("a", claims=DB), on("b", claims=(VolumeClaim("db", 2),)), down="b"), "2 nodes"),
         (
             copies("a", on("a", superseded=True), on("b", claims=DB), down="b"),
@@ -88,13 +84,11 @@ def test_no_other_copy_stands_in_for_it(found: VolumeCopies, message: str) -> No
         found.current("data")
 
 
-def test_an_external_volume_is_missing_only_if_all_nodes_can_say_so() -> None:
-    for found in (copies("a", tracked=False), copies("", on("a"), down="a")):
+def test_an_external_volume_is_missing_if_neither_nodes_nor_managers_know_it() -> None:
+    for found in (copies("a"), copies("", on("a"), down="a")):
         assert found.absence_warnings(["data", "dta"]) == [
             "volume dta is external, but no node has it, so tasks get an empty one; did you mean data?"
         ]
-    assert not copies("a", down="b", tracked=False).absence_warnings(["dta"])
-    assert not copies("a", down="b", level=2).absence_warnings(["dta"])
 
 
 @pytest.mark.parametrize(

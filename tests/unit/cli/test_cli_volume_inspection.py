@@ -2,21 +2,17 @@
 
 import asyncio
 import json
-from collections.abc import AsyncIterator
-from typing import Any, cast
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import fields
 
 from covey.cli.commands.volume.inspection import print_volumes, read_known_copies
-from covey.client.cluster import ClusterClient
 from covey.client.volumes import NodeVolume
 from covey.derived.known_copies import KnownCopy
-from covey.errors import Unsupported
+from covey.errors import Unavailable
 from covey.model.objects import location_id
 from covey.v1 import control_pb2 as pb
-from covey.v1.objects_pb2 import Cluster, Node
-from covey.wire.services import ControlService
 from covey.wording.known_copies import copy_lines
 
 SECOND = 10**9
@@ -67,23 +63,7 @@ def test_people_read_the_age_of_each_copy_and_whose_data_it_has() -> None:
     ]
 
 
-class OlderManager:
-    """A channel to the manager m1 of release 0.7.0."""
-
-    refusals = 0
-
-    async def call(self, *_: object) -> pb.GetClusterResponse:
-        return pb.GetClusterResponse(cluster=Cluster(feature_level=7))
-
-    async def stream(self, method: object, _: object) -> AsyncIterator[pb.ListNodesResponse]:
-        if method is not ControlService.list_nodes:
-            self.refusals += 1
-            raise Unsupported("m1 does not support this request")
-        yield pb.ListNodesResponse(nodes=[Node(role="NODE_ROLE_MANAGER", description={"hostname": "m1"})])
-
-
-def test_an_older_manager_is_named_in_a_warning(capsys: pytest.CaptureFixture[str]) -> None:
-    manager = OlderManager()
-    assert asyncio.run(read_known_copies(ClusterClient(cast("Any", manager)), ["data"])) is None
-    assert manager.refusals == 1
-    assert capsys.readouterr().err.endswith("once all managers run this release; upgrade m1 first\n")
+def test_copies_that_cannot_be_read_are_a_warning(capsys: pytest.CaptureFixture[str]) -> None:
+    cluster = Mock(list_known_copies=AsyncMock(side_effect=Unavailable("there is no leader")))
+    assert asyncio.run(read_known_copies(cluster, ["data"])) is None
+    assert capsys.readouterr().err.endswith("the copies could not be read: there is no leader\n")

@@ -1,11 +1,8 @@
 """What commands say of the certificates of routes, and of nodes that are denied their keys."""
 
-import pytest
-
 from covey.cli.commands.node.group import limits_of_denial
 from covey.cli.commands.route.group import certificate_notes
 from covey.client.routes import RouteDetail
-from covey.errors import FailedPrecondition
 from covey.model.objects import CertificateProblem, Cluster, Node
 from covey.model.route_certificates import CertificateStatus
 from covey.model.specs import ClusterSpec, NodeSpec
@@ -33,5 +30,3 @@ def test_a_denial_says_what_it_does_not_cover() -> None:
     assert "--new-node-routes deny" in limits_of_denial(worker, Cluster())[0]
     manager = Node(id="m", spec=NodeSpec(role=NodeRole.MANAGER, routes_denied=True))
     assert "can still read the keys" in limits_of_denial(manager, strict)[0]
-    with pytest.raises(FailedPrecondition, match="once all managers run"):
-        limits_of_denial(Node(id="w"), strict)

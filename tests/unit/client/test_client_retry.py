@@ -4,9 +4,8 @@ import asyncio
 
 import pytest
 
-from covey.client import patience
 from covey.client.retry import NOT_DONE, retry_unavailable, under_free_name
-from covey.errors import AlreadyExists, Conflict, NotLeader, Unavailable
+from covey.errors import AlreadyExists, NotLeader, Unavailable
 
 
 def test_messages_between_managers_are_not_shown_to_users() -> None:
@@ -35,22 +34,3 @@ def test_names_that_others_take_first() -> None:
         return name
 
     assert asyncio.run(under_free_name("web", names, create)) == "web-3"
-
-
-def test_the_earlier_names_retry_too() -> None:
-    failures = [NotLeader("elected"), Conflict("changed"), AlreadyExists("web")]
-
-    async def call(name: str = "web") -> str:
-        if failures:
-            raise failures.pop(0)
-        return name
-
-    async def names() -> set[str]:
-        return {"web"}
-
-    async def create(name: str) -> str:
-        return await patience.retry_on_conflict(
-            lambda: patience.patiently(lambda: call(name), passing=patience.NOT_DONE, most_s=60)
-        )
-
-    assert asyncio.run(patience.under_free_name("web", names, create)) == "web-2"

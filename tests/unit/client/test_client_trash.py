@@ -7,12 +7,12 @@ import pytest
 
 from covey.client import trash, volume_changes, volume_removal
 from covey.client.trash import TrashItem, find_entry, find_to_restore, plan_restores
-from covey.client.volume_removal import RemovedFiles, outcome_of
+from covey.client.volume_removal import RemovedFiles
 from covey.client.volumes import NodeAnswers
 from covey.errors import FailedPrecondition, Interrupted, InvalidArgument, NotFound, Unavailable
 from covey.model.objects import Node, VolumeLocation
 from covey.v1.node_calls_pb2 import NodeCallResponse
-from covey.v1.volumes_pb2 import Removed, Volume, VolumeList
+from covey.v1.volumes_pb2 import Volume, VolumeList
 from covey.wording.trash import undo_notes
 
 OLD, NEW = (TrashItem(id, "w1", "n1", "volume", "data") for id in ("db01", "db02"))
@@ -43,8 +43,6 @@ def test_an_undo_is_promised_only_for_what_is_kept() -> None:
     assert gone == "the files of c are permanently deleted: the disk is 91 % full"
     assert undo.endswith(": covey trash restore ida idb")
     assert undo_notes([]) == []
-    (of_old_node,) = undo_notes(outcome_of(Node(), Removed(names=["a"])).files)
-    assert "earlier release" in of_old_node
 
 
 def test_a_name_means_the_removed_volume_and_not_its_earlier_files() -> None:

@@ -4,10 +4,8 @@ from collections.abc import Mapping
 
 import pytest
 
-from covey.cli.commands.compose.earlier_services import for_level
 from covey.compose import LoadedStack, ProjectOptions, convert, find_project, load_project, write_stack
 from covey.errors import InvalidArgument
-from covey.feature_level import needed_by_agents, needed_by_managers
 from covey.model import template
 from covey.model.specs import Autoscale, NetworkAttachmentSpec, ServiceSpec
 from covey.model.stacks import StackSpecs
@@ -197,17 +195,3 @@ def test_a_label_that_is_nearly_ours_is_refused() -> None:
         "did you mean covey.schedule, in deploy.labels?" in refusals(load(web("labels: [Covey.Cron=a]")))[0]
     )
     assert not refusals(load(web("deploy: {labels: {covey.route: a.test, covey.team: a, routes: b}}")))
-
-
-def test_a_cluster_that_is_being_upgraded_gets_only_what_it_can_do(
-    capsys: pytest.CaptureFixture[str],
-) -> None:
-    wanted = specs(project(ALL_KEYS))
-    assert (needed_by_agents(wanted.services[1]).level, needed_by_managers(wanted.services[1]).level) == (
-        4,
-        4,
-    )
-    assert for_level(wanted, 4) == wanted
-    plain = for_level(wanted, 3).services[1]
-    assert max(needed_by_agents(plain).level, needed_by_managers(plain).level) <= 3
-    assert capsys.readouterr().err.count("has no effect until all managers are upgraded") == 2

@@ -105,37 +105,6 @@ def test_a_password_that_is_taken_for_a_variable_is_not_shown() -> None:
     assert "secret" not in str(warning)
 
 
-def test_variables_that_earlier_releases_read_otherwise_are_known() -> None:
-    env = r"""
-DOLLAR="ab\$cd"
-HASH=#ff0000
-BACKSLASH="^\d"
-QUOTE='it\'s'
-DIGIT=ab$1
-LINES="{\"a\":
-1}"
-URL=db://$DIGIT@db
-OF_SECRET=#1
-SHADOWED=#1
-UNUSED=#1
-PLAIN=a b # c
-SINGLE='#$1\d'
-DOUBLE="a\n\"$PLAIN\"$$"
-LONG="a
-b"
-"""
-    corrected = ["BACKSLASH", "DIGIT", "DOLLAR", "HASH", "LINES", "QUOTE", "URL"]
-    names = ", ".join([*corrected, "SHADOWED", "PLAIN", "SINGLE", "DOUBLE", "LONG", "UNSET"])
-    loaded = load(
-        f"include: sub/a.yml\nservices: {{web: {{image: web, environment: [{names}]}}}}\n"
-        "secrets: {key: {environment: OF_SECRET}}",
-        shell={"SHADOWED": "x"},
-        env=env,
-        **{"sub/a.yml": "services: {db: {image: 'db:${TAG:-1}'}}", "sub/.env": "TAG=2"},
-    )
-    assert list(dict(loaded.corrected)) == sorted([*corrected, "OF_SECRET", "TAG"])
-
-
 @pytest.mark.parametrize(
     ("text", "filled", "differs"),
     [

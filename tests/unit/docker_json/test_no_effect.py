@@ -9,7 +9,6 @@ from covey.docker_json.parse import decode, no_effect
 from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import InvalidArgument
-from covey.feature_level import needed_by_managers
 from covey.model.specs import ServiceSpec
 from covey.validation.networks import check_network
 
@@ -77,13 +76,3 @@ def test_an_option_that_would_protect_a_network_is_refused(option: str) -> None:
     name, value = f"com.docker.network.bridge.{option}".split("=")
     with pytest.raises(InvalidArgument, match=name):
         check_network(network_spec(DockerNetworkCreate("a", "bridge", Options={name: value})))
-
-
-def test_older_managers_get_what_they_took_before() -> None:
-    spec, _ = outcome({"CpuShares": 1024, "MemorySwap": 1 << 27})
-    assert no_effect.without_newer_limits(spec, 6) == (spec, ())
-    older, (warning,) = no_effect.without_newer_limits(spec, 5)
-    assert older == outcome({})[0]
-    assert "upgrade all managers" in warning
-    for new in ({"CpuShares": 2}, {"CpusetCpus": "0"}, {"LogConfig": {"Config": {"tag": "a"}}}):
-        assert needed_by_managers(no_effect.without_newer_limits(outcome(new)[0], 5)[0]).level == 6

@@ -62,11 +62,11 @@ class Nodes:
             yield NodeCallResponse(usage_series=series)
 
 
-def node(id: str, state: NodeState = NodeState.READY, level: int = 8) -> o.Node:
-    return o.Node(id, status=o.NodeStatus(state), description=o.NodeDescription(id, feature_level=level))
+def node(id: str, state: NodeState = NodeState.READY) -> o.Node:
+    return o.Node(id, status=o.NodeStatus(state), description=o.NodeDescription(id))
 
 
-NODES = (node("a"), node("b"), node("hangs"), node("off", NodeState.DOWN), node("old", level=7))
+NODES = (node("a"), node("b"), node("hangs"), node("off", NodeState.DOWN))
 
 
 def history_of(channel: Any) -> UsageHistory:
@@ -82,7 +82,6 @@ def test_a_service_has_no_points_while_no_node_had_its_tasks_and_missing_nodes_a
     assert [each.removeprefix("no usage history from node ") for each in history.problems] == [
         "hangs: it does not answer",
         "off: it is down",
-        "old: it runs an earlier release; upgrade it",
     ]
     assert [list(each.values())[2:] for each in history_rows("service", "web", web)] == [
         ["CPU", "10%", "100%", "2024-10-04 00:06", "42.0s"],
@@ -191,7 +190,7 @@ def test_an_outage_is_a_gap_and_the_page_names_services_restarts_and_silent_node
     assert all(each in text for each in ("1 restart: web", "from node hangs: it does not answer", "removed"))
     assert "Each peak was within" not in text
     assert "Each peak was within 60 minutes" in page(usage_history.cluster_usage, range="7d")
-    assert "Nothing is recorded" in page(usage_history.node_usage, "old")
+    assert "Nothing is recorded" in page(usage_history.node_usage, "off")
 
 
 @pytest.mark.parametrize("range", usage_history.RANGES)

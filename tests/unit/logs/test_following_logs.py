@@ -44,7 +44,7 @@ class Followed:
     def __init__(self, store: Store, directory: Path) -> None:
         self.store, self.log = store, ContainerLog(directory)
         self.session: str | None = "first"
-        self.is_cut = self.old_agent = self.old_leader = self.no_manager = False
+        self.is_cut = self.old_agent = self.no_manager = False
         self.lines, self.warnings, self.live = list[str](), list[str](), 0
         self.running = list[asyncio.Task[None]]()
         self.leader = self._new_leader()
@@ -84,10 +84,8 @@ class Followed:
         if self.no_manager:
             raise Unreachable("no manager")
         responses: Any = self.leader._read_logs(request, Caller(Role.LOCAL))
-        is_old = self.old_leader  # of the leader that was called, whichever leads when it answers
         async with aclosing(responses):
             async for response in responses:
-                response.resumable &= not is_old
                 yield response
 
     async def follow(self, **options: Any) -> asyncio.Task[None]:
@@ -189,21 +187,16 @@ def test_a_node_that_is_away_at_the_start_is_read_when_it_is_back(tmp_path: Path
     play(tmp_path, story)
 
 
-@pytest.mark.parametrize(
-    ("trouble", "error"), [("old_leader", "older release"), ("no_manager", "no manager")]
-)
-def test_the_reader_ends_if_no_leader_can_go_on(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, trouble: str, error: str
-) -> None:
+def test_the_reader_ends_if_no_leader_can_go_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "logs_reconnect_s", 0)  # one more attempt
 
     async def story(world: Followed) -> None:
         world.log.write("a")
         reading = await world.follow()
         await world.expect("a")
-        setattr(world, trouble, True)
+        world.no_manager = True
         world.interrupt("leader")
-        with pytest.raises(Unavailable, match=error):
+        with pytest.raises(Unavailable, match="no manager"):
             await reading
 
     play(tmp_path, story)

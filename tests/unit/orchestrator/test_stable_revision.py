@@ -7,7 +7,6 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.cli.commands.stack.restore import restored_number
 from covey.cli.show.service_convergence import ConvergeGoal, assess_service
 from covey.client.views import Progress, ServiceDetail
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
@@ -51,7 +50,6 @@ from manager.dispatcher.network_table import network_table
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.routes import current_routes
-from manager.store.view import BY_SERVICE
 from tests.support.planners.planner_cluster import PlannerCluster
 
 BLUE_GREEN = "all,preview=next"
@@ -433,14 +431,6 @@ def test_a_promoted_revision_can_be_rolled_back_to() -> None:
         shop.promote()
     shop.go_back()
     assert set(shop.images()) == {"v2"}
-
-
-def test_a_failed_deploy_during_a_trial_goes_back_to_the_stable_revision() -> None:
-    shop = Shop("1")
-    shop.deploy("v2")
-    shop.deploy("v3")
-    history = shop.tables.find(Revision, BY_SERVICE, shop.id)
-    assert [restored_number(before, history) for before in (1, 2)] == [1, 1]
 
 
 # --- revocations and restarts ---

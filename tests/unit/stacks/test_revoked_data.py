@@ -7,7 +7,6 @@ from msgspec import msgpack
 from msgspec.structs import replace
 
 from covey import limits
-from covey.cli.show.files import stack_warning
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, FileContent, Service, StoredFile
@@ -101,8 +100,6 @@ def test_what_equals_the_newest_version_is_not_revoked(shop: Shop) -> None:
 def test_a_revocation_from_before_the_upgrade_lets_no_other_data_in(shop: Shop, again: bool) -> None:
     shop.set_level(6)
     shop.set_key(b"new", revoke=True)
-    assert "restores the revoked data" in stack_warning(secret(b"").spec, 6)
-    assert "restores" not in stack_warning(secret(b"").spec, FEATURE_LEVEL)
     shop.set_level(FEATURE_LEVEL)
     assert not shop.deploy_key(b"new")
     if again:

@@ -4,7 +4,6 @@ from collections.abc import Callable
 
 import pytest
 
-from covey.cli.commands.stack.restore import restored_number
 from covey.model.history import previous_revision, rollback_target
 from covey.model.objects import Revision
 from manager.control.services import changes
@@ -74,7 +73,6 @@ def test_an_automatic_rollback_skips_a_release_that_never_served(bad: Callable[[
 @pytest.mark.parametrize("migrates", [True, False])
 def test_all_other_paths_skip_it(bad: Callable[[], World], migrates: bool) -> None:
     world = bad()
-    before = world.revision("svc-app").number
     world.play("deploy app image=app:3; migrate image=m:3")
     if migrates:
         world.run(5)
@@ -82,7 +80,6 @@ def test_all_other_paths_skip_it(bad: Callable[[], World], migrates: bool) -> No
     service, kept = world.service("svc-app"), history(world)
     assert previous_revision(service, kept[service.revision_id], kept).number == 1, "Docker's clients"
     assert rollback_target(service, kept.values()).number == 1, "the history and the dashboard"
-    assert restored_number(before, list(kept.values())) == 1, "--rollback-on-failure"
     assert roll_back(world) == "app:1"
 
 

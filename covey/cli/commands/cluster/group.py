@@ -1,7 +1,7 @@
 """`covey cluster`: the group, the status of the managers, and the settings."""
 
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any
 
 import click
@@ -24,17 +24,16 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.errors import InvalidArgument
-from covey.feature_level import FEATURE_LEVEL, STRICT_REVISIONS, Feature
+from covey.feature_level import STRICT_REVISIONS
 from covey.model.backups import policy_text
 from covey.model.objects import AuditSummary, Cluster
 from covey.model.pause import pause_words
 from covey.model.quantity import age, duration_ns, duration_text, elapsed_text, wait_text
 from covey.model.routes import proxy_protocol_subnets, route_settings
-from covey.model.specs import BackupPolicy, ClusterSpec, DataWait, ProxyProtocol, RouteSettings
+from covey.model.specs import BackupPolicy, DataWait, ProxyProtocol, RouteSettings
 from covey.parse.backup import backup_policy
 from covey.parse.data_wait import cluster_wait
 from covey.parse.routes import trusted_proxies
-from covey.version_gate import refusal
 from covey.wording import text
 from covey.wording.nodes import manager_word
 
@@ -42,18 +41,6 @@ from ..host.autolock import hand_over_key
 
 _PORT = BoundedInt(1, 65535)
 _ROUTE_SETTINGS = RouteSettings.__struct_fields__
-_NEWER_SETTINGS = {
-    "data_wait": "--data-wait",
-    "rebalance_after_ns": "--rebalance-after",
-    "autolock": "--autolock",
-    "routes": "routes",
-    "closed_ingress": "--ingress",
-    "strict_confinement": "--confinement",
-    "new_node_routes_denied": "--new-node-routes",
-    "refuse_risky_changes": "--risky-changes",
-    "notify_secret": "--notify",
-    "notify_after_ns": "--notify-after",
-}
 
 _LAZY = {
     "backup": LazyCommand("cluster.backup", "Back up the whole cluster to FILE."),
@@ -201,12 +188,11 @@ def update(host: Host, /, **options: Any) -> None:
                     chosen["routes"] = replace(route_settings([found]), **of_routes)
                 spec = replace(found.spec, **chosen)
                 if not spec.autolock and not found.spec.autolock:
-                    spec = replace(spec, autolock=None)  # older managers do not know it
-                if not spec.refuse_risky_changes and not found.spec.refuse_risky_changes:
-                    spec = replace(spec, refuse_risky_changes=None)
+                    spec = replace(
+                        spec, autolock=None
+                    )  # it was never on, so no manager has to apply anything
                 if chosen:
                     await manager.update_cluster(found.meta.version, spec)
-                    _check_known(chosen, (await manager.cluster()).spec)
                 if spec.autolock is False:
                     await manager.wait_autolock_applied()
                 return replace(found, spec=spec)
@@ -224,17 +210,6 @@ def update(host: Host, /, **options: Any) -> None:
     if chosen.get("autolock"):
         echo()
         run(show_key)
-
-
-def _check_known(chosen: Mapping[str, Any], stored: ClusterSpec) -> None:
-    """Fail if the manager has ignored a setting, because its release does not have it."""
-    if "backup" in chosen and chosen["backup"].cron and stored.backup is None:
-        raise refusal(Feature(FEATURE_LEVEL, "--backup"))
-    for field, what in _NEWER_SETTINGS.items():
-        if chosen.get(field) and not getattr(stored, field):
-            raise refusal(Feature(FEATURE_LEVEL, what))
-    if proxy_protocol_subnets(chosen.get("routes")) and not proxy_protocol_subnets(stored.routes):
-        raise refusal(Feature(FEATURE_LEVEL, "--route-proxy-protocol"))
 
 
 @cluster.command(
@@ -343,8 +318,6 @@ def _status_text(status: ClusterStatus) -> str:
     ]
     if status.problems:
         lines += ["", *problem_lines(status.problems, status.more_problems, time.time_ns())]
-    elif status.advice:  # of an older manager
-        lines += ["", *(f"- {sentence}" for sentence in status.advice)]
     if status.notes:
         lines += ["", *(f"Note: {sentence}" for sentence in status.notes)]
     return "\n".join(lines)

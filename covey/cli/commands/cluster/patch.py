@@ -38,13 +38,11 @@ from covey.client.node_reboots import plan_reboot, plan_standby_moves
 from covey.client.remote_address import RemoteAddress
 from covey.client.ssh_logins import one_login_per_host
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavailable
-from covey.feature_level import MOVES_BACK, REBOOTS
 from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, RebootMove
 from covey.model.quantity import counted
 from covey.model.volume_moves import PlannedMove
-from covey.version_gate import older_managers, refusal
 from covey.wording.nodes import unfinished_reboot_text
 
 _LAST_LOOK_S = 10.0  # after an error or Ctrl-C
@@ -183,9 +181,6 @@ def _program(given: Host, answering: Host) -> list[str]:
 
 async def _check_cluster(rebooter: Rebooter) -> ClusterState:
     state = await rebooter.managers.look()
-    needed = MOVES_BACK if rebooter.moves_back else REBOOTS
-    if (await rebooter.managers.call(ClusterClient.cluster)).feature_level < needed.level:
-        raise refusal(needed, older_managers(needed, state.nodes))
     names = await rebooter.managers.call(ClusterClient.service_names)
     if unknown := sorted(set(rebooter.accepted_losses) - names):
         raise InvalidArgument(

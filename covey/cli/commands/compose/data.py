@@ -16,7 +16,6 @@ from covey.client.node_containers import NodeContainer, node_containers
 from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackStep
 from covey.client.volumes import ask_nodes
 from covey.errors import FailedPrecondition
-from covey.feature_level import PROJECT_DATA
 from covey.model.names import listed, node_name
 from covey.model.project_data import (
     FIRST_GENERATION,
@@ -33,6 +32,9 @@ from covey.v1.node_calls_pb2 import NodeCallRequest
 
 from ..stack.deploy import ReadStack
 from ..stack.prerequisites import written_folders
+
+_RULES_LABEL = ("covey.compose.rules", "2")
+"""The stored services of projects have it. Without it, `up` would update them all, and so run each job again."""
 
 
 class UnkeptFiles(NamedTuple):
@@ -80,32 +82,24 @@ def with_data_kept(
 def marked(host: Host, read: ReadStack, specs: StackSpecs, *, recreates: bool, renews: bool) -> StackSpecs:
     """Label services with the folders that tie them to their nodes, and ask for new anonymous volumes."""
 
-    async def find_unnamed() -> set[str] | None:
+    async def find_unnamed() -> set[str]:
         async with connect(host) as cluster:
-            if (await cluster.cluster()).feature_level < PROJECT_DATA.level:
-                return None
             return {each.service.name for each in await cluster.services() if _lacks_names(each)}
 
-    if (unnamed := run(find_unnamed)) is None:
-        print_warnings(
-            [
-                "until all managers are upgraded, tasks do not keep their anonymous volumes or "
-                "stay on the node of a bind mount"
-            ]
-        )
-        return specs
+    unnamed = run(find_unnamed) if recreates else set[str]()
 
     def mark(spec: ServiceSpec) -> ServiceSpec:
+        spec = with_label(spec, *_RULES_LABEL)
+        if not can_keep_volumes(spec):
+            return spec
         spec = with_label(spec, FOLDERS_LABEL, folders_label(written_folders(read.loaded, spec)))
         if renews:
             return with_label(spec, GENERATION_LABEL, secrets.token_hex(4))
-        if recreates and spec.name in unnamed:  # tasks that are replaced anyway get volumes that last
+        if spec.name in unnamed:  # tasks that are replaced anyway get volumes that last
             return with_label(spec, GENERATION_LABEL, FIRST_GENERATION)
         return spec
 
-    return replace(
-        specs, services=tuple(mark(each) if can_keep_volumes(each) else each for each in specs.services)
-    )
+    return replace(specs, services=tuple(map(mark, specs.services)))
 
 
 def _lacks_names(detail: ServiceDetail) -> bool:

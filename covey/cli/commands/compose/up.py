@@ -35,12 +35,10 @@ from covey.client.views import (
 )
 from covey.compose import DeployScope
 from covey.errors import InvalidArgument, NotFound
-from covey.feature_level import COMPOSE
 from covey.model.objects import Task
 from covey.model.replicas import scale_spec
 from covey.model.specs import files_of
 from covey.model.stacks import StackMaker, StackSpecs
-from covey.version_gate import refusal
 
 from ..stack.builds import Builds, with_pull_flag
 from ..stack.deploy import (
@@ -59,7 +57,6 @@ from ..stack.prerequisites import make_relative_binds
 from ..stack.rollback import print_mixed_releases, report_mixed_releases
 from ..stack.wait import Shows, report_stack, wait_for_stack
 from .data import marked, note_tied_services, with_data_kept
-from .earlier_services import for_level, specs_to_send
 from .order import dependents_first, stop_in_order
 from .project import ComposeProject
 
@@ -184,8 +181,7 @@ def _print_dry_run(
     renews: bool,
 ) -> None:
     prunes = removes and not read.loaded.left_out
-    specs = specs_to_send(project, read, read.specs, resolve, prune=prunes, recreates=recreates)
-    specs = marked(project.host, read, specs, recreates=recreates, renews=renews)
+    specs = marked(project.host, read, read.specs, recreates=recreates, renews=renews)
     print_plan(project.host, dataclasses.replace(read, specs=specs), builds, resolve, prune=prunes)
 
 
@@ -210,18 +206,14 @@ def read_project(
     """Read the files of a project. Refuses at once, before anything is built, a stack that is not its own."""
     loaded = project.load(keys, deploy)
 
-    async def check() -> int:
+    async def check() -> None:
         async with connect(project.host) as cluster:
-            level = (await cluster.cluster()).feature_level
-            if level < COMPOSE.level:  # they would record no maker
-                raise refusal(COMPOSE)
             await project.check_maker(cluster, take_over=take_over)
-            return level
 
-    level = run(check)
+    run(check)
     read = converted_stack(project.host, loaded, loaded.stack.name, grants)
     return dataclasses.replace(
-        read, specs=replace(for_level(read.specs, level), maker=StackMaker.COMPOSE, takes_over=take_over)
+        read, specs=replace(read.specs, maker=StackMaker.COMPOSE, takes_over=take_over)
     )
 
 
@@ -291,7 +283,6 @@ def bring_up(
 ) -> StackDeployment:
     """Deploy specs, and start what is stopped or has ended. The result has only the steps of these services."""
     prunes = removes and not read.loaded.left_out  # managers would also remove what is only left out
-    specs = specs_to_send(project, read, specs, resolve, prune=prunes, recreates=recreates)
     specs = with_data_kept(
         project.host, read, specs, resolve, prunes=prunes, recreates=recreates, renews=renews, asks=asks
     )

@@ -16,7 +16,6 @@ from covey.client.node_containers import log_lines, log_request
 from covey.client.one_offs import OneOffs, OneOffTask
 from covey.client.views import LogLine, LogOptions
 from covey.errors import NotFound
-from covey.feature_level import SINGLE_CONTAINERS
 from covey.model.one_offs import may_have_files, newest_task, starts_once
 from covey.model.states import NodeState
 
@@ -52,10 +51,9 @@ async def _lines(
 ) -> AsyncIterator[LogLine | str]:
     """Yield what its node has kept. The rest comes as for services, which outlasts restarts of agents and managers."""
     task = newest_task(filter(may_have_files, await cluster.tasks(service_id=found.id)))
-    ready = (each for each in await cluster.nodes() if each.status.state is NodeState.READY)
-    keeping = {each.id for each in ready if each.description.feature_level >= SINGLE_CONTAINERS.level}
+    ready = {each.id for each in await cluster.nodes() if each.status.state is NodeState.READY}
     log = found.spec.task.container.log
-    if task is not None and task.node_id in keeping and (log is None or log.driver != "none"):
+    if task is not None and task.node_id in ready and (log is None or log.driver != "none"):
         with suppress(NotFound):  # it has never had a container
             async with call_node(
                 cluster.channel, log_request(task.id, replace(wanted, follow=False))

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Sequence
 
 import click
 
-from covey.cli.app import for_each, print_notes, print_warnings, run
+from covey.cli.app import for_each, print_notes, run
 from covey.cli.docker_compat import DockerCompatGroup
 from covey.cli.options import (
     BoundedInt,
@@ -141,7 +141,6 @@ def start(host: Host, names: tuple[str, ...], attach: bool, interactive: bool) -
 
 async def _start_detached(cluster: ClusterClient, found: OneOffTask) -> None:
     runs = OneOffs(cluster)
-    print_warnings(await runs.start_warnings(found))
     async with runs.starting(found.id) as task_id:
         if task_id:
             await TaskRun(runs, found.spec, found.id, task_id).detached()
@@ -153,7 +152,6 @@ async def _start_attached(host: Host, name: str, interactive: bool) -> int:
         found = await find_one_off(runs, name, "start")
         stdin = interactive and found.spec.task.container.open_stdin
         check_terminal(found.spec, stdin=stdin)
-        print_warnings(await runs.start_warnings(found))
         async with runs.starting(found.id) as task_id:
             if task_id:
                 return await TaskRun(runs, found.spec, found.id, task_id).attached(stdin=stdin)

@@ -90,11 +90,6 @@ def init(host: Host, /, force_new_cluster: bool, **options: Any) -> None:
         print_notes(address_notes(info))
         if made.unlock_key:
             echo(f"\n{key_text(made.unlock_key)}")
-        elif options["autolock"]:
-            raise FailedPrecondition(
-                "autolock is off, because the running coveyd is an older release; restart it, "
-                "then run `covey cluster update --autolock`"
-            )
 
     run(work)
 

@@ -7,7 +7,6 @@ from covey.cli.app import SomeFailedError, print_error, print_notes, print_warni
 from covey.cli.nodes import find_node
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.errors import FailedPrecondition, Unsupported
 from covey.io.waiting import Poll
 from covey.model.names import listed
 from covey.model.standbys import StandbyStatus
@@ -19,17 +18,10 @@ async def move_standbys_off(host: Host, node: str, moved: Collection[str], *, de
     """Have other nodes make the standbys of a drained node, and wait for those and for those of the `moved` volumes."""
     async with connect(host) as cluster:
         node_id = (await find_node(cluster, host, node)).id
-        try:
-            standbys = await cluster.list_standbys()
-        except (Unsupported, FailedPrecondition):
-            return  # these managers know no standbys
+        standbys = await cluster.list_standbys()
         names = {each.volume for each in standbys if each.node_id == node_id or each.volume in moved}
         if any(each.node_id == node_id for each in standbys):
-            try:
-                await cluster.move_standbys(node_id)
-            except FailedPrecondition as refusal:  # it names the managers to upgrade
-                print_warnings([f"the standbys on node {node} stay there: {refusal}"])
-                return
+            await cluster.move_standbys(node_id)
         if detach or not names:
             return
         print_notes([f"waiting until other nodes have the standby of volume {listed(sorted(names))}"])

@@ -43,8 +43,7 @@ from covey.client.host import Host
 from covey.client.node_info import node_info
 from covey.client.node_reboots import end_reboot
 from covey.client.retry import retry_on_conflict
-from covey.errors import FailedPrecondition, Unavailable
-from covey.feature_level import FEATURE_LEVEL, Feature
+from covey.errors import Unavailable
 from covey.gotemplate import Template
 from covey.model.address import tell_manager_command
 from covey.model.address_records import dns_address_setting
@@ -57,7 +56,6 @@ from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole, TaskState
 from covey.parse.addresses import manager_address
 from covey.parse.pairs import key_value
-from covey.version_gate import refusal
 from covey.wording import text
 from covey.wording.nodes import availability_text, drain_text, expired_warnings, manager_status, manager_word
 from covey.wording.text import enum_text
@@ -392,10 +390,8 @@ async def _follow_drain(cluster: ClusterClient, changed: Node, name: str, detach
 
 
 def limits_of_denial(denied: Node, cluster: Cluster) -> list[str]:
-    """Say how root on a node that was just denied routes could still get their keys. Raises if it was not denied."""
+    """Say how root on a node that was just denied routes could still get their keys."""
     name = node_name(denied)
-    if not denied.spec.routes_denied:
-        raise refusal(Feature(FEATURE_LEVEL, "--routes"))
     if NodeRole.MANAGER in (denied.role, denied.spec.role):
         return [f"{name} is a manager, so root there can still read the keys of routes in its store"]
     if cluster.spec.new_node_routes_denied:
@@ -462,13 +458,6 @@ def set_address(host: Host, /, **options: Any) -> None:
 
     async def work() -> None:
         async with connect_daemon(host) as daemon:
-            before = await daemon.info()
-            if (
-                before.node_id
-                and not before.data_address
-                and chosen.keys() & {"listen_address", "manager_address"}
-            ):
-                raise FailedPrecondition("the running coveyd is an older release; restart it, then try again")
             told = await daemon.set_address(**chosen)
             info = await daemon.info()
         if manager := chosen.pop("manager_address", ""):

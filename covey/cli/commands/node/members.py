@@ -2,13 +2,10 @@
 
 from collections.abc import AsyncIterator
 
-from msgspec.structs import replace
-
 from covey.cli.app import print_warnings
 from covey.client.cluster import ClusterClient
 from covey.derived.members import drain_warning, lacks_other_member, running_on, serving_slots
 from covey.derived.objects_by_id import ObjectsById
-from covey.feature_level import DRAINS_KEEP_MEMBERS
 from covey.io.waiting import poll_until
 from covey.model.names import node_name
 from covey.model.objects import Node, Service, Task
@@ -21,8 +18,6 @@ MEMBERS_POLL_S = 1.0
 
 async def drain_warnings(cluster: ClusterClient, node: Node) -> list[str]:
     """List the warnings for a drain that is about to begin. `node` has its new spec."""
-    if (await cluster.cluster()).feature_level < DRAINS_KEEP_MEMBERS.level:
-        node = replace(node, spec=replace(node.spec, drain_deadline_ns=0))
     return [text async for each in _services(cluster) if (text := drain_warning(*each, node))]
 
 

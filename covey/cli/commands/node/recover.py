@@ -21,16 +21,14 @@ from covey.client.backups import BackupClient
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.switches import SwitchClient
-from covey.client.volume_changes import REPORT_POLL_S, REPORT_WAIT_S
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch, record_of
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.waiting import poll_until
-from covey.model.missing_data import awaited_data
 from covey.model.names import listed
 from covey.model.objects import SwitchRecord
-from covey.wording.node_recovery import plan_text, question_text, switch_warnings, switched_text, to_do_text
+from covey.wording.node_recovery import plan_text, question_text, switch_warnings, to_do_text
 
-from ..volume.moves import moved_services, switch_to_standby
+from ..volume.moves import moved_services
 from .switches import (
     SwitchWatch,
     cancel_option,
@@ -139,14 +137,11 @@ async def carry_out(host: Host, plan: RecoveryPlan, service: str = "") -> list[s
     """
     switches, failed = [each for each in plan.switches if not each.skipped], list[str]()
     resumed = list(dict.fromkeys(each.switch_id for each in plan.steps if each.switch_id))
-    if (switches or resumed) and not await _request(host, plan, switches, service):
-        for switch in switches:
-            if not await _switch(host, plan, switch):
-                failed += switch.slots
-        switches = []
+    if switches or resumed:
+        await _request(host, plan, switches, service)
     watch = SwitchWatch(host, [*(each.move.id for each in switches), *resumed])
     await watch.until_moved()
-    left_out = {*failed, *watch.failed, *(e.slot for each in watch.records for e in each.restores)}
+    left_out = {*watch.failed, *(e.slot for each in watch.records for e in each.restores)}
     for step in plan.steps:
         if not step.skipped and step.slot not in left_out and not await _take(host, step):
             failed.append(step.slot)
@@ -154,18 +149,14 @@ async def carry_out(host: Host, plan: RecoveryPlan, service: str = "") -> list[s
     return [*watch.failed, *failed]
 
 
-async def _request(host: Host, plan: RecoveryPlan, switches: Sequence[RecoverySwitch], service: str) -> bool:
-    """Ask the leader for the switches of a plan. Returns False if the managers are too old for that."""
+async def _request(host: Host, plan: RecoveryPlan, switches: Sequence[RecoverySwitch], service: str) -> None:
+    """Ask the leader for the switches of a plan."""
     async with connect(host) as cluster:
-        client = SwitchClient(cluster.channel)
-        if not await client.is_offered():
-            return False
         echo()
         say_how_to_cancel(plan.node, service)
-        await client.request(plan)
+        await SwitchClient(cluster.channel).request(plan)
     for each in switches:
         say_switching(each.slots, each.node_name)
-    return True
 
 
 def wait_for_switched(host: Host, plan: RecoveryPlan, earlier: Sequence[SwitchRecord]) -> None:
@@ -179,32 +170,6 @@ def wait_for_switched(host: Host, plan: RecoveryPlan, earlier: Sequence[SwitchRe
 
     if ids:
         wait_for(host, run(find), quiet=False)
-
-
-async def _switch(host: Host, plan: RecoveryPlan, switch: RecoverySwitch) -> bool:
-    """Make one switch for managers of release 0.7.0, and tell whether it has succeeded."""
-    move = switch.move
-
-    async def have_left() -> bool:
-        tasks = [task for id in move.service_ids for task in await cluster.tasks(service_id=id)]
-        awaited = (awaited_data(each) for each in tasks if each.desired_state.wants_up)
-        return not any(
-            each and each.volume in move.volumes and each.node_id == move.from_node_id for each in awaited
-        )
-
-    echo()
-    say_switching(switch.slots, switch.node_name)
-    try:
-        async with connect(host) as cluster:
-            await switch_to_standby(cluster, move, quiet=True)
-            echo(switched_text(record_of(plan, switch)))
-            await poll_until(
-                have_left, REPORT_POLL_S, REPORT_WAIT_S
-            )  # if they have not, the next plan says so
-    except CoveyError as error:
-        print_error(f"{listed(switch.slots)}: {error}")
-        return False
-    return True
 
 
 async def _take(host: Host, step: RecoveryStep) -> bool:

@@ -101,8 +101,7 @@ class SwitchWatch:
 
 async def _under_way(host: Host, node: str, service: str) -> list[SwitchRecord]:
     async with connect(host) as cluster:
-        client = SwitchClient(cluster.channel)
-        return await client.listed(node=node, service=service) if await client.is_offered() else []
+        return await SwitchClient(cluster.channel).listed(node=node, service=service)
 
 
 def say_switching(slots: Sequence[str], node: str) -> None:

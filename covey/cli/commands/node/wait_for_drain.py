@@ -9,7 +9,6 @@ from covey.cli.wait_for import stop_target
 from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition
-from covey.feature_level import VOLUME_LOCATIONS
 from covey.io.waiting import poll_until
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
@@ -22,8 +21,6 @@ DRAIN_POLL_MS = 250
 
 async def services_with_data(cluster: ClusterClient, node: Node) -> list[ServiceDetail]:
     """List the services whose tasks return to volumes of a node, or have left them there."""
-    if (await cluster.cluster()).feature_level < VOLUME_LOCATIONS.level:
-        return []
     locations = await cluster.list_volume_locations(node_id=node.id)
     names = {
         name for each in locations for name in (*(claim.service for claim in each.claims), *each.left_by)

@@ -14,7 +14,7 @@ from covey.cli.show.jsonable import json_array
 from covey.cli.show.templates import ListTemplate
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.client.routes import RouteDetail, list_routes, withheld_route_texts
+from covey.client.routes import RouteDetail, list_routes
 from covey.gotemplate import Fields
 from covey.model.address_records import wanted_addresses
 from covey.model.route_certificates import problem_text
@@ -58,7 +58,7 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
     async def work() -> tuple[list[RouteDetail], list[str]]:
         async with connect(host) as cluster:
             routes = await list_routes(cluster)
-            notes = await _unserved(cluster) if routes else []
+            notes = unserved_texts(await cluster.nodes()) if routes else []
             return routes, [*notes, *await _dns_notes(cluster)]
 
     found, notes = run(work)
@@ -99,12 +99,6 @@ def certificate_notes(routes: Iterable[RouteDetail]) -> list[str]:
         *texts[: limits.conditions_shown_max],
         "more hosts have such problems; choose one with --filter host=HOST",
     ]
-
-
-async def _unserved(cluster: ClusterClient) -> list[str]:
-    """Say which nodes serve no routes, or not all."""
-    nodes = await cluster.nodes()
-    return [*unserved_texts(nodes), *withheld_route_texts(nodes, await cluster.services())]
 
 
 def _fields(each: RouteDetail) -> dict[str, str]:

@@ -3,7 +3,6 @@
 import dataclasses
 import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from functools import partial
 
 import click
 from click import echo
@@ -22,10 +21,8 @@ from covey.cli.show.stacks import done_lines, left_over, stack_plan_text
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.localhost import is_dev_cluster
-from covey.client.older_managers import has_feature
 from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment, StackStep
 from covey.compose import DeployScope, LoadedStack, convert, load_stack, read_file
-from covey.feature_level import FOLLOW_UPS
 from covey.model import reference
 from covey.model.names import name_fault
 from covey.model.routes import route_key
@@ -45,7 +42,6 @@ from .prerequisites import (
     warn_of_written_folders,
 )
 from .remove import wait_for_networks
-from .restore import restore_stack
 from .rollback import report_mixed_releases, report_without_release
 from .wait import wait_for_stack
 
@@ -164,22 +160,18 @@ def deploy_stack(
 ) -> None:
     """Build and load what `builds` says, deploy the stack, wait for it, and print what runs where."""
     name, specs = read.name, prepare_stack(host, read, builds, quiet=quiet)
-    prunes_later, is_stored = prune and restores, restores and run(partial(_stores_follow_ups, host))
-    done = send_stack(
-        host,
-        name,
-        specs,
-        resolve_image,
-        prune=prune and not restores,
-        prunes_later=prunes_later,
-        rolls_back=is_stored,
-    )
+    done = send_stack(host, name, specs, resolve_image, prune=prune, rolls_back=restores)
     print_messages(done, read, prunes=prune)
     if not quiet:
         echo("\n".join(done_lines(name, done)))
     others = left_over(done, specs)
     own = [step for step in done.steps if step not in others]
-    is_left_to_leader = is_stored and done.release > 0
+    is_left_to_leader = restores and done.release > 0
+    goes_on = (
+        f"If release {done.release} fails, it is still rolled back."
+        if done.release
+        else "Nothing will be pruned."
+    )
     if not detach and not wait_for_stack(
         host,
         name,
@@ -188,46 +180,24 @@ def deploy_stack(
         judges=True,
         release=done.release,
         rolls_back=is_left_to_leader,
-        interrupted=_after_interrupt(name, done.release, is_stored=is_stored) if restores else "",
+        interrupted=goes_on if restores else "",
     ):
-        _after_failure(host, name, done, restores=restores, is_stored=is_stored)
+        if not done.release:
+            report_without_release(host, name, restores=restores)
+        report_mixed_releases(host, name, done.release)  # a rollback does not undo earlier failed deploys
         raise SomeFailedError
-    if prunes_later and others and not is_left_to_leader:
-        has_changed = any(step.action is not StackAction.KEEP for step in done.steps)
-        _remove_others(host, name, specs, done.warnings, continues=has_changed and not is_stored, quiet=quiet)
+    if prune and restores and others and not is_left_to_leader:
+        _remove_others(host, name, specs, done.warnings, quiet=quiet)
     if not quiet:
         print_urls(host, {spec.name for spec in specs.services})
         print_routes(host, specs.services)
 
 
-def _after_failure(host: Host, name: str, done: StackDeployment, *, restores: bool, is_stored: bool) -> None:
-    """Roll back if the managers are too old to do so, and say what is left to do."""
-    if restores and not is_stored:
-        restore_stack(host, done.steps)
-    elif not done.release:
-        report_without_release(host, name, restores=restores)
-    report_mixed_releases(host, name, done.release)  # a restore does not undo earlier failed deploys
-
-
-def _remove_others(
-    host: Host, name: str, specs: StackSpecs, warned: Sequence[str], *, continues: bool, quiet: bool
-) -> None:
-    pruned = send_stack(host, name, specs, ResolveImages.NEVER, prune=True, continues=continues)
+def _remove_others(host: Host, name: str, specs: StackSpecs, warned: Sequence[str], *, quiet: bool) -> None:
+    pruned = send_stack(host, name, specs, ResolveImages.NEVER, prune=True)
     print_warnings([each for each in pruned.warnings if each not in warned])
     if not quiet:
         echo("\n".join(done_lines(name, pruned)))
-
-
-async def _stores_follow_ups(host: Host) -> bool:
-    async with connect(host) as cluster:
-        return await has_feature(cluster.channel, FOLLOW_UPS)
-
-
-def _after_interrupt(name: str, release: int, *, is_stored: bool) -> str:
-    """Say what becomes of `--rollback-on-failure` without the command."""
-    if not is_stored:
-        return f"No rollback or pruning will follow; if the deploy fails, run `covey stack rollback {name}`."
-    return f"If release {release} fails, it is still rolled back." if release else "Nothing will be pruned."
 
 
 def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -> StackSpecs:
@@ -256,29 +226,16 @@ def _warn_of_files(read: ReadStack, warnings: FileWarnings) -> None:
         warnings.note_if_new(
             f"from the file .env, which Docker does not read: {', '.join(loaded.from_dotenv)}"
         )
-    if names := ", ".join(dict(loaded.corrected)):
-        warnings.warn_if_new(
-            f"earlier releases of Covey read other values for {names}; they are now read as Compose reads them. "
-            "If a database was set up with such a password, it still has the old one"
-        )
     for registry, text in read.without_login.items():
         warnings.warn_if_new(text, f"no login for {registry}")
 
 
 def send_stack(
-    host: Host,
-    name: str,
-    specs: StackSpecs,
-    resolve: ResolveImages,
-    *,
-    prune: bool,
-    prunes_later: bool = False,
-    rolls_back: bool = False,
-    continues: bool = False,
+    host: Host, name: str, specs: StackSpecs, resolve: ResolveImages, *, prune: bool, rolls_back: bool = False
 ) -> StackDeployment:
     """Have the managers deploy the specs. Returns what they did.
 
-    If the release `rolls_back` on failure, it is the leader that `prunes_later`.
+    If the release `rolls_back` on failure, the leader prunes only once it runs.
     """
 
     async def work() -> StackDeployment:
@@ -287,17 +244,16 @@ def send_stack(
             # A stack of this name may just have been removed. Its networks stay until its last tasks have ended.
             await wait_for_networks(cluster, {network.name for network in specs.networks})
             await check_external(cluster, specs)
-            present = await cluster.services() if prunes_later else []
+            present = await cluster.services() if prune and rolls_back else []
             wanted = replace(
                 specs, services=(*specs.services, *_without_moved_endpoints(name, specs, present))
             )
-            later = [spec.name for spec in _leaving(name, specs, present) if rolls_back]
+            later = [spec.name for spec in _leaving(name, specs, present)]
             return await cluster.deploy_stack(
                 name,
                 wanted,
                 resolve,
-                prune=prune,
-                continues=continues,
+                prune=prune and not rolls_back,
                 _rolls_back=rolls_back,
                 _prunes_later=later,
                 _warn_first=print_warnings,

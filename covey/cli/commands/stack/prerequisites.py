@@ -62,8 +62,8 @@ async def warn_of_external_volumes(host: Host, specs: StackSpecs) -> None:
     if not wanted:
         return
     async with choose_nodes(host, ()) as chosen:
-        if not wanted <= {each.name for each in await chosen.locations() or ()}:
-            # The nodes are asked as well: one may not have reported a new volume yet, or run an earlier release.
+        if not wanted <= {each.name for each in await chosen.locations()}:
+            # The nodes are asked as well: one may not have reported a new volume yet.
             print_warnings((await chosen.copies()).absence_warnings(wanted))
 
 

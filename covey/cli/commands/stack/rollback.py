@@ -22,7 +22,6 @@ from covey.client.host import Host
 from covey.client.views import StackAction, StackRollback
 from covey.derived.releases import numbered
 from covey.errors import NotFound
-from covey.feature_level import RELEASES
 from covey.model.objects import Release
 from covey.model.stacks import stack_of
 from covey.wording.releases import target_text
@@ -57,8 +56,7 @@ def rollback(host: Host, name: str, to: int | None, planned: bool, detach: bool,
 
     async def work() -> tuple[StackRollback, int]:
         async with connect(host) as cluster:
-            is_upgraded = (await cluster.cluster()).feature_level >= RELEASES.level
-            releases = numbered(await cluster.stack_history(name)) if is_upgraded else []
+            releases = numbered(await cluster.stack_history(name))
             if releases:
                 echo(target_text(releases, to or 0, time.time_ns()), err=quiet)
             last = releases[-1].number if releases else 0  # so that the target is the one that was named
@@ -97,9 +95,7 @@ def report_without_release(host: Host, name: str, *, restores: bool) -> None:
 
 
 async def _stored_history(cluster: ClusterClient, name: str) -> list[Release] | None:
-    """Return None if the managers are too old to store one, or if the stack is gone, which the summary has said."""
-    if (await cluster.cluster()).feature_level < RELEASES.level:
-        return None
+    """Return None if the stack is gone, which the summary has said."""
     try:
         return await cluster.stack_history(name)
     except NotFound:

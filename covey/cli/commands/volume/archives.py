@@ -64,8 +64,7 @@ def backup(host: Host, name: str, output: Path | None, node: str) -> None:
 
     async def work() -> None:
         async with choose_nodes(host, [node] if node else []) as chosen:
-            _, found, notes, warnings = await find_current(chosen, name)
-            print_warnings(warnings)
+            _, found, notes = await find_current(chosen, name)
             print_notes(notes)
             if found is None:
                 raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")

@@ -193,11 +193,11 @@ def ls(
     async def work() -> None:
         async with choose_nodes(host, nodes) as chosen:
             found = await chosen.copies(sizes=sizes)
-            has_backups = any(each.lineage for each in found.locations or ())
+            has_backups = any(each.lineage for each in found.locations)
             series = await BackupClient(chosen.channel).known_series() if has_backups else []
             cluster = ClusterClient(chosen.channel)
             volumes = found.volumes if quiet else await _with_standbys(cluster, found.volumes)
-        backups = series_by_copy(series, found.locations or ())
+        backups = series_by_copy(series, found.locations)
         saved_at = {id: each.good_at_ns for id, each in backups.items()}
         shown = [
             replace(each, last_backup_at_ns=saved_at.get(location_id(each.node_id, each.name), 0))
@@ -217,7 +217,7 @@ def ls(
         else:
             echo(show.table(shown, time.time_ns(), sizes=sizes, whole=no_trunc, backups=backups))
             unsaved = (e.name for e in shown if saved_at.get(location_id(e.node_id, e.name)) == 0)
-            restored = {each.name for each in found.locations or () if each.restored_ns}
+            restored = {each.name for each in found.locations if each.restored_ns}
             print_notes(earlier_backup_notes(unsaved, series, restored))
             print_warnings([*found.doubts({each.name for each in shown}), *show.standby_warnings(shown)])
         _warn(found.answers)

@@ -327,7 +327,7 @@ async def _accept_files(host: Host, name: str, node: Node) -> NodeVolume | None:
     """
     async with choose_nodes(host, [node.id]) as chosen:
         found = await chosen.copies(name)
-        known = [each for each in found.locations or () if each.id == location_id(node.id, name)]
+        known = [each for each in found.locations if each.id == location_id(node.id, name)]
         if any(each.reported for each in known) and not (found.named(name) or found.answers.problems):
             raise NotFound(f"there is no volume {name} on node {node_name(node)}; see `covey volume ls`")
         is_lost = any(each.lost for each in known)

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from covey.cli.app import print_warnings
 from covey.client.cluster import ClusterClient
 from covey.client.node_calls import NodeCall, call_node
-from covey.errors import CoveyError, InvalidArgument, Unavailable
+from covey.errors import CoveyError, Unavailable
 from covey.io.waiting import cancel_and_wait
 from covey.model.names import node_name
 from covey.model.objects import Node
@@ -65,12 +65,6 @@ class NodeHolds:
                             preparing.append(asyncio.create_task(self._prepare(call, response.held_start)))
                 finally:
                     await cancel_and_wait(*preparing, reraise=True)
-        except InvalidArgument:  # it does not know the call, so it is not asked again
-            self._warn(
-                f"new tasks on {node_name(node)} get changed files only after their start, as it or a manager runs an "
-                "older release; upgrade it"
-            )
-            return
         except Unavailable:
             self._warn(
                 f"{node_name(node)} does not answer; until it does, its new tasks start without the changed files"

@@ -147,11 +147,7 @@ class TaskSync:
             ) as data,
             call_node(self._channel, NodeCallRequest(task_id=task_id, write_archive=asked)) as call,
         ):
-            done = (await call.upload(data, limits.archive_message_bytes)).archive_written
-        if sync.removed and not done.has_removed:
-            raise FailedPrecondition(
-                f"its node runs an older release, which cannot remove {listed(sync.removed)}; upgrade it"
-            )
+            await call.upload(data, limits.archive_message_bytes)
 
     async def _run(self, task_id: str, command: ComposeWatchCommand) -> None:
         asked = Exec(
