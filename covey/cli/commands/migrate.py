@@ -13,6 +13,7 @@ from click import echo
 
 from covey.cli import option_headings
 from covey.cli.app import print_warnings, run
+from covey.cli.deploy.wait import stack_outcome
 from covey.cli.docker_compat import DockerCompatGroup
 from covey.cli.find_registry_login import registry_login_option
 from covey.cli.help_layout import SectionedCommand
@@ -46,7 +47,6 @@ from covey.model.quantity import counted
 from covey.model.states import FileKind
 
 from .cluster.backup import passphrase_option
-from .stack.wait import stack_outcome
 
 
 def _pair(text: str) -> tuple[str, str]:

@@ -3,7 +3,7 @@
 import pytest
 
 from covey.builds.builder_process import Build
-from covey.cli.commands.stack.build_order import bases_in_dockerfile, build_order, service_contexts
+from covey.cli.deploy.build_order import bases_in_dockerfile, build_order, service_contexts
 from covey.errors import InvalidArgument
 from tests.support.stacks.stack_files import load
 

@@ -6,7 +6,7 @@ import pytest
 
 from covey.builds.builder import Builder
 from covey.builds.builder_process import Build
-from covey.cli.commands.image.build_platform import build_for_nodes, choose_platform
+from covey.cli.build_platform import build_for_nodes, choose_platform
 from covey.client.host import Host
 from covey.errors import FailedPrecondition
 from covey.model.objects import Node, NodeDescription

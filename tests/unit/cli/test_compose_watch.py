@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.commands.compose.watch.changes import Replacement, ServiceChanges, Sync
-from covey.cli.commands.compose.watch.file_events import changed_paths
-from covey.cli.commands.compose.watch.file_tree import FileTree
-from covey.cli.commands.compose.watch.session import watch_rules
+from covey.cli.projects.watch.changes import Replacement, ServiceChanges, Sync
+from covey.cli.projects.watch.file_events import changed_paths
+from covey.cli.projects.watch.file_tree import FileTree
+from covey.cli.projects.watch.session import watch_rules
 from covey.compose import (
     LoadedStack,
     ProjectOptions,

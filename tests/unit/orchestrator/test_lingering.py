@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey import docker_json
-from covey.cli.commands.stack.wait import timeouts_of
 from covey.cli.converge import allowed_s
+from covey.cli.deploy.wait import timeouts_of
 from covey.cli.wait_for import stop_target
 from covey.client.views import Plan, PlanAction, PlanStep, Progress, ServiceDetail
 from covey.model.objects import KINDS, ClusterVersion, NodeDescription, Task

@@ -7,7 +7,11 @@ from click import echo
 
 from covey.cli.app import SomeFailedError, print_notes, print_warnings, run
 from covey.cli.chosen_nodes import choose_nodes
+from covey.cli.deploy.makers import take_over_option
+from covey.cli.deploy.remove import remove_stack
 from covey.cli.options import example
+from covey.cli.projects.order import dependents_first, stop_in_order
+from covey.cli.projects.project import ComposeProject
 from covey.cli.terminal import is_terminal
 from covey.cli.undo import print_removal, undo_note
 from covey.client.cluster import connect
@@ -22,10 +26,6 @@ from covey.model.stacks import StackMaker, maker_of, stack_of
 from covey.wording import text
 
 from ..service import group as service
-from ..stack.makers import take_over_option
-from ..stack.remove import remove_stack
-from .order import dependents_first, stop_in_order
-from .project import ComposeProject
 
 
 @click.command(epilog=example("covey compose down", "covey compose down -v --yes"))

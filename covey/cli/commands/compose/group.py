@@ -10,9 +10,14 @@ from click import echo
 from msgspec.structs import replace
 
 from covey.cli.app import as_usage_error, print_warnings, run
+from covey.cli.deploy.builds import build_services
+from covey.cli.deploy.makers import take_over_option
 from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.options import example, no_trunc, output_format, quiet_ids
 from covey.cli.print_tasks import print_tasks
+from covey.cli.projects.data import warn_before_replacing
+from covey.cli.projects.order import dependents_first, stop_in_order
+from covey.cli.projects.project import OPTIONS_KEY, ComposeProject
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.service_urls import print_urls
 from covey.cli.spec.apply_options import parse_scale_argument
@@ -28,13 +33,8 @@ from ..container import sessions as containers
 from ..service import start_stop as service_scale
 from ..service import start_stop as service_start_stop
 from ..service.logs import log_options, wanted_lines
-from ..stack.builds import build_services
 from ..stack.files import warnings_before_errors
 from ..stack.logs import StackLogs
-from ..stack.makers import take_over_option
-from .data import warn_before_replacing
-from .order import dependents_first, stop_in_order
-from .project import OPTIONS_KEY, ComposeProject
 
 _LAZY = {
     "up": LazyCommand("compose.up", "Create, update and start the services of the project."),
@@ -45,7 +45,7 @@ _LAZY = {
     ),
     "rollback": LazyCommand("compose.releases", "Return the project to an earlier release."),
     "watch": LazyCommand(
-        "compose.watch.command",
+        "compose.watch",
         "Start the project, and update its services when files change.",
     ),
 }

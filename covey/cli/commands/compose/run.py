@@ -9,8 +9,14 @@ import click
 from msgspec.structs import replace
 
 from covey.cli import app, option_headings
+from covey.cli.deploy.builds import Builds
+from covey.cli.deploy.grants import GrantChanges, allow_option
+from covey.cli.deploy.makers import take_over_option
+from covey.cli.deploy.prerequisites import written_folders
+from covey.cli.deploy.wait import wait_for_stack
 from covey.cli.docker_compat import OneOffCommand
 from covey.cli.options import example, given_options
+from covey.cli.projects.project import ComposeProject
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.run_task import run_one_off
 from covey.cli.service_options import flattened, some_options
@@ -32,12 +38,6 @@ from covey.model.volumes import FOLDERS_LABEL, folders_label
 from covey.parse.labelled_options import ALLOW_FROM
 
 from ..container.run import volume_option
-from ..stack.builds import Builds
-from ..stack.grants import GrantChanges, allow_option
-from ..stack.makers import take_over_option
-from ..stack.prerequisites import written_folders
-from ..stack.wait import wait_for_stack
-from .project import ComposeProject
 from .up import bring_up, prepared, read_project, resolution, with_only
 
 _OF_SERVICES = (

@@ -14,10 +14,18 @@ from msgspec.structs import replace
 
 from covey.cli import option_headings
 from covey.cli.app import INTERRUPTED, SomeFailedError, as_usage_error, print_warnings, run
+from covey.cli.deploy.builds import Builds, with_pull_flag
+from covey.cli.deploy.grants import GrantChanges, grant_options
+from covey.cli.deploy.makers import take_over_option
+from covey.cli.deploy.prerequisites import make_relative_binds
+from covey.cli.deploy.wait import Shows, report_stack, wait_for_stack
 from covey.cli.help_layout import SectionedCommand
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
 from covey.cli.plan_option import show_values_option
+from covey.cli.projects.data import marked, note_tied_services, with_data_kept
+from covey.cli.projects.order import dependents_first, stop_in_order
+from covey.cli.projects.project import ComposeProject
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.service_urls import print_routes, print_urls
 from covey.cli.show.stacks import done_lines, left_over
@@ -40,7 +48,6 @@ from covey.model.replicas import scale_spec
 from covey.model.specs import files_of
 from covey.model.stacks import StackMaker, StackSpecs
 
-from ..stack.builds import Builds, with_pull_flag
 from ..stack.deploy import (
     ReadStack,
     converted_stack,
@@ -50,18 +57,11 @@ from ..stack.deploy import (
     print_plan,
     send_stack,
 )
-from ..stack.grants import GrantChanges, grant_options
 from ..stack.logs import StackLogs
-from ..stack.makers import take_over_option
-from ..stack.prerequisites import make_relative_binds
 from ..stack.rollback import print_mixed_releases, report_mixed_releases
-from ..stack.wait import Shows, report_stack, wait_for_stack
-from .data import marked, note_tied_services, with_data_kept
-from .order import dependents_first, stop_in_order
-from .project import ComposeProject
 
 if TYPE_CHECKING:
-    from .watch.session import WatchSession
+    from covey.cli.projects.watch.session import WatchSession
 
 ENDED_POLL_S = 1.0  # while the logs are followed
 
@@ -190,7 +190,9 @@ def _watch_session(project: ComposeProject, read: ReadStack, *, detach: bool) ->
         raise click.UsageError(
             "--watch cannot run in the background; leave out -d, or use `covey compose watch`"
         )
-    from .watch.session import WatchSession  # here, because only it needs the library that watches files
+    from covey.cli.projects.watch.session import (
+        WatchSession,  # here, because only it needs the library that watches files
+    )
 
     return WatchSession(project, read.loaded)
 

@@ -12,6 +12,7 @@ from covey.builds.builder_process import Build
 from covey.builds.cluster_transfers import send_built
 from covey.cli import option_headings
 from covey.cli.app import as_usage_error, print_notes
+from covey.cli.build_platform import build_for_nodes, nodes_platform
 from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import ParsedType, example
 from covey.cli.service_urls import forwards_or_warning
@@ -21,8 +22,6 @@ from covey.io.collector import resume_collections
 from covey.model.cluster_images import is_pinned_name
 from covey.model.quantity import data_size, size_bytes
 from covey.parse import build_options
-
-from .build_platform import build_for_nodes, nodes_platform
 
 
 @click.command(

@@ -11,6 +11,19 @@ from msgspec.structs import replace
 from covey.cli import option_headings
 from covey.cli.app import SomeFailedError, print_notes, print_warnings, run
 from covey.cli.cluster_warnings import warn_of_cluster
+from covey.cli.deploy.builds import Builds, with_built_images, with_planned_images
+from covey.cli.deploy.file_warnings import FileWarnings
+from covey.cli.deploy.grants import GrantChanges, find_grants, grant_options
+from covey.cli.deploy.makers import check_maker, take_over_option
+from covey.cli.deploy.prerequisites import (
+    check_external,
+    check_own_volumes,
+    check_relative_binds,
+    warn_of_external_volumes,
+    warn_of_written_folders,
+)
+from covey.cli.deploy.remove import wait_for_networks
+from covey.cli.deploy.wait import wait_for_stack
 from covey.cli.find_registry_login import find_registry_login
 from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import EnumChoice, detach, example
@@ -29,21 +42,8 @@ from covey.model.routes import route_key
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, StackSpecs, stack_of
 
-from .builds import Builds, with_built_images, with_planned_images
-from .file_warnings import FileWarnings
 from .files import compose_files, warnings_before_errors
-from .grants import GrantChanges, find_grants, grant_options
-from .makers import check_maker, take_over_option
-from .prerequisites import (
-    check_external,
-    check_own_volumes,
-    check_relative_binds,
-    warn_of_external_volumes,
-    warn_of_written_folders,
-)
-from .remove import wait_for_networks
 from .rollback import report_mixed_releases, report_without_release
-from .wait import wait_for_stack
 
 _name = click.argument("name", metavar="[STACK]", required=False)
 _prune = click.option(

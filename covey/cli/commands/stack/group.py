@@ -10,6 +10,7 @@ from click import echo
 
 from covey.cli.app import print_notes, run
 from covey.cli.cluster_warnings import warn_of_cluster
+from covey.cli.deploy.makers import check_maker, take_over_option
 from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.options import (
     Filters,
@@ -35,8 +36,6 @@ from covey.gotemplate import Fields
 from covey.model.stacks import StackMaker, stack_of
 from covey.model.states import ServiceModeKind, TaskState
 from covey.wording import text
-
-from .makers import check_maker, take_over_option
 
 _LAZY = {
     "config": LazyCommand("stack.files", "Print stack files merged into one, with variables filled in."),
@@ -143,7 +142,7 @@ def rm(host: Host, names: tuple[str, ...], detach: bool, take_over: bool) -> Non
     Volumes stay on their nodes, with their data. A node that is down is not waited for: it stops its tasks
     when it is back.
     """
-    from .remove import remove_stack  # here, because the lists need none of it
+    from covey.cli.deploy.remove import remove_stack  # here, because the lists need none of it
 
     async def work() -> None:
         async with connect(host) as cluster:

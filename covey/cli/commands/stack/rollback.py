@@ -7,6 +7,7 @@ from click import echo
 from msgspec.structs import replace
 
 from covey.cli.app import SomeFailedError, print_warnings, run
+from covey.cli.deploy.wait import wait_for_stack
 from covey.cli.options import BoundedInt, detach, example
 from covey.cli.plan_option import plan_option, show_values_option, shown_steps
 from covey.cli.risk_option import accept_risk_option
@@ -25,8 +26,6 @@ from covey.errors import NotFound
 from covey.model.objects import Release
 from covey.model.stacks import stack_of
 from covey.wording.releases import target_text
-
-from .wait import wait_for_stack
 
 
 @click.command(epilog=example("covey stack rollback --plan shop", "covey stack rollback --to 3 shop"))

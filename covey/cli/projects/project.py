@@ -8,6 +8,8 @@ from functools import cached_property
 import click
 
 from covey.cli.app import print_notes, run
+from covey.cli.commands.stack.files import warnings_before_errors
+from covey.cli.deploy.makers import check_maker
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import ServiceDetail
@@ -25,9 +27,6 @@ from covey.compose.files import STANDARD_INPUT
 from covey.errors import NotFound
 from covey.model.names import listed
 from covey.model.stacks import StackMaker, maker_of, stack_of
-
-from ..stack.files import warnings_before_errors
-from ..stack.makers import check_maker
 
 OPTIONS_KEY = "covey.compose"
 """Where the group leaves its `ProjectOptions` in the context's `meta`."""

@@ -8,6 +8,8 @@ import click
 from msgspec.structs import replace
 
 from covey.cli.app import print_notes, print_warnings, run
+from covey.cli.commands.stack.deploy import ReadStack
+from covey.cli.deploy.prerequisites import written_folders
 from covey.cli.terminal import is_terminal
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
@@ -29,9 +31,6 @@ from covey.model.stacks import StackSpecs
 from covey.model.volumes import FOLDERS_LABEL, claimed_folders, folders_label
 from covey.v1.containers_pb2 import ListContainers
 from covey.v1.node_calls_pb2 import NodeCallRequest
-
-from ..stack.deploy import ReadStack
-from ..stack.prerequisites import written_folders
 
 _RULES_LABEL = ("covey.compose.rules", "2")
 """The stored services of projects have it. Without it, `up` would update them all, and so run each job again."""

@@ -8,7 +8,6 @@ from functools import partial
 from covey.builds.builder import Builder
 from covey.builds.builder_process import Build
 from covey.builds.cluster_transfers import cluster_base
-from covey.cli.app import print_notes, run
 from covey.client.cluster import ClusterClient
 from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
@@ -19,6 +18,8 @@ from covey.io.architecture import architecture
 from covey.io.linux import is_linux
 from covey.model import constraint
 from covey.model.objects import Node
+
+from .app import print_notes, run
 
 
 def choose_platform(nodes: Iterable[Node], own_architecture: str) -> str:

@@ -12,6 +12,9 @@ from covey.builds.builder import find_builder
 from covey.builds.builder_process import Build
 from covey.builds.cluster_transfers import cluster_images
 from covey.cli.app import print_notes
+from covey.cli.build_platform import build_for_nodes, nodes_platform
+from covey.cli.commands.image.build import load_built
+from covey.cli.commands.stack.files import warnings_before_errors
 from covey.cli.service_urls import forwards_or_warning
 from covey.client.host import Host
 from covey.compose import LoadedStack
@@ -28,11 +31,8 @@ from covey.model.stacks import StackSpecs
 from covey.model.states import PullPolicy
 from covey.parse import build_options
 
-from ..image.build import load_built
-from ..image.build_platform import build_for_nodes, nodes_platform
 from .build_order import bases_in_dockerfile, build_order, service_contexts
 from .file_warnings import FileWarnings
-from .files import warnings_before_errors
 
 _NOT_BUILT_YET = f"sha256:{'0' * 64}"
 """Stands for an image in a plan, so that no registry is asked for its name."""

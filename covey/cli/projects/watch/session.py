@@ -14,6 +14,8 @@ from msgspec.structs import replace
 from covey.builds.contexts import ignore_rules
 from covey.builds.patterns import IgnoreRules
 from covey.cli.app import print_notes, print_warnings
+from covey.cli.commands.stack.deploy import ReadStack
+from covey.cli.commands.stack.files import warnings_before_errors
 from covey.client.cluster import connect
 from covey.client.manager_connection import open_manager
 from covey.compose import LoadedStack
@@ -23,8 +25,6 @@ from covey.errors import InvalidArgument
 from covey.io.waiting import Broadcast, cancel_and_wait, within
 from covey.model.names import listed
 
-from ...stack.deploy import ReadStack
-from ...stack.files import warnings_before_errors
 from ..project import ComposeProject
 from .changes import ServiceChanges
 from .file_events import changed_paths

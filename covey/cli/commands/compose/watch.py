@@ -6,19 +6,19 @@ from contextlib import suppress
 import click
 
 from covey.cli.app import INTERRUPTED, run
+from covey.cli.deploy.builds import Builds
+from covey.cli.deploy.grants import GrantChanges, allow_option
+from covey.cli.deploy.makers import take_over_option
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
+from covey.cli.projects.project import ComposeProject
+from covey.cli.projects.watch.session import WatchSession
 from covey.cli.risk_option import accept_risk_option
 from covey.client.cluster import connect
 from covey.client.views import StackDeployment
 from covey.compose import DeployScope
 
-from ...stack.builds import Builds
-from ...stack.grants import GrantChanges, allow_option
-from ...stack.makers import take_over_option
-from ..project import ComposeProject
-from ..up import bring_up, prepared, read_project, report_outcome, resolution, with_only
-from .session import WatchSession
+from .up import bring_up, prepared, read_project, report_outcome, resolution, with_only
 
 
 @click.command(epilog=example("covey compose watch", "covey compose watch --no-up web"))

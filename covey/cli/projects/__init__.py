@@ -1,0 +1,1 @@
+"""What `covey compose` does with a project."""
