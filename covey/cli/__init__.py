@@ -9,8 +9,9 @@ A command has four steps, each in its own package:
 
 The modules here are what several groups of commands share: rows of flags (`*_options`), waiting for a change (`wait_for`,
 `converge`, `last_output`), finding what people name (`nodes`, `find_task`), printing lists (`print_*`), and the hints
-for commands and flags of Docker that Covey lacks (`docker_words`, `compose_words`). `hosts` installs
-the package through ssh.
+for commands and flags of Docker that Covey lacks (`docker_words`, `compose_words`). Work of many steps has
+packages of its own: `deploy` for stacks, `projects` for Compose, and `hosts`, which installs the package through ssh.
+None of these imports `commands`.
 
 `app` has the command tree, the exit codes, and the one place where errors become messages. Other packages add
 commands (such as `covey dev`) by entry points of the group `covey.commands`; nothing of them is imported here.

@@ -13,8 +13,7 @@ from covey.builds.builder_process import Build
 from covey.builds.cluster_transfers import cluster_images
 from covey.cli.app import print_notes
 from covey.cli.build_platform import build_for_nodes, nodes_platform
-from covey.cli.commands.image.build import load_built
-from covey.cli.commands.stack.files import warnings_before_errors
+from covey.cli.built_images import load_built
 from covey.cli.service_urls import forwards_or_warning
 from covey.client.host import Host
 from covey.compose import LoadedStack
@@ -33,6 +32,7 @@ from covey.parse import build_options
 
 from .build_order import bases_in_dockerfile, build_order, service_contexts
 from .file_warnings import FileWarnings
+from .refused_files import warnings_before_errors
 
 _NOT_BUILT_YET = f"sha256:{'0' * 64}"
 """Stands for an image in a plan, so that no registry is asked for its name."""

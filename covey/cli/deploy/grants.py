@@ -1,10 +1,9 @@
-"""`--allow` and `--revoke` of `covey stack deploy`: the access to nodes that the keys of a stack's files may use.
+"""What `--allow` and `--revoke` decide: the access to nodes that the keys of a stack's files may use.
 
 No object stands for a stack, so each service that uses a grant has it in its spec, and the stack has what they have.
 """
 
-from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from collections.abc import Sequence
 
 import click
 from msgspec import Struct
@@ -16,28 +15,7 @@ from covey.compose import Stack, needed_grants
 from covey.errors import FailedPrecondition
 from covey.model.names import listed
 from covey.model.specs import ServiceSpec
-from covey.model.stacks import GRANTS, stack_of
-
-F = TypeVar("F", bound=Callable[..., Any])
-
-allow_option = click.option(
-    "--allow",
-    type=click.Choice(GRANTS),
-    multiple=True,
-    help="Allow the stack this kind of host access: the keys network_mode, devices, "
-    "privileged, pid or ipc. The stack remembers it.",
-)
-_revoke = click.option(
-    "--revoke",
-    type=click.Choice(GRANTS),
-    multiple=True,
-    help="Revoke access that --allow has granted to the stack.",
-)
-
-
-def grant_options(command: F) -> F:
-    """Add `--allow` and `--revoke` to a command."""
-    return allow_option(_revoke(command))
+from covey.model.stacks import stack_of
 
 
 class GrantChanges(Struct, frozen=True):

@@ -1,17 +1,9 @@
 """Keeps `covey stack` and `covey compose` from each other's stacks, where they do not deploy. Managers check deploys."""
 
-import click
-
 from covey.client.cluster import ClusterClient
 from covey.errors import FailedPrecondition
 from covey.model.stacks import StackMaker, maker_of, other_maker_text, stack_of
 from covey.model.states import FileKind
-
-take_over_option = click.option(
-    "--take-over",
-    is_flag=True,
-    help="Let `covey stack` act on a stack that `covey compose` made, or the other way round.",
-)
 
 
 async def check_maker(cluster: ClusterClient, name: str, maker: StackMaker) -> None:

@@ -1,4 +1,4 @@
-"""Removes a stack, for `stack rm`."""
+"""Removes a stack, for `stack rm` and `compose down`."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence

@@ -8,7 +8,7 @@ from click import echo
 
 from covey import limits
 from covey.cli.app import print_notes, print_warnings
-from covey.cli.commands.volume.moves import switch_to_standby
+from covey.cli.volume_switch import switch_to_standby
 from covey.client.cluster import ClusterClient
 from covey.client.node_reboots import plan_standby_moves
 from covey.client.volume_moves import StandbyNotUpdated

@@ -8,8 +8,8 @@ import click
 from msgspec.structs import replace
 
 from covey.cli.app import print_notes, print_warnings, run
-from covey.cli.commands.stack.deploy import ReadStack
 from covey.cli.deploy.prerequisites import written_folders
+from covey.cli.deploy.reading import ReadStack
 from covey.cli.terminal import is_terminal
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host

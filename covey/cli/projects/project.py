@@ -8,8 +8,8 @@ from functools import cached_property
 import click
 
 from covey.cli.app import print_notes, run
-from covey.cli.commands.stack.files import warnings_before_errors
 from covey.cli.deploy.makers import check_maker
+from covey.cli.deploy.refused_files import warnings_before_errors
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import ServiceDetail

@@ -340,7 +340,7 @@ def test_a_deploy_and_its_plan_warn_of_what_they_undo(
             fake_cluster.change(lambda draft: releases_at_warning.append(len(list(draft.all(Release)))))
         print_warnings(texts)
 
-    monkeypatch.setattr("covey.cli.commands.stack.deploy.print_warnings", warn)
+    monkeypatch.setattr("covey.cli.deploy.deployment.print_warnings", warn)
 
     def said(digit: str, *flags: str) -> str:
         (file := tmp_path / "s.yml").write_text(
@@ -460,7 +460,7 @@ def test_compose_up_reports_the_stored_outcome_among_its_logs(
         return await work
 
     monkeypatch.setattr("covey.cli.commands.compose.up.StackLogs.follow_during", without_logs)
-    monkeypatch.setattr("covey.cli.commands.compose.up._have_ended", lambda *_: True)
+    monkeypatch.setattr("covey.cli.projects.up._have_ended", lambda *_: True)
     fake_cluster.change(_upgrade)
     (file := tmp_path / "s.yml").write_text("services: {a: {image: a}}")
     assert run_command(["--host", fake_cluster.host, "compose", "-f", str(file), "-p", "s", "up"]) == 1

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from covey.cli.app import as_usage_error, print_warnings, run
 from covey.cli.deploy.builds import build_services
-from covey.cli.deploy.makers import take_over_option
+from covey.cli.deploy.refused_files import warnings_before_errors
 from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.options import example, no_trunc, output_format, quiet_ids
 from covey.cli.print_tasks import print_tasks
@@ -33,8 +33,8 @@ from ..container import sessions as containers
 from ..service import start_stop as service_scale
 from ..service import start_stop as service_start_stop
 from ..service.logs import log_options, wanted_lines
-from ..stack.files import warnings_before_errors
 from ..stack.logs import StackLogs
+from ..stack.options import take_over_option
 
 _LAZY = {
     "up": LazyCommand("compose.up", "Create, update and start the services of the project."),

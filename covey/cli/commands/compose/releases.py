@@ -4,12 +4,12 @@ from typing import Any
 
 import click
 
-from covey.cli.deploy.makers import take_over_option
 from covey.cli.options import example
 from covey.cli.projects.project import ComposeProject
 
 from ..stack import history as stack_history
 from ..stack import rollback as stack_rollback
+from ..stack.options import take_over_option
 
 
 def _options_of(command: click.Command) -> list[click.Parameter]:

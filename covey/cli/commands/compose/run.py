@@ -10,35 +10,30 @@ from msgspec.structs import replace
 
 from covey.cli import app, option_headings
 from covey.cli.deploy.builds import Builds
-from covey.cli.deploy.grants import GrantChanges, allow_option
-from covey.cli.deploy.makers import take_over_option
+from covey.cli.deploy.grants import GrantChanges
 from covey.cli.deploy.prerequisites import written_folders
-from covey.cli.deploy.wait import wait_for_stack
 from covey.cli.docker_compat import OneOffCommand
 from covey.cli.options import example, given_options
 from covey.cli.projects.project import ComposeProject
+from covey.cli.projects.run import start_dependencies, with_its_data
+from covey.cli.projects.up import read_project, with_only
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.run_task import run_one_off
 from covey.cli.service_options import flattened, some_options
 from covey.cli.service_urls import print_urls
 from covey.cli.spec.apply_options import create_spec
 from covey.cli.terminal import is_terminal
-from covey.client.cluster import connect
-from covey.client.host import Host
 from covey.compose import DeployScope
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
-from covey.model.names import listed
-from covey.model.one_offs import NOT_RUN, generated_name, like, on_node
+from covey.errors import CoveyError, InvalidArgument
+from covey.model.one_offs import NOT_RUN, generated_name, like
 from covey.model.project_data import with_label
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, marked_service
-from covey.model.states import MountKind
-from covey.model.volume_doubts import copies_to_follow
 from covey.model.volumes import FOLDERS_LABEL, folders_label
 from covey.parse.labelled_options import ALLOW_FROM
 
 from ..container.run import volume_option
-from .up import bring_up, prepared, read_project, resolution, with_only
+from ..stack.options import allow_option, take_over_option
 
 _OF_SERVICES = (
     *("--env", "--publish", "--entrypoint", "--user", "--workdir"),
@@ -86,7 +81,7 @@ def run(ctx: click.Context, /, key: str, no_tty: bool, interactive: bool, **opti
         project = ComposeProject.of(ctx)
         with redirect_stdout(sys.stderr):  # stdout is the command's alone
             spec = _with_dependencies_up(project, key, options)
-        spec = app.run(lambda: _with_its_data(project.host, spec))
+        spec = app.run(lambda: with_its_data(project.host, spec))
     except CoveyError as error:
         app.print_error(error)
         return NOT_RUN
@@ -114,14 +109,8 @@ def _with_dependencies_up(project: ComposeProject, key: str, options: dict[str, 
     app.as_usage_error(
         lambda: _spec(next(each for each in read.specs.services if each.name == name), options)
     )
-    specs = prepared(project, read, Builds.ALL if options["build"] else Builds.MISSING)
-    others = replace(specs, services=tuple(each for each in specs.services if each.name != name))
-    steps = bring_up(project, read, others, resolution(read, "policy"), quiet=True).steps
-    if not wait_for_stack(project.host, read.name, steps, quiet=True):
-        raise FailedPrecondition(
-            f"the dependencies of {key} are not running; --no-deps runs the command without them"
-        )
-    service = next(each for each in specs.services if each.name == name)
+    builds = Builds.ALL if options["build"] else Builds.MISSING
+    service = start_dependencies(project, read, key, builds)
     folders = folders_label(written_folders(read.loaded, service))  # it goes to the node that has them
     return with_label(_spec(service, options), FOLDERS_LABEL, folders)
 
@@ -158,24 +147,3 @@ def _spec(service: ServiceSpec, options: dict[str, Any]) -> ServiceSpec:
     elif words or entrypoint:
         chosen["args"] = words
     return create_spec(chosen, base)
-
-
-async def _with_its_data(host: Host, spec: ServiceSpec) -> ServiceSpec:
-    """Send a task to the node that has its volumes. On another one, it would get empty ones."""
-    mounts = spec.task.container.mounts
-    names = [each.source for each in mounts if each.kind is MountKind.VOLUME and each.source]
-    if not names:
-        return spec
-    async with connect(host) as cluster:
-        current = [
-            each for name in names for each in copies_to_follow(await cluster.list_volume_locations(name))
-        ]
-    with_data = {each.name for each in current}
-    if not with_data:
-        return spec
-    nodes = [{each.node_id for each in current if each.name == name} for name in with_data]
-    if not (common := nodes[0].intersection(*nodes)):
-        raise FailedPrecondition(
-            f"no node has the data of all of {listed(sorted(with_data))}; bring them together with `covey volume move`"
-        )
-    return on_node(spec, min(common))

@@ -7,18 +7,18 @@ import click
 
 from covey.cli.app import INTERRUPTED, run
 from covey.cli.deploy.builds import Builds
-from covey.cli.deploy.grants import GrantChanges, allow_option
-from covey.cli.deploy.makers import take_over_option
+from covey.cli.deploy.grants import GrantChanges
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
 from covey.cli.projects.project import ComposeProject
+from covey.cli.projects.up import bring_up, prepared, read_project, report_outcome, resolution, with_only
 from covey.cli.projects.watch.session import WatchSession
 from covey.cli.risk_option import accept_risk_option
 from covey.client.cluster import connect
 from covey.client.views import StackDeployment
 from covey.compose import DeployScope
 
-from .up import bring_up, prepared, read_project, report_outcome, resolution, with_only
+from ..stack.options import allow_option, take_over_option
 
 
 @click.command(epilog=example("covey compose watch", "covey compose watch --no-up web"))

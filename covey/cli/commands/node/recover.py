@@ -16,6 +16,7 @@ from covey.cli.options import example
 from covey.cli.plan_option import plan_option
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.terminal import is_terminal
+from covey.cli.volume_switch import moved_services
 from covey.cli.wait_for import WaitTarget, wait_for
 from covey.client.backups import BackupClient
 from covey.client.cluster import ClusterClient, connect
@@ -28,7 +29,6 @@ from covey.model.names import listed
 from covey.model.objects import SwitchRecord
 from covey.wording.node_recovery import plan_text, question_text, switch_warnings, to_do_text
 
-from ..volume.moves import moved_services
 from .switches import (
     SwitchWatch,
     cancel_option,

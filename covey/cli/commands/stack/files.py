@@ -1,16 +1,14 @@
 """`covey stack config`, and the option for stack files, which several commands have."""
 
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 import click
 from click import echo
 
-from covey import limits
 from covey.cli.app import print_notes, print_warnings
+from covey.cli.deploy.refused_files import warnings_before_errors
 from covey.cli.options import example
-from covey.compose import StackError, check_convertible, load_stack, read_file, write_stack
+from covey.compose import check_convertible, load_stack, read_file, write_stack
 from covey.model.names import listed
 
 compose_files = click.option(
@@ -22,16 +20,6 @@ compose_files = click.option(
     metavar="FILE",
     help="Stack file, or - for standard input. Later files override earlier ones.",
 )
-
-
-@contextmanager
-def warnings_before_errors() -> Iterator[None]:
-    """Print the warnings of stack files that are refused. They often name the cause."""
-    try:
-        yield
-    except StackError as error:
-        print_warnings(map(str, error.warnings[: limits.stack_problems_shown_max]))
-        raise
 
 
 @click.command(

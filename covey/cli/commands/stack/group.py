@@ -10,7 +10,7 @@ from click import echo
 
 from covey.cli.app import print_notes, run
 from covey.cli.cluster_warnings import warn_of_cluster
-from covey.cli.deploy.makers import check_maker, take_over_option
+from covey.cli.deploy.makers import check_maker
 from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.options import (
     Filters,
@@ -36,6 +36,8 @@ from covey.gotemplate import Fields
 from covey.model.stacks import StackMaker, stack_of
 from covey.model.states import ServiceModeKind, TaskState
 from covey.wording import text
+
+from .options import take_over_option
 
 _LAZY = {
     "config": LazyCommand("stack.files", "Print stack files merged into one, with variables filled in."),

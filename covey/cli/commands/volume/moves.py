@@ -8,7 +8,6 @@ import click
 from click import echo
 from msgspec.structs import replace
 
-from covey import limits
 from covey.cli.app import INTERRUPTED, SomeFailedError, print_error, print_notes, print_warnings, run
 from covey.cli.chosen_nodes import choose_nodes
 from covey.cli.dependent_restarts import DependentRestarts, no_restart_option
@@ -16,7 +15,8 @@ from covey.cli.nodes import find_node
 from covey.cli.options import example
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.transfer_progress import MoveDisplay
-from covey.cli.wait_for import WaitTarget, stop_target, wait_for
+from covey.cli.volume_switch import moved_services
+from covey.cli.wait_for import WaitTarget, wait_for
 from covey.client.cluster import ClusterClient, connect, metadata_of
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
@@ -289,35 +289,8 @@ def _print_moved(move: PlannedMove, source: Disk, target: Disk) -> None:
         echo(f"The old copy of {names} goes to the trash of {old}, and {keeper} the standby.")
 
 
-async def switch_to_standby(cluster: ClusterClient, move: PlannedMove, *, quiet: bool) -> None:
-    """Carry out a move of which all volumes come from their standbys. An error says which copy counts."""
-    nodes = await cluster.get_node(move.from_node_id), await cluster.get_node(move.to_node_id)
-    with MoveDisplay(quiet) as display:
-        mover = VolumeMover(cluster.channel, move, nodes, {}, (), display.show)
-        try:
-            await mover.run((await moved_services(cluster, move.service_ids))[1], warn=print_warnings)
-        except StandbyNotUpdated:
-            raise
-        except CoveyError as error:
-            raise FailedPrecondition(f"{error}\n{mover.outcome}".strip()) from error
-
-
 def _old_copy_text(name: str, node: str) -> str:
     return f"The old copy of {name} stays on {node} until you remove it: covey volume rm --force --node {node} {name}"
-
-
-async def moved_services(cluster: ClusterClient, ids: Sequence[str]) -> tuple[list[WaitTarget], float]:
-    """Return those of these services that can be waited for, and how long the slowest may take to stop."""
-    waited, stop_s = list[WaitTarget](), limits.converge_stop_margin_s
-    for id in ids:
-        try:
-            detail = await cluster.get_service(id)
-        except NotFound:  # it has just been removed
-            continue
-        stop_s = max(stop_s, stop_target(detail).timeout_s)
-        if not detail.revision.spec.mode.kind.job:
-            waited.append(WaitTarget(id, detail.service.name))
-    return waited, stop_s
 
 
 async def _accept_files(host: Host, name: str, node: Node) -> NodeVolume | None:

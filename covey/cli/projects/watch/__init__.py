@@ -6,7 +6,7 @@
 * `changes`: decides. Differences go in; what each task lacks, and whether to restart or rebuild, comes out.
 * `task_sync`: sends each task what it lacks. `start_holds` has nodes wait for that before a new task starts, so a restart
   is an ordinary replacement of tasks, and needs no new image.
-* `replacements`: restarts and rebuilds. `session` runs all of these, and `command` is the command.
+* `replacements`: restarts and rebuilds. `session` runs all of these.
 
 The changes are known only to this process. Once it has ended, new tasks have the files of their image.
 """

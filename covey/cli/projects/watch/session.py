@@ -14,8 +14,8 @@ from msgspec.structs import replace
 from covey.builds.contexts import ignore_rules
 from covey.builds.patterns import IgnoreRules
 from covey.cli.app import print_notes, print_warnings
-from covey.cli.commands.stack.deploy import ReadStack
-from covey.cli.commands.stack.files import warnings_before_errors
+from covey.cli.deploy.reading import ReadStack
+from covey.cli.deploy.refused_files import warnings_before_errors
 from covey.client.cluster import connect
 from covey.client.manager_connection import open_manager
 from covey.compose import LoadedStack
