@@ -141,12 +141,7 @@ class DaemonClient:
         The networks are encrypted, unless the data path is a VPN or `plain_networks` is set; with `encrypt_networks`
         also in a VPN.
         """
-        info, is_default = await self.info(), not encrypt_networks and not plain_networks
-        if info.feature_level < (ENCRYPTION_SWITCH.level if is_default else OLDEST_LEVEL):
-            lacks = "encryption by default" if is_default else "this command"  # it would ignore options
-            raise FailedPrecondition(
-                f"coveyd {info.version} does not support {lacks}; upgrade and restart it first"
-            )
+        await self._require_options(encrypts_by_default=not encrypt_networks and not plain_networks)
         request = pb.InitRequest(
             advertise_address=advertise_address,
             listen_address=listen_address,
@@ -169,6 +164,18 @@ class DaemonClient:
         timeout_s = limits.membership_timeout_s + limits.manager_starting_ms / 1000
         answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=timeout_s)
         return from_message(answer, Initialised)
+
+    async def _require_options(self, *, encrypts_by_default: bool) -> None:
+        """Refuse a coveyd that would ignore options of `init`."""
+        if (info := await self.info()).feature_level < OLDEST_LEVEL:
+            lacks = "this command"
+        elif encrypts_by_default and info.feature_level < ENCRYPTION_SWITCH.level:
+            lacks = "encryption by default"
+        else:
+            return
+        raise FailedPrecondition(
+            f"coveyd {info.version} does not support {lacks}; upgrade and restart it first"
+        )
 
     async def join(
         self,

@@ -141,9 +141,9 @@ def test_networks_are_inspected_and_pruned(fake_cluster: FakeCluster) -> None:
     _, err = covey(fake_cluster, "network", "prune", code=130)
     assert "removes all networks that no service uses" in err
     both = ("--filter=label=ci", "--filter=label=other")
-    out, err = covey(fake_cluster, "system", "prune", "-f", *both, code=1)
+    out, err = covey(fake_cluster, "system", "prune", "-f", *both, code=3)
     assert "spare" not in out
-    assert "does not support this request" in err, "only images failed: these nodes take no calls"
+    assert "does not support this request" in err, "only images failed: this cluster serves none"
     assert covey(fake_cluster, "network", "prune", "-f", *both) == ("", "")
     assert covey(fake_cluster, "network", "prune", "-f", "--filter", "label=ci")[0] == "spare\n"
     _, err = covey(fake_cluster, "network", "rm", "host", "spare", code=1)

@@ -49,13 +49,19 @@ def test_the_status_without_a_quorum_has_exit_code_1_and_a_remedy(fake_cluster: 
         ],
         answered_by="m1".ljust(25, "0"),
         leader_silent_ms=65_000,
-        advice=["2 of 3 managers do not answer: m2, m3. Bring one of them back"],
+        problems=[
+            pb.ClusterProblem(
+                severity="critical",
+                title="Managers",
+                cause="2 of 3 managers do not answer: m2, m3. Bring one of them back",
+            )
+        ],
     )
     shown, _ = covey(fake_cluster, "cluster", "status", code=1)
     assert "Quorum: no (1 of 3 managers respond)" in shown
     assert "Leader: none" in shown
     assert "last heard from a leader 1 minute ago" in shown
-    assert "- 2 of 3 managers do not answer: m2, m3. Bring one of them back" in shown
+    assert "2 of 3 managers do not answer: m2, m3. Bring one of them back" in shown
 
 
 def test_nodes_are_listed_with_their_manager_status(fake_cluster: FakeCluster) -> None:

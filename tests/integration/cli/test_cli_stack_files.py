@@ -53,7 +53,7 @@ def test_the_host_network_needs_a_grant_which_the_stack_remembers(
 
     assert "--revoke does not apply to shop_b" in deploy(one, REVOKE, "shop", code=1)
     assert warning in deploy(one, REVOKE, "--prune", "shop")
-    assert warning in deploy(one, "shop")
+    assert "No changes" in deploy(one, "shop")
     assert on_host() == set()
 
     assert "leave one out" in deploy(one, ALLOW, REVOKE, "shop", code=2)

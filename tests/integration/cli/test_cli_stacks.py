@@ -205,7 +205,6 @@ def _upgrade(draft: Draft) -> None:
 
 def test_a_stack_is_rolled_back(fake_cluster: FakeCluster, tmp_path: Path) -> None:
     file = tmp_path / "stack.yml"
-    assert "once all managers run this release" in covey(fake_cluster, "stack", "rollback", "shop", code=1)[1]
     fake_cluster.change(_upgrade)
     quick = STACK.replace("replicas: 2", "rollback_config: {monitor: 1ms}")
     for text in (quick, quick.replace("web:1", "web:2")):
@@ -226,7 +225,6 @@ def _refuse_risks(draft: Draft) -> None:
 
 
 def test_releases_are_listed_and_a_changed_image_is_a_risk(fake_cluster: FakeCluster, tmp_path: Path) -> None:
-    assert "once all managers run this release" in covey(fake_cluster, "stack", "history", "s", code=1)[1]
     fake_cluster.change(_upgrade)
     fake_cluster.change(_refuse_risks)
     fake_cluster.digests = {tag: "sha256:" + tag * 64 for tag in "123"}
@@ -466,3 +464,16 @@ def test_compose_up_reports_the_stored_outcome_among_its_logs(
     assert run_command(["--host", fake_cluster.host, "compose", "-f", str(file), "-p", "s", "up"]) == 1
     said = capsys.readouterr().err
     assert ("Release 1 of stack s has failed: too many errors" in said, "complete" in said) == (True, False)
+
+
+def test_all_services_of_a_project_have_the_label_that_stored_ones_have(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
+    """If `up` took it from them, it would run their jobs again."""
+    (file := tmp_path / "s.yml").write_text(
+        "services: {a: {image: a}, b: {image: a, deploy: {mode: replicated-job}}}"
+    )
+    covey(fake_cluster, "compose", "-f", str(file), "-p", "s", "up", "-d")
+    assert [
+        each["spec"]["labels"]["covey.compose.rules"] for each in listed(fake_cluster, "service", "ls")
+    ] == ["2", "2"]

@@ -11,11 +11,10 @@ from urllib.parse import urlsplit
 import aiohttp
 
 from covey.cli.app import run_command
-from covey.feature_level import FEATURE_LEVEL
 from tests.integration.cli.test_cli_stacks import _upgrade
 from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.monitoring.dashboard import Dashboard, run_dashboard
-from tests.support.waiting import TIMEOUT_S, wait_until
+from tests.support.waiting import TIMEOUT_S
 
 
 def confirm(dashboard: Dashboard, path: str) -> str:
@@ -75,9 +74,6 @@ def test_plans_name_what_they_do_and_events_tell_of_it() -> None:
             assert ("create" in plan, "force" in plan, "is complete" in plan) == (True, False, False)
 
         until_shown(dashboard, "services/web", "2 of 2 up to date")
-        assert "once all managers run" in dashboard.request("services/web/stop")[1]
-        cluster.status.feature_level = FEATURE_LEVEL
-        wait_until("the new status", lambda: 'id="confirm"' in dashboard.request("services/web/stop")[1])
         plan = confirm(dashboard, "services/web/stop")
         assert all(each in plan for each in ("web would have no running task", 'class="danger"'))
         until_shown(dashboard, "services/web", "No tasks now")

@@ -99,6 +99,7 @@ class FakeCluster:
             term=3,
             epoch=1,
             store="raft",
+            feature_level=FEATURE_LEVEL,
         )
         self.silent_registries = {"silent.example"}
         self.digests = dict[str, str]()  # by tag; all others have the same one
@@ -282,6 +283,7 @@ async def _follow_membership(
 async def _info(request: node_pb2.InfoRequest, caller: Caller) -> node_pb2.InfoResponse:
     return node_pb2.InfoResponse(
         version="9.9",
+        feature_level=FEATURE_LEVEL,
         node_id="m1".ljust(25, "0"),
         cluster_id="c" * 25,
         node_name="m1",

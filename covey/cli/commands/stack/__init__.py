@@ -1,1 +1,5 @@
-"""`covey stack`. `group` has the commands that need no files. `covey.cli.deploy` does the work."""
+"""`covey stack`: deploys stack files. `covey.cli.deploy` does the work.
+
+`group` has the commands that need no files, and imports the others only when they run. `options` and the printing of
+`logs` also serve `covey compose`.
+"""
