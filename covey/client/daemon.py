@@ -9,7 +9,7 @@ import msgspec
 
 from covey import limits
 from covey.errors import FailedPrecondition
-from covey.feature_level import ENCRYPTION_SWITCH, RISKY_CHANGES
+from covey.feature_level import ENCRYPTION_SWITCH, OLDEST_LEVEL
 from covey.model.objects import Part
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2 as pb
@@ -142,9 +142,7 @@ class DaemonClient:
         A host with several addresses advertises `preferred_address`, unless another argument chooses one.
         The networks are encrypted, unless `plain_networks` is set, or they use a VPN and `encrypt_networks` is not.
         """
-        is_default = not encrypt_networks and not plain_networks
-        await self._require("encryption by default", ENCRYPTION_SWITCH.level, is_used=is_default)
-        await self._require(RISKY_CHANGES.name, RISKY_CHANGES.level, is_used=refuse_risky_changes)
+        await self._require_options(encrypts_by_default=not encrypt_networks and not plain_networks)
         request = pb.InitRequest(
             advertise_address=advertise_address,
             listen_address=listen_address,
@@ -167,12 +165,17 @@ class DaemonClient:
         answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=_FOUNDING_S)
         return from_message(answer, Initialised)
 
-    async def _require(self, option: str, level: int, *, is_used: bool) -> None:
-        """Refuse an option that a coveyd below this feature level would ignore."""
-        if is_used and (info := await self.info()).feature_level < level:
-            raise FailedPrecondition(
-                f"coveyd {info.version} does not support {option}; upgrade and restart it first"
-            )
+    async def _require_options(self, *, encrypts_by_default: bool) -> None:
+        """Refuse a coveyd that would ignore options of `init`."""
+        if (info := await self.info()).feature_level < OLDEST_LEVEL:
+            lacks = "this command"
+        elif encrypts_by_default and info.feature_level < ENCRYPTION_SWITCH.level:
+            lacks = "encryption by default"
+        else:
+            return
+        raise FailedPrecondition(
+            f"coveyd {info.version} does not support {lacks}; upgrade and restart it first"
+        )
 
     async def join(
         self,

@@ -53,7 +53,7 @@ def test_the_host_network_needs_a_grant_which_the_stack_remembers(
 
     assert "--revoke does not apply to shop_b" in deploy(one, REVOKE, "shop", code=1)
     assert warning in deploy(one, REVOKE, "--prune", "shop")
-    assert warning in deploy(one, "shop")
+    assert "No changes" in deploy(one, "shop")
     assert on_host() == set()
 
     assert "leave one out" in deploy(one, ALLOW, REVOKE, "shop", code=2)
@@ -91,20 +91,6 @@ def test_a_container_name_restarts_no_task(fake_cluster: FakeCluster, tmp_path: 
     stack(fake_cluster, tmp_path, "{a: {image: web}}", "deploy", "-d", "shop")
     said = stack(fake_cluster, tmp_path, "{a: {image: web, container_name: www}}", "deploy", "-d", "shop")
     assert said == "Updated service shop_a\n"
-
-
-def test_corrected_variables_are_named_without_their_values(
-    fake_cluster: FakeCluster, tmp_path: Path
-) -> None:
-    """The first deploy has what an earlier release made of the file."""
-    services = "{db: {image: web, environment: [PW], command: [login, '--password=$PW']}}"
-    (tmp_path / ".env").write_text("PW=secret-garbled")
-    assert "earlier releases" not in stack(fake_cluster, tmp_path, services, "deploy", "-d", "shop")
-    (tmp_path / ".env").write_text(r"PW='secret\'s'")
-    for words in (("diff",), ("deploy", "-d")):
-        said = stack(fake_cluster, tmp_path, services, *words, "shop")
-        assert "earlier releases of Covey read other values for PW;" in said
-        assert "secret" not in said.replace(str(tmp_path), "")
 
 
 def test_config_names_what_a_deploy_refuses_and_keeps_its_warnings(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from typing import Any, TypeVar, cast
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
-from covey.feature_level import FEATURE_LEVEL
+from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
 from covey.images.registry import ResolvedImage
 from covey.model.objects import (
     Cluster,
@@ -99,6 +99,7 @@ class FakeCluster:
             term=3,
             epoch=1,
             store="raft",
+            feature_level=FEATURE_LEVEL,
         )
         self.silent_registries = {"silent.example"}
         self.digests = dict[str, str]()  # by tag; all others have the same one
@@ -196,7 +197,7 @@ class FakeCluster:
 
 def _first_content(draft: Draft) -> None:
     plain, root = ClusterSpec(encrypt_networks=False), RootCa(digest="d" * 50)
-    draft.put(Cluster(id="c" * 25, spec=plain, epoch=1, feature_level=3, root_ca=root))
+    draft.put(Cluster(id="c" * 25, spec=plain, epoch=1, feature_level=OLDEST_LEVEL, root_ca=root))
     ingress = NetworkSpec(name="ingress", ingress=True, ipam=(IpamConfig(subnet="10.255.0.0/16"),))
     draft.put(Network(id="0" * 25, spec=ingress))
     for name in NODES:

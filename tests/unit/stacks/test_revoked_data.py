@@ -7,7 +7,6 @@ from msgspec import msgpack
 from msgspec.structs import replace
 
 from covey import limits
-from covey.cli.show.files import stack_warning
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, FileContent, Service, StoredFile
@@ -104,8 +103,6 @@ def test_a_revocation_from_before_the_upgrade_lets_no_other_data_in(shop: Shop, 
     change(
         shop.tables, *(as_of_level(e, 6) for kind in (StoredFile, FileContent) for e in shop.tables.all(kind))
     )
-    assert "restores the revoked data" in stack_warning(secret(b"").spec, 6)
-    assert "restores" not in stack_warning(secret(b"").spec, FEATURE_LEVEL)
     assert not shop.deploy_key(b"new")
     if again:
         shop.set_key(b"newer", revoke=True)

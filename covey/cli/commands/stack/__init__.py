@@ -1,6 +1,5 @@
-"""`covey stack`: deploys stack files, which `covey.compose` reads.
+"""`covey stack`: deploys stack files. `covey.cli.deploy` does the work.
 
-`group` has the commands that need no files. `deploy` goes through these steps, which `covey compose` uses too: `files`,
-`grants` (access to nodes), `prerequisites` (what must exist), `builds` (in `build_order`), `wait`, and after a
-failure `restore`. `file_warnings` leaves out the harmless warnings that the last deploy had too.
+`group` has the commands that need no files, and imports the others only when they run. `options` and the printing of
+`logs` also serve `covey compose`.
 """
