@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from covey import gotemplate
 from covey.gotemplate import Fields
+from covey.wording.text import cell_width, padded
 
 _TABLE = "table"
 _GAP_CHARS = 3
@@ -44,8 +45,8 @@ def _aligned(items: Iterable[str]) -> str:
     widths = dict[int, int]()
     for line in lines:
         for column, cell in enumerate(line[:-1]):
-            widths[column] = max(widths.get(column, _COLUMN_CHARS_MIN), len(cell) + _GAP_CHARS)
+            widths[column] = max(widths.get(column, _COLUMN_CHARS_MIN), cell_width(cell) + _GAP_CHARS)
     return "".join(
-        "".join(cell.ljust(widths[column]) for column, cell in enumerate(line[:-1])) + line[-1] + "\n"
+        "".join(padded(cell, widths[column]) for column, cell in enumerate(line[:-1])) + line[-1] + "\n"
         for line in lines
     )
