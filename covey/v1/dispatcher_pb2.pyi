@@ -276,20 +276,22 @@ class Withdrawn(_message.Message):
     def __init__(self, task_ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SessionStarted(_message.Message):
-    __slots__ = ("session_id", "heartbeat_period_ms", "version", "managers", "vxlan_port", "takes_volumes")
+    __slots__ = ("session_id", "heartbeat_period_ms", "version", "managers", "vxlan_port", "takes_volumes", "feature_level")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_PERIOD_MS_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
     VXLAN_PORT_FIELD_NUMBER: _ClassVar[int]
     TAKES_VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     session_id: str
     heartbeat_period_ms: int
     version: _objects_pb2.ClusterVersion
     managers: _containers.RepeatedScalarFieldContainer[str]
     vxlan_port: int
     takes_volumes: bool
-    def __init__(self, session_id: _Optional[str] = ..., heartbeat_period_ms: _Optional[int] = ..., version: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., managers: _Optional[_Iterable[str]] = ..., vxlan_port: _Optional[int] = ..., takes_volumes: _Optional[bool] = ...) -> None: ...
+    feature_level: int
+    def __init__(self, session_id: _Optional[str] = ..., heartbeat_period_ms: _Optional[int] = ..., version: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., managers: _Optional[_Iterable[str]] = ..., vxlan_port: _Optional[int] = ..., takes_volumes: _Optional[bool] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class StatusAcknowledged(_message.Message):
     __slots__ = ("sequence",)

@@ -13,13 +13,17 @@ from google.protobuf.message import Message
 
 from covey import limits
 from covey.errors import CoveyError, Interrupted
+from covey.feature_level import FEATURE_LEVEL
 
 from . import tls
-from .metadata import Metadata
+from .metadata import LEVEL, Metadata
 from .method import Bidirectional, ClientStream, Method, RequestT, ResponseT, ServerStream, Unary
 from .receiving import received
 
 _SENDING_FAILED = "Internal error from Core"
+
+CheckCall = Callable[[Method[Any, Any]], Awaitable[None]]
+"""Raises an error if a method must not be called."""
 
 
 @cache
@@ -50,16 +54,22 @@ class Channel:
         metadata: Metadata | None = None,
         own_problem: Callable[[], str] = str,
         uploads: Any = None,
+        check: CheckCall | None = None,
     ) -> None:
         self.address = address
         self._channel = channel
         self._uploads = uploads or channel
         self._metadata = metadata
         self._own_problem = own_problem
+        self._check = check
 
     def with_metadata(self, metadata: Metadata) -> "Channel":
         """Return this channel with `metadata` added to each call. Closing either closes both."""
-        return Channel(self.address, self._channel, metadata, self._own_problem, self._uploads)
+        return Channel(self.address, self._channel, metadata, self._own_problem, self._uploads, self._check)
+
+    def with_check(self, check: CheckCall) -> "Channel":
+        """Return this channel with `check` before each call that has one request. Closing either closes both."""
+        return Channel(self.address, self._channel, self._metadata, self._own_problem, self._uploads, check)
 
     @property
     def is_connected(self) -> bool:
@@ -74,6 +84,8 @@ class Channel:
         self, method: Unary[RequestT, ResponseT], request: RequestT, timeout_s: float | None = None
     ) -> ResponseT:
         """Send one request and return its response. By default a large one has more time, for slow links."""
+        if self._check is not None:
+            await self._check(method)
         if timeout_s is None:
             extra_s = min(request.ByteSize(), limits.entry_bytes_max) // limits.rpc_bytes_per_extra_s
             timeout_s = limits.rpc_timeout_s + extra_s
@@ -86,7 +98,17 @@ class Channel:
     ) -> AsyncGenerator[ResponseT, None]:
         """Send one request and yield its responses. Leaving the loop ends the call (use `aclosing`)."""
         stub = self._channel_for(request).unary_stream(*_shape(method))
-        return self._many(method, stub(request, timeout=timeout_s, metadata=self._sent), None)
+
+        def begin() -> AsyncGenerator[ResponseT, None]:
+            return self._many(method, stub(request, timeout=timeout_s, metadata=self._sent), None)
+
+        async def checked(check: CheckCall) -> AsyncGenerator[ResponseT, None]:
+            await check(method)
+            async with aclosing(begin()) as responses:
+                async for response in responses:
+                    yield response
+
+        return begin() if self._check is None else checked(self._check)
 
     async def send(
         self,
@@ -126,8 +148,8 @@ class Channel:
         return self._uploads if request.ByteSize() >= limits.upload_bytes_min else self._channel
 
     @property
-    def _sent(self) -> tuple[tuple[str, str], ...] | None:
-        return self._metadata.sent if self._metadata is not None else None
+    def _sent(self) -> tuple[tuple[str, str], ...]:
+        return ((LEVEL, str(FEATURE_LEVEL)), *(self._metadata.sent if self._metadata is not None else ()))
 
     async def _received(self, call: Any) -> None:
         if self._metadata is not None:

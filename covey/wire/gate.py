@@ -17,10 +17,12 @@ import grpc.aio
 from covey import limits
 from covey.errors import Refused
 from covey.io.waiting import cancel_and_wait
+from covey.supported_releases import check_command
 
 from .audit_lines import AuditLine, NameOf
-from .authentication import peer_host
+from .authentication import peer_host, request_metadata
 from .authorization import authorize
+from .metadata import read_level
 from .method import (
     CERTIFIED_PEOPLE,
     NODES,
@@ -30,6 +32,7 @@ from .method import (
     Caller,
     ClientStream,
     Method,
+    Role,
     ServedBy,
     ServerStream,
     Unary,
@@ -110,6 +113,9 @@ def _admitted(
         with _refusal_logged(context):
             caller = identify(context, method)
             authorize(caller, method, asked if has_one_request else None)
+            if caller.role not in NODES and caller.role is not Role.ANYONE:  # hosts are refused by name
+                # Commands up to 0.8.0 tell their level only in the requests that change a service.
+                check_command(getattr(asked, "feature_level", 0) or read_level(request_metadata(context)))
         if caller.role in RESTRICTED:
             shares = gate.streams if isinstance(method, ServerStream) else gate.calls
             stack.enter_context(shares.take(caller.serial))

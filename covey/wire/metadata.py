@@ -11,6 +11,7 @@ from typing import Final
 from msgspec import Struct
 
 from covey import limits
+from covey.errors import InvalidArgument
 
 from .method import Caller
 
@@ -25,6 +26,7 @@ CALLER_SERIAL: Final = "covey-caller-serial"  # of an operator's certificate
 RELAY: Final = "covey-relay"
 USER: Final = "covey-user"
 ACCEPT_RISK: Final = "covey-accept-risk"
+LEVEL: Final = "covey-level"  # the feature level of the program that calls
 
 MetadataPairs = tuple[tuple[str, str], ...]
 
@@ -69,6 +71,14 @@ def risk_metadata(accepts_risk: bool) -> MetadataPairs:
 def read_user(metadata: Mapping[str, str]) -> str:
     """Read the name of the user, without characters that a terminal cannot show."""
     return _plain(metadata.get(USER, ""))
+
+
+def read_level(metadata: Mapping[str, str]) -> int:
+    """Read the caller's feature level; 0 if it tells none."""
+    text = metadata.get(LEVEL, "0")
+    if not (text.isdecimal() and len(text) < 10):
+        raise InvalidArgument(f"the metadata {LEVEL} is {text[:20]!r}; send a feature level, or leave it out")
+    return int(text)
 
 
 def _plain(user: str) -> str:

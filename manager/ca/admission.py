@@ -7,13 +7,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unauthenticated
-from covey.feature_level import (
-    CERTIFICATE_ENDS,
-    ENCRYPTION_SWITCH,
-    FEATURE_LEVEL,
-    ROOT_ROTATION,
-    cluster_level,
-)
+from covey.feature_level import ENCRYPTION_SWITCH, FEATURE_LEVEL, OLDEST_LEVEL
 from covey.identity import Identity, JoinToken, PeerCertificate, make_token, parse_token
 from covey.identity.validity import clock_problem
 from covey.ids import new_id
@@ -22,6 +16,7 @@ from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, NodeDescription
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
+from covey.supported_releases import UPGRADE_HOST, too_old_text
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster, is_single_node
 from manager.store.view import View
@@ -95,13 +90,10 @@ def admit(
             f"the node name {hostname[:80]!r} must have 1 to {limits.hostname_length_chars_max} printable characters; "
             "set another one with --node-name"
         )
+    if feature_level < OLDEST_LEVEL:
+        raise FailedPrecondition(f"{too_old_text(hostname, feature_level)}; {UPGRADE_HOST}, and join again")
     if role is NodeRole.MANAGER:
         check_feature_level(cluster, hostname, feature_level)
-    if cluster.root_rotation.in_progress and feature_level < ROOT_ROTATION.level:
-        raise FailedPrecondition(
-            f"{hostname} runs an older release of Covey, which cannot follow the rotation of the root certificate that "
-            "is in progress; upgrade that host, or join when the rotation has ended"
-        )
     known = draft.get(Node, node_id)
     if known is not None and known.role is not role:
         raise AlreadyExists(
@@ -202,9 +194,9 @@ def next_identity(view: View, node_id: str) -> tuple[Cluster, Identity]:
 
 
 def record_expiry(draft: Draft, signed: PeerCertificate) -> None:
-    """Write begin and end of a new certificate, unless its node was removed meanwhile or a manager could not read it."""
+    """Write begin and end of a new certificate, unless its node was removed meanwhile."""
     node = draft.get(Node, signed.identity.node_id)
-    if node is not None and cluster_level(draft.all(Cluster)) >= CERTIFICATE_ENDS.level:
+    if node is not None:
         draft.put(
             replace(
                 node,

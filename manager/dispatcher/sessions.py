@@ -10,6 +10,7 @@ from functools import partial
 
 from covey import limits
 from covey.model.assignments import TaskReport
+from covey.model.names import node_name
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Node, NodeTrust
 from covey.model.reasons import NodeReason
 from covey.model.released_texts import node_reason
@@ -17,6 +18,7 @@ from covey.model.root_rotation import wanted_trust
 from covey.model.states import NodeState
 from covey.model.tables import NetworkTable
 from covey.statemachine import StateMachine, Tick
+from covey.supported_releases import UPGRADE_HOST, is_refused, is_too_old, too_old_text
 from manager.autoscaler.samples import Samples
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.assignments import assignment_set, assignments_delta, full_assignments
@@ -128,7 +130,8 @@ class Sessions:
         # Before the first tick: it takes a time without ticks that is longer than this period for a stall.
         self.liveness.period_ms = max(self.liveness.period_ms, self._period_ms(len(self.ready.ids)))
         for node in self.view.all(Node):
-            if node.status.state is NodeState.READY or node_reason(node.status) == NodeReason.AHEAD:
+            keeps_asking = node_reason(node.status) == NodeReason.AHEAD or is_refused(node)
+            if node.status.state is NodeState.READY or keeps_asking:
                 self.liveness.step(NodeExpected(node.id))
 
     def _period_ms(self, nodes: int) -> int:
@@ -260,8 +263,6 @@ class Sessions:
                 self._applied(session, versions)
                 self.clock_offsets.note(session.id, offset_ns)
                 alive = AnswerHeartbeat(session.id, sent_ns, self.clock_offsets.common_ns(len(self.sessions)))
-                if not session.takes_batches:
-                    return [alive]
                 return [alive, *self._send_pace(session), *self.delivery.catch_up(session)]
             case NodeDescribed(_, description):
                 session.description = description
@@ -280,7 +281,7 @@ class Sessions:
         """Tell an agent how to spare the leader, whenever the cluster has become much larger or smaller."""
         nodes = len(self.liveness.deadline_ms)
         size = nodes - nodes % limits.large_cluster_nodes
-        if size == session.paced_for or not session.takes_batches:
+        if size == session.paced_for:
             return []
         session.paced_for = size
         return [SendPace(session.id, self.liveness.period_ms, reconnect_spread_ms(size))]
@@ -353,7 +354,9 @@ class Sessions:
             return [*effects, write, EndSession(event.session_id, why)]
         self.silence.returned(node.id, self.now_ms)
         self.liveness.step(NodeRegistered(node.id))
-        if refusal := self.lost_log.refusal(event, node, self._version().epoch):
+        if refusal := _refusal_of_old(event, node) or self.lost_log.refusal(
+            event, node, self._version().epoch
+        ):
             self.liveness.step(ConnectionClosed(node.id))  # its agent asks again, with backoff
             return [*effects, *refusal]
         session = AgentSession(
@@ -416,14 +419,11 @@ class Sessions:
         return effects
 
     def _change_period(self) -> Iterator[Effect]:
-        """Tell all agents the new heartbeat period. The oldest learn it only when a session starts."""
+        """Tell all agents the new heartbeat period."""
         self.liveness.period_ms = period_ms = self._period_ms(len(self.liveness.deadline_ms))
-        for node_id, session in list(self.by_node.items()):
+        for node_id, session in self.by_node.items():
             self.liveness.step(NodeExpected(node_id))
-            if session.takes_batches:
-                yield SendPace(session.id, period_ms, reconnect_spread_ms(session.paced_for))
-            else:
-                yield from self._end_session(node_id, "the heartbeat period has changed")
+            yield SendPace(session.id, period_ms, reconnect_spread_ms(session.paced_for))
 
     def _begin_anew(self, reason: str) -> list[Effect]:
         """Have all agents connect again at once."""
@@ -533,6 +533,19 @@ class Sessions:
         self.withdrawals.node_changed(session.node_id)  # a node that has left a network blocks nothing there
         tables = self.delivery.follow(session, version, {}, {})
         return [SendUpdate(session.id, message), *tables, *self.delivery.catch_up(session)]
+
+
+def _refusal_of_old(event: Registered, node: Node) -> list[Effect]:
+    """Refuse an agent that is too old. Its containers run on, so its node is not marked down, which would replace them.
+
+    Its description is not stored: the level there says what the node has reported.
+    """
+    if not is_too_old(event.description):
+        return []
+    why = too_old_text(node_name(node), event.description.feature_level)
+    why += "; its tasks keep running, but it follows no change"
+    write = WriteNode(node.id, NodeState.UNKNOWN, why, event.address, reason=NodeReason.TOO_OLD)
+    return [write, EndSession(event.session_id, f"{why}; {UPGRADE_HOST}")]
 
 
 def _changes_heartbeat(change: Change) -> bool:

@@ -6,7 +6,7 @@ from itertools import chain
 from msgspec.structs import replace
 
 from covey import errors
-from covey.feature_level import FEATURE_LEVEL, storable
+from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL, storable
 from covey.model.objects import KINDS, Cluster, Object
 
 from .kinds import ObjectKind, T, kind_name
@@ -26,7 +26,8 @@ class Draft:
     def __init__(self, base: View) -> None:
         self._base = base
         # Without a cluster, one is being created or restored, and must lose nothing of its backup.
-        self._level = next((cluster.feature_level for cluster in base.all(Cluster)), FEATURE_LEVEL)
+        stored = next((cluster.feature_level for cluster in base.all(Cluster)), FEATURE_LEVEL)
+        self._level = max(stored, OLDEST_LEVEL)  # no leader writes beside a manager that is older
         self._written: dict[ObjectKind, Table] = {kind: Table(kind, lazy=True) for kind in KINDS}
         self._deleted: dict[ObjectKind, dict[str, int]] = {kind: {} for kind in KINDS}  # with their versions
         # A transaction expects the version that the written object was made from. If an object was written twice, from

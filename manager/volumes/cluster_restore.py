@@ -17,7 +17,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from msgspec.structs import replace
 
 from covey.derived.copy_state import CopyState, copy_state, has_local_data
-from covey.feature_level import RESTORED_VOLUMES, VOLUME_LOCATIONS
 from covey.model.assignments import ReportedVolume
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Object, Revision, Service, Task, VolumeLocation, location_id
@@ -29,20 +28,21 @@ from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME
 
 from . import copies
 
+_LOCATIONS_SINCE = 3  # backups of a lower feature level have no locations, and its agents reported none
+
 
 def mark_restored(cluster: Cluster, objects: Sequence[Object], manager: Node) -> tuple[Cluster, list[Object]]:
     """Return the cluster and the objects of a backup with the marks of step 1 above.
 
-    `manager` is the node that restores the backup. It is the only manager, so the feature level can be raised at once
-    to the one that stores these marks.
+    `manager` is the node that restores the backup.
     """
-    if cluster.feature_level < VOLUME_LOCATIONS.level:
+    if cluster.feature_level < _LOCATIONS_SINCE:
         return cluster, list(objects)
     unheard = [
         each.id
         for each in objects
         if isinstance(each, Node)
-        and each.description.feature_level >= VOLUME_LOCATIONS.level
+        and each.description.feature_level >= _LOCATIONS_SINCE
         and node_name(each) != node_name(manager)  # the earlier node of the restoring host never returns
     ]
     bound = {
@@ -50,8 +50,7 @@ def mark_restored(cluster: Cluster, objects: Sequence[Object], manager: Node) ->
         for each in objects
         if isinstance(each, Revision) and local_mounts(each.spec) and not each.spec.mode.kind.everywhere
     }
-    level = max(cluster.feature_level, RESTORED_VOLUMES.level)
-    cluster = replace(cluster, feature_level=level, unheard_nodes=(*unheard, manager.id))
+    cluster = replace(cluster, unheard_nodes=(*unheard, manager.id))
     return cluster, [_marked(each, bound) for each in objects]
 
 

@@ -4,7 +4,7 @@ Each function returns plain values (what JSON takes), so that a later release ca
 """
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -30,6 +30,9 @@ from manager.raft.io.sqlite_disk import SqliteDisk
 from node import membership
 from tests.fakes.fake_volumes import FakeVolumes
 from tests.support.store.store_alone import open_alone
+
+STORED = Path(__file__).parent / "stored"
+RELEASES = sorted(path.name for path in STORED.iterdir())
 
 Values = dict[str, Any]
 
@@ -167,6 +170,21 @@ def volume(state: Path, name: str) -> Path:
 def blobs(state: Path) -> dict[str, int]:
     """Return the size of each blob of the cluster's images that an agent finds, by digest."""
     return {each.digest: each.size for each in BlobStore(state / "blobs").list()}
+
+
+def differences(expected: Any, found: Any, path: str) -> Iterator[str]:
+    """Yield what is missing or other than expected; later versions may say more."""
+    if isinstance(expected, dict) and isinstance(found, dict):
+        for key, value in expected.items():
+            if key in found:
+                yield from differences(value, found[key], f"{path}.{key}")
+            else:
+                yield f"{path}.{key} is gone"
+    elif isinstance(expected, list) and isinstance(found, list) and len(expected) == len(found):
+        for place, value in enumerate(expected):
+            yield from differences(value, found[place], f"{path}[{place}]")
+    elif expected != found:
+        yield f"{path} was {expected!r}, is {found!r}"
 
 
 def _objects(found: Iterable[msgspec.Struct]) -> Values:

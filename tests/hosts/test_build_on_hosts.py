@@ -1,4 +1,4 @@
-"""A user without root upgrades a cluster of 0.7.0 to a command from a git URL. The tests go in their order."""
+"""A user without root upgrades a cluster of the last release to a command from a git URL. The tests go in their order."""
 
 from collections.abc import Iterator
 
@@ -13,12 +13,13 @@ from tests.support.waiting import wait_until_none
 pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
 COVEY = "covey -H ssh://admin@192.0.2.1"
 UPGRADE = f"{COVEY} cluster upgrade admin@192.0.2.1 admin@192.0.2.2"
+RELEASED = released.REPORTED[released.LATEST]
 BUILD = "pgrep -of deploy/deb/[b]uild.sh.dist$"
 
 
 @pytest.fixture(scope="module")
 def anna(hosts: Hosts) -> Iterator[Shell]:
-    hosts.cluster(build_package(released.V0_7), workers=1, init="--plain-networks")
+    hosts.cluster(build_package(released.LATEST), workers=1, init="--plain-networks")
     hosts.outside.run(f"covey service create --name web --mode global --publish 8080:80 {WEB}")
     until_all_serve(hosts, 2, port)
     with workstation(hosts, *hosts.up(5)) as user:
@@ -39,7 +40,7 @@ def versions(hosts: Hosts) -> list[str]:
 
 def assert_untouched(hosts: Hosts) -> None:
     wait_until_none("what the build has left", lambda: build_leftovers(hosts[1]), UNTIL_S, str)
-    assert versions(hosts) == ["0.7.0", "0.7.0"]
+    assert versions(hosts) == [RELEASED, RELEASED]
 
 
 def start_upgrade(user: Shell, until: str) -> str:
@@ -94,7 +95,7 @@ def test_an_interrupted_upgrade_goes_on_without_a_second_build(hosts: Hosts, ann
         anna.run(f"kill -KILL {pid}")
         print(told := anna.run("cat told"))
         assert told.count("Building") == 1
-        assert versions(hosts)[0] == "0.7.0"
+        assert versions(hosts)[0] == RELEASED
         print(told := anna.run(f"{UPGRADE} 2>&1"))
     assert "Building" not in told
     assert versions(hosts) == [version, version]

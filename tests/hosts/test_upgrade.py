@@ -1,11 +1,11 @@
-"""Blank hosts become a cluster of 0.5.0 through sshd and sudo, and are upgraded. The tests go in their order."""
+"""Blank hosts become a cluster of the last release through sshd and sudo, and are upgraded. The tests go in order."""
 
 from pathlib import Path
 
 import pytest
 
 from covey.cli.hosts.package_file import read_package
-from tests.support.hosts.served_tasks import CURL, no_request_lost, port, until_all_serve, until_serves
+from tests.support.hosts.served_tasks import no_request_lost, port, until_all_serve
 from tests.support.hosts.systemd_hosts import WEB, Hosts, build_package
 from tests.support.releases import released
 from tests.support.waiting import wait_until
@@ -18,7 +18,7 @@ NODES = "covey node ls --format '{{.Hostname}} {{.Status}} {{.EngineVersion}}' |
 
 @pytest.fixture(scope="module", autouse=True)
 def blank(hosts: Hosts, package: Path) -> None:
-    old = build_package(released.V0_5)
+    old = build_package(released.LATEST)
     hosts.up(1, 2)
     (hosts.folder / "old.deb").symlink_to(old)
     (hosts.folder / "new.deb").symlink_to(package)
@@ -58,19 +58,11 @@ def test_a_host_is_added_through_sudo_and_only_once(hosts: Hosts) -> None:
     hosts[2].run("! ls -d /var/tmp/covey.*")
 
 
-def test_a_new_mac_address_breaks_a_host_of_that_release(hosts: Hosts) -> None:
-    """udev sets one after a reboot. Whether that breaks the host is a race, so the test sets one as well."""
+def test_an_upgrade_loses_no_request_and_restarts_no_task(hosts: Hosts, package: Path) -> None:
     hosts[1].run(f"covey service create --name web --mode global --publish 8080:80 {WEB}")
     until_all_serve(hosts, 2, port)
-    hosts[2].reboot()
-    until_serves(hosts, port(hosts[1]), 2)
-    hosts[2].run("ip link set covey_vx0 address 06:00:00:00:00:01")
-    assert hosts.outside.attempt(f"{CURL} --fail-early {port(hosts[2])}'?[1-20]'").returncode != 0
-
-
-def test_an_upgrade_repairs_it_and_restarts_no_task(hosts: Hosts, package: Path) -> None:
     before = containers(hosts)
-    with no_request_lost(hosts, port(hosts[1])):
+    with no_request_lost(hosts, *map(port, hosts)):
         told = hosts.outside.run(f"{UPGRADE} 2>&1")
         until_all_serve(hosts, 2, port)
     assert told.index("h2: is ready") < told.index("h1: upgrading")

@@ -6,18 +6,14 @@
 import asyncio
 import json
 import shutil
-from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from covey.feature_level import KINDS_SINCE
 from covey.model.states import ClientRole, ReleaseKind, UnhealthyAction
 from tests.compat import reading
-
-STORED = Path(__file__).parents[1] / "compat" / "stored"
-RELEASES = sorted(path.name for path in STORED.iterdir())
+from tests.compat.reading import RELEASES, STORED, differences
 
 
 @pytest.mark.parametrize("release", RELEASES)
@@ -26,21 +22,6 @@ def test_a_released_node_opens_whole(release: str, tmp_path: Path) -> None:
     found = json.loads(json.dumps(asyncio.run(reading.everything(copy))))
     expected = json.loads((STORED / release / "contents.json").read_text())
     assert not list(differences(expected, found, "")), "what was stored reads otherwise now: keep its form"
-
-
-def differences(expected: Any, found: Any, path: str) -> Iterator[str]:
-    """Yield what is missing or other than expected; later versions may say more."""
-    if isinstance(expected, dict) and isinstance(found, dict):
-        for key, value in expected.items():
-            if key in found:
-                yield from differences(value, found[key], f"{path}.{key}")
-            else:
-                yield f"{path}.{key} is gone"
-    elif isinstance(expected, list) and isinstance(found, list) and len(expected) == len(found):
-        for place, value in enumerate(expected):
-            yield from differences(value, found[place], f"{path}[{place}]")
-    elif expected != found:
-        yield f"{path} was {expected!r}, is {found!r}"
 
 
 def test_contents_are_what_was_asked_for() -> None:

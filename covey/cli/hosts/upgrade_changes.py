@@ -9,13 +9,13 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from covey import limits
-from covey.feature_level import CLOSED_INGRESS, STRICT_CONFINEMENT, Feature
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node
 from covey.model.one_offs import follows_docker
-from covey.model.specs import ServiceSpec
+from covey.model.specs import ClusterSpec, ServiceSpec
 from covey.model.stacks import stack_of
 from covey.model.states import PublishMode
+from covey.option import option_of
 
 from .remote_host import RemoteHost
 
@@ -62,8 +62,8 @@ def changes_text(changes: Sequence[UpgradeChange]) -> str:
     return "\n".join(["This upgrade changes how the cluster behaves:", *entries])
 
 
-def _choose(before: BeforeUpgrade, setting: Feature, flag: str) -> str:
-    when = "before" if before.cluster.feature_level >= setting.level else "after"
+def _choose(before: BeforeUpgrade, setting: str, flag: str) -> str:
+    when = "before" if before.cluster.feature_level >= option_of(ClusterSpec, setting).since else "after"
     return f"run this {when} the upgrade: covey cluster update {flag}"
 
 
@@ -82,7 +82,7 @@ def _ingress(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
     if before.cluster.spec.closed_ingress is None:
         yield UpgradeChange(
             "The ingress network is closed: there, tasks reach only those ports of each other that are open to everybody",
-            _choose(before, CLOSED_INGRESS, "--ingress open"),
+            _choose(before, "closed_ingress", "--ingress open"),
         )
 
 
@@ -91,7 +91,7 @@ def _confinement(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
         yield UpgradeChange(
             "New containers and builds may not make the system calls that Docker refuses, which sandboxes such as "
             "Chromium's need. A service is confined from its next update, and a rollback undoes that",
-            _choose(before, STRICT_CONFINEMENT, "--confinement legacy"),
+            _choose(before, "strict_confinement", "--confinement legacy"),
         )
 
 

@@ -9,7 +9,6 @@ from covey.cli.app import print_warnings
 from covey.cli.encryption import switch_networks
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.client.older_managers import has_feature
 from covey.feature_level import ENCRYPTION_SWITCH
 from covey.io.waiting import poll_until
 from covey.model.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND
@@ -31,9 +30,11 @@ async def settle_networks(host: Host, *, stays_plain: bool) -> None:
             command = PLAIN_COMMAND if stays_plain else ENCRYPT_COMMAND
             print_warnings([f"the networks stay plain; run `{command}` once {listed(names)} is upgraded too"])
             return
-        await poll_until(
-            lambda: has_feature(cluster.channel, ENCRYPTION_SWITCH), _POLL_S, limits.membership_timeout_s
-        )
+
+        async def can_switch() -> bool:
+            return (await cluster.cluster()).feature_level >= ENCRYPTION_SWITCH.level
+
+        await poll_until(can_switch, _POLL_S, limits.membership_timeout_s)
         if stays_plain:
             await switch_networks(cluster, encrypts=False)
         elif all(each.description.networking.on_vpn for each in nodes):

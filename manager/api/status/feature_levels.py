@@ -1,28 +1,38 @@
 """Raises the cluster's feature level once every manager has been upgraded. See `covey/feature_level.py`.
 
 It then closes the ingress network, unless somebody has chosen `--ingress`.
+
+Stored data may have a level below `OLDEST_LEVEL`. The leader raises that before it writes anything else, and until then
+no manager takes a change. A manager that is too old could not read what follows, so the leader waits while one answers.
 """
 
 # shell: asks the other managers for their levels now and then
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import aclosing
 from functools import partial
+from typing import Any
 
 from google.protobuf.message import Message
 from msgspec.structs import replace
 
-from covey.errors import CoveyError
-from covey.feature_level import (
-    CLOSED_INGRESS,
-    FEATURE_LEVEL,
-    cluster_level,
-)
-from covey.model.objects import Cluster, Node
+from covey.client.views import Reachability
+from covey.errors import CoveyError, FailedPrecondition, Unavailable
+from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL, cluster_level
+from covey.model.names import listed
+from covey.model.objects import Cluster
+from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.problems.manager_facts import ManagerInfo
-from covey.version_gate import older_agents, refusal
+from covey.supported_releases import OLDEST_RELEASE, release_of
+from covey.v1 import control_pb2 as pb
+from covey.version_gate import refusal
+from covey.wire.changes import is_change
+from covey.wire.codec import to_message
+from covey.wire.method import Binding, Caller, ServerStream, Unary
 from covey.wire.request_features import needed_by_request
+from covey.wire.services import ControlService
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.store import Store
@@ -30,6 +40,9 @@ from manager.store.store import Store
 from .status_server import AskStatus
 
 FEATURE_LEVEL_CHECK_S = 2.0  # how often the leader asks older managers whether they have been upgraded
+_UPGRADE_MANAGERS = (
+    "Run `covey cluster upgrade --together`, or stop the coveyd of a manager that cannot be upgraded"
+)
 
 log = logging.getLogger(__name__)
 
@@ -54,36 +67,123 @@ class FeatureLevels:
             return
         needed = needed_by_request(request)
         if needed.level > level:
-            raise refusal(needed, (name for has, name in await self._levels() if has < needed.level))
+            levels = (await self._levels()).items()
+            raise refusal(needed, (_name(each, has) for each, has in levels if has < needed.level))
 
-    async def run(self) -> None:
-        """Raise the level and close the ingress network, each as soon as the hosts allow it. For the leader."""
-        while get_cluster(self._store).feature_level < FEATURE_LEVEL:
-            lowest = min((FEATURE_LEVEL, *(level for level, _ in await self._levels())))
-            if lowest > get_cluster(self._store).feature_level:
-                await self._store.update(partial(_raise_level, level=lowest))
-                log.info("the cluster's feature level is %d now", lowest)
-            if lowest < FEATURE_LEVEL:
-                await asyncio.sleep(FEATURE_LEVEL_CHECK_S)
-        while get_cluster(self._store).spec.closed_ingress is None:
-            if older_agents(CLOSED_INGRESS, self._store.all(Node)):
+    def guard(self, bindings: Iterable[Binding]) -> list[Binding]:
+        """Return bindings that take no change beside a manager that is too old, and whose status says so."""
+        return [Binding(each.method, self._guarded(each)) for each in bindings]
+
+    def _guarded(self, binding: Binding) -> Any:
+        async def change(request: Message, caller: Caller) -> Any:
+            await self._require_supported()
+            return await binding.handler(request, caller)
+
+        async def streamed_change(request: Message, caller: Caller) -> AsyncIterator[Any]:
+            await self._require_supported()
+            async with aclosing(binding.handler(request, caller)) as responses:
+                async for response in responses:
+                    yield response
+
+        async def status(request: pb.GetClusterStatusRequest, caller: Caller) -> Any:
+            response = await binding.handler(request, caller)
+            if not request.local and self._is_old() and (cause := _too_old(await self._levels())):
+                response.warnings.append(f"{cause}. {_UPGRADE_MANAGERS}")
+                if request.problems:
+                    response.problems.insert(0, to_message(_problem(cause), pb.ClusterProblem))
+            return response
+
+        if binding.method is ControlService.get_cluster_status:
+            return status
+        if not is_change(binding.method):
+            return binding.handler
+        return {Unary: change, ServerStream: streamed_change}[type(binding.method)]
+
+    async def reach_oldest(self) -> None:
+        """Raise a level that is no longer supported, as soon as the managers allow it. For a leader, before it writes."""
+        logged = ""
+        while self._is_old():
+            try:
+                await self._require_supported()
+            except (FailedPrecondition, Unavailable) as error:
+                if str(error) != logged:
+                    log.error("this leader waits: %s", logged := str(error))
                 await asyncio.sleep(FEATURE_LEVEL_CHECK_S)
             else:
-                await self._store.update(_close_ingress)
+                await self._raise_to(OLDEST_LEVEL)
 
-    async def _levels(self) -> list[tuple[int, str]]:
-        """Ask the other managers for their levels."""
+    async def run(self) -> None:
+        """Raise the level as soon as all managers have it, and close the ingress network. For the leader."""
+        while get_cluster(self._store).feature_level < FEATURE_LEVEL:
+            if all(level >= FEATURE_LEVEL for level in (await self._levels()).values()):
+                await self._raise_to(FEATURE_LEVEL)
+            else:
+                await asyncio.sleep(FEATURE_LEVEL_CHECK_S)
+        await self._store.update(_close_ingress)
+
+    async def _raise_to(self, level: int) -> None:
+        await self._store.update(partial(_raise_level, level=level))
+        log.info("the cluster's feature level is %d now", level)
+
+    def _is_old(self) -> bool:
+        return any(each.feature_level < OLDEST_LEVEL for each in self._store.all(Cluster))
+
+    async def _require_supported(self) -> None:
+        """Raise an error if a manager that is too old may take part. One that is down does not."""
+        if not self._is_old():
+            return
+        levels = await self._levels()
+        if cause := _too_old(levels):
+            raise FailedPrecondition(f"{cause}. {_UPGRADE_MANAGERS}")
+        silent = [each for each, level in levels.items() if not level]
+        voters = 1 + sum(map(_votes, levels))
+        lacks_majority = 2 * sum(map(_votes, silent)) >= voters
+        if lacks_majority or any(
+            each.leader or each.reachability is Reachability.REACHABLE for each in silent
+        ):
+            names = listed([_name(each, 0) for each in silent])
+            raise Unavailable(f"nothing can be changed until the release of {names} is known; try again")
+
+    async def _levels(self) -> dict[ManagerInfo, int]:
+        """Ask the other managers for their levels; 0 for one that does not answer."""
         others = [manager for manager in self._managers() if manager.node_id != self._node_id]
-        return await asyncio.gather(*(self._level_of(manager) for manager in others))
+        return dict(zip(others, await asyncio.gather(*map(self._level_of, others)), strict=True))
 
-    async def _level_of(self, manager: ManagerInfo) -> tuple[int, str]:
-        """Give a manager's level, and its name for people. One that does not answer may have any release."""
+    async def _level_of(self, manager: ManagerInfo) -> int:
         if manager.address:
             try:
-                return max((await self._ask(manager.address, True)).feature_level, 1), manager.hostname
+                return max((await self._ask(manager.address, True)).feature_level, 1)
             except CoveyError as error:
                 log.debug("cannot ask %s for its feature level: %s", manager, error)
-        return 1, f"{manager.hostname or manager.node_id} (does not answer)"
+        return 0
+
+
+def _votes(manager: ManagerInfo) -> bool:
+    """Tell whether a manager counts for Raft's majority. With etcd, a leader needs no other manager."""
+    return bool(manager.voter and manager.raft_id)
+
+
+def _name(manager: ManagerInfo, level: int) -> str:
+    return (manager.hostname or manager.node_id) + ("" if level else " (does not answer)")
+
+
+def _too_old(levels: dict[ManagerInfo, int]) -> str:
+    """Say which managers are too old; empty if none has answered so."""
+    old = [
+        f"{_name(each, has)} ({release_of(has)})" for each, has in levels.items() if 0 < has < OLDEST_LEVEL
+    ]
+    return (
+        f"upgraded managers change nothing beside those older than {OLDEST_RELEASE}: {listed(old)}; tasks keep running"
+        if old
+        else ""
+    )
+
+
+def _problem(cause: str) -> ClusterProblem:
+    kind = ProblemKind.HOST_TOO_OLD
+    return ClusterProblem(
+        kind, kind, ProblemSeverity.CRITICAL, "Managers are too old", cause, _UPGRADE_MANAGERS
+    )
 
 
 def _close_ingress(draft: Draft) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.feature_level import storable
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.bootstrap import ClusterContent, content_of
 from covey.model.objects import Cluster, Meta, Node, NodeDescription, NodeStatus, Object
 from covey.model.reasons import NodeReason
@@ -53,11 +53,10 @@ def restored_content(
     """Give the content of a cluster restored on the host that is its node `node_id`, new or known from the backup.
 
     Objects keep the time they were created at. They lose their versions, which are indexes of the old log. The cluster
-    is paused (`covey.model.pause`).
+    is paused (`covey.model.pause`), and has the feature level of its only manager.
     """
     kept = [item for item in objects if not isinstance(item, Cluster)]
-    level = cluster.feature_level
-    nodes = [storable(sole_manager(item, node_id), level) for item in kept if isinstance(item, Node)]
+    nodes = [sole_manager(item, node_id) for item in kept if isinstance(item, Node)]
     if node_id not in {node.id for node in nodes}:
         nodes.append(
             Node(
@@ -71,8 +70,8 @@ def restored_content(
     others = [item for item in kept if not isinstance(item, Node)]
     renewed = replace(cluster, epoch=next_epoch(cluster.epoch, now_ns))
     renewed, marked = mark_restored(renewed, [*nodes, *others], next(n for n in nodes if n.id == node_id))
-    renewed = replace(renewed, is_paused=True, awaited_backups=data_to_await(cluster, kept))
-    renewed = storable(renewed, renewed.feature_level)
+    awaited = data_to_await(cluster, kept)
+    renewed = replace(renewed, feature_level=FEATURE_LEVEL, is_paused=True, awaited_backups=awaited)
     return content_of(_without_version(renewed), [_without_version(item) for item in marked])
 
 

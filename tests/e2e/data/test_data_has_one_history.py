@@ -1,17 +1,16 @@
 """Data on real nodes, where features meet: jobs and one-off tasks, rebalancing, and restores of the cluster."""
 
 import asyncio
-import signal
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from covey.client.image_loads import load_images
-from devcluster import nodes
 from devcluster.images import oci_layout
 from devcluster.paths import address_of
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.clusters.locked_managers import restart
 from tests.support.clusters.managers import several_managers
 from tests.support.docker_api.docker_command import docker
 from tests.support.images.loaded_images import manager_host, remove_name
@@ -166,31 +165,33 @@ def test_the_data_on_the_restoring_host_is_named_with_its_command(tmp_path: Path
 
 
 @pytest.mark.campaign
-def test_a_job_of_the_last_release_keeps_its_data_beside_agents_of_that(tmp_path: Path) -> None:
+def test_a_job_of_an_old_release_keeps_its_data(tmp_path: Path) -> None:
+    release = Release(tmp_path / "released", V0_3)
     with ExitStack() as stack:
-        with Release(tmp_path / "released", V0_3).for_new_nodes():
+        with release.for_new_nodes():
             dev = stack.enter_context(several_managers("d", managers=1, workers=2))
-        dev.covey("volume", "create", "--node", "w1", "rows")
-        dev.until("its report", lambda: dev.call(lambda client: client.list_volume_locations("rows")))
-        dev.covey(
-            "service",
-            "create",
-            "--name",
-            "report",
-            "--mode",
-            "replicated-job",
-            *MOUNT,
-            dev.tools,
-            "sh",
-            "-c",
-            APPEND,
-        )
-        dev.covey("node", "update", "--availability", "pause", "m1")
-        dev.create("web", "--replicas", "2", f"{dev.web}:1")
-        dev.create("other", "--replicas", "2", "--constraint", "node.hostname==w1", f"{dev.web}:1")
-        dev.kill("m1", "node", signal.SIGTERM)
-        dev.until("the end of coveyd", lambda: not nodes.coveyd_runs(dev.paths, "m1"))
-        dev.power_on()
+        with release.as_command():
+            dev.covey("volume", "create", "--node", "w1", "rows")
+            dev.until("its report", lambda: dev.call(lambda client: client.list_volume_locations("rows")))
+            dev.covey(
+                "service",
+                "create",
+                "--name",
+                "report",
+                "--mode",
+                "replicated-job",
+                *MOUNT,
+                dev.tools,
+                "sh",
+                "-c",
+                APPEND,
+            )
+            dev.covey("node", "update", "--availability", "pause", "m1")
+            dev.create("web", "--replicas", "2", f"{dev.web}:1")
+            dev.create("other", "--replicas", "2", "--constraint", "node.hostname==w1", f"{dev.web}:1")
+        for node in dev.config.nodes:
+            restart(dev, node)
+        dev.until_agents_answer()
         dev.until("the claim", lambda: "data of report.0" in dev.covey("volume", "ls"))
         dev.covey(
             "run", "--rm", "--constraint", "node.hostname==w2", "-v", "rows:/data", dev.tools, "ls", "/data"

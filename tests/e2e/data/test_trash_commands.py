@@ -166,15 +166,15 @@ def test_an_upgrade_takes_over_the_files_that_were_set_aside(tmp_path: Path) -> 
         with release.for_new_nodes():
             dev = stack.enter_context(several_managers("u", managers=1, workers=0))
         dev.until_agents_answer()
-        dev.covey("volume", "create", "data")
-        dev.covey("volume", "backup", "data", "-o", archive)
-        (rows := dev.paths.state("m1") / "volumes/data/data/rows").write_text("precious")
-        dev.covey("volume", "restore", "data", archive)
-        for name in ("before", "after"):
-            dev.covey("run", f"--name={name}", dev.tools, "touch", "/rows")
-        dev.covey("rm", "before")
+        with release.as_command():
+            dev.covey("volume", "create", "data")
+            dev.covey("volume", "backup", "data", "-o", archive)
+            (rows := dev.paths.state("m1") / "volumes/data/data/rows").write_text("precious")
+            dev.covey("volume", "restore", "data", archive)
+            for name in ("before", "after"):
+                dev.covey("run", f"--name={name}", dev.tools, "touch", "/rows")
+            dev.covey("rm", "before")
         dev.until("its files to go", lambda: len(list(dev.paths.state("m1").glob("kept/[!.]*"))) == 1)
-        assert "upgrade m1 first" in dev.refused("trash", "ls")
         release.folder.rename(tmp_path / "gone")
         for module in ("manager", "agent"):
             dev.kill("m1", module)

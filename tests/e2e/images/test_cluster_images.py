@@ -7,7 +7,7 @@ import signal
 import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -19,7 +19,6 @@ from tests.support.clusters.dev_cluster import SHORT_DELAYS, DevCluster
 from tests.support.clusters.managers import MANAGERS, SeveralManagers, several_managers
 from tests.support.docker_api.docker_command import docker, shown
 from tests.support.images.loaded_images import blob_file, holders, listed, load, remove_name, until_prints
-from tests.support.releases.released import V0_2, Release
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
@@ -341,27 +340,3 @@ def test_a_host_that_left_and_is_restored_holds_its_images_again(tmp_path: Path)
         dev.until("the old node to be down", lambda: "down" in dev.covey("node", "ls").lower())
         dev.covey("service", "create", "--detach", "--name", "app", "app")
         until_prints(dev, "app", "1")
-
-
-@pytest.mark.campaign
-def test_released_hosts_are_told_apart(tmp_path: Path) -> None:
-    release = Release(tmp_path / "released", V0_2)
-    with ExitStack() as stack:
-        with release.for_new_nodes():
-            dev = stack.enter_context(several_managers("k", managers=1))
-        assert not listed(dev)
-        dev.kill("m1", "node", signal.SIGTERM)
-        dev.until("the end of coveyd", lambda: not nodes.coveyd_runs(dev.paths, "m1"))
-        dev.power_on()
-        digest = dev.until("the load", lambda: load(dev, "app", "1"))
-        assert holders(dev, digest) == {"m1"}
-        dev.covey(
-            "service", "create", "--detach", "--name", "old", "--constraint", "node.hostname==w1", "app"
-        )
-        dev.until("the reason", lambda: "upgrade w1" in dev.covey("service", "why", "old"))
-        assert "upgrade w1 first" in dev.refused("image", "pull", "--node", "w1", "app")
-        dev.kill("w1", "node", signal.SIGTERM)
-        dev.until("the end of coveyd", lambda: not nodes.coveyd_runs(dev.paths, "w1"))
-        dev.power_on()
-        until_prints(dev, "old", "1")
-        dev.until("w1 to hold it", lambda: holders(dev, digest) == {"m1", "w1"})

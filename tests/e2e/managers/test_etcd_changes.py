@@ -25,7 +25,7 @@ from tests.support.clusters.managers_on_etcd import (
     peer_url,
 )
 from tests.support.commands.pages import BLOCK, ROOT
-from tests.support.releases.released import V0_2, V0_3, Release
+from tests.support.releases.released import Release
 from tests.support.store.etcd_server import Tls
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(900)]
@@ -296,15 +296,14 @@ def test_etcds_error_is_told_when_it_is_full_or_refuses_the_password(
     until_writes(dev)
 
 
-@pytest.mark.parametrize("commit", [V0_2, V0_3], ids=lambda commit: commit[:7])
-def test_released_managers_share_an_etcd_with_new_ones(tmp_path: Path, commit: str) -> None:
+def test_released_managers_share_an_etcd_with_new_ones(tmp_path: Path) -> None:
     def upgrade(node: str) -> None:
         dev.kill(node, "node", signal.SIGTERM)
         dev.until("coveyd to end", lambda: not nodes.coveyd_runs(dev.paths, node))
         nodes.boot(dev.paths, node)
         until_writes(dev)
 
-    release = Release(tmp_path / "released", commit)
+    release = Release(tmp_path / "released")
     with ExitStack() as stack:
         with release.for_new_nodes():
             dev = stack.enter_context(first_host("er", workers=0))
@@ -314,7 +313,7 @@ def test_released_managers_share_an_etcd_with_new_ones(tmp_path: Path, commit: s
         assert all(map(release.runs, members.processes_of_module(dev.paths, "m1", "manager")))
         replace_member(dev, 0, 1)
         told = dev.covey_output(*set_store(1), node="m2")
-        assert (f"{address_of('m1')}:2377 has not confirmed" in told) == (commit == V0_2), told
+        assert "has not confirmed" not in told
         for node, other in (BOTH, BOTH[::-1]):
             nodes.pause(dev.paths, other, "manager")
             dev.until(f"{node} to lead", lambda node=node: queries.leader(dev.paths, node) == node)

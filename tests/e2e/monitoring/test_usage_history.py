@@ -2,10 +2,8 @@
 
 import json
 import re
-import signal
 import time
 from collections import Counter
-from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -13,7 +11,6 @@ import pytest
 
 from devcluster import cgroups, nodes
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.clusters.managers import several_managers
 from tests.support.monitoring.usage_week import (
     bad_night,
     give_history,
@@ -21,7 +18,6 @@ from tests.support.monitoring.usage_week import (
     stats_warnings,
     write_week,
 )
-from tests.support.releases.released import V0_7, Release
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page
@@ -158,29 +154,3 @@ def test_a_spike_and_its_cause_are_three_clicks_from_the_overview(
         expect(page.locator("#history-problems")).to_contain_text(
             "from node w1: its setting usage-history is 0"
         )
-
-
-@pytest.mark.campaign
-def test_a_node_of_the_last_release_is_named_until_it_is_upgraded(tmp_path: Path) -> None:
-    with ExitStack() as stack:
-        with Release(tmp_path / "released", V0_7).for_new_nodes():
-            dev = stack.enter_context(several_managers("uh", managers=1))
-
-        def upgrade(node: str) -> None:
-            dev.kill(node, "node", signal.SIGTERM)
-            dev.until(f"the end of {node}'s coveyd", lambda: not nodes.coveyd_runs(dev.paths, node))
-            nodes.boot(dev.paths, node)
-            nodes.wait_for_answer(dev.paths, node)
-
-        dev.create("web", "--mode=global", f"{dev.web}:1")
-        assert "node m1: it runs an earlier release; upgrade it" in dev.refused("stats", "--since", "1h")
-        upgrade("m1")
-        dev.until_agents_answer()
-        dev.until("the history of m1", lambda: "m1" not in stats_warnings(dev))
-        dev.until("figures", lambda: recorded(dev, "web", "peak")["memory"])
-        assert (
-            stats_warnings(dev)
-            == "Warning: no usage history from node w1: it runs an earlier release; upgrade it\n"
-        )
-        upgrade("w1")
-        dev.until("the history of w1", lambda: not stats_warnings(dev))

@@ -14,19 +14,10 @@ from tests.fakes.fake_hosts import FakeHosts, build_package
 from tests.support.clusters.dev_cluster import DevCluster, boot_hosts, remove_cluster
 from tests.support.clusters.locked_managers import key_in
 from tests.support.clusters.managers import SeveralManagers
-from tests.support.releases.released import ROOT
+from tests.support.releases.released import RESTART, ROOT
 from tests.support.waiting import TIMEOUT_S
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
-
-RESTART = """
-import sys
-from devcluster.cluster_config import DevClusterConfig
-from devcluster.paths import ClusterPaths
-from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.clusters.locked_managers import restart
-restart(DevCluster(ClusterPaths(sys.argv[1]), DevClusterConfig()), sys.argv[2])
-"""
 
 
 def test_an_upgrade_takes_the_leader_last_and_names_what_it_skips(dev: DevCluster, tmp_path: Path) -> None:
@@ -85,9 +76,10 @@ def test_adding_a_host_again_or_twice_at_once_gives_no_false_advice(tmp_path: Pa
         assert "were not applied" in hosts.covey(*first, "--risky-changes", "warn")
         token = hosts.covey("-H", "ssh://m1", "join-token", "-q", "worker").strip()
         hosts.set("w1", postinst=f"covey join --token {token} {address_of('m1')}:2377")
-        told = hosts.covey(*add, build_package(tmp_path, "0.7.0"), "w1")
+        assert "w1 would get Covey 0.7.0" in hosts.covey(*add, build_package(tmp_path, "0.7.0"), "w1", code=1)
+        told = hosts.covey(*add, build_package(tmp_path, "0.8.0"), "w1")
         assert "w1 is a worker of this cluster already" in told
-        assert told.index("w1 gets Covey 0.7.0, but m1 runs") < told.index("Installing")
+        assert told.index("w1 gets Covey 0.8.0, but m1 runs") < told.index("Installing")
     finally:
         remove_cluster(paths)
 

@@ -1,4 +1,4 @@
-"""A released cluster is upgraded node by node under load, and nobody who uses it notices."""
+"""A cluster of the last release is upgraded node by node under load, and nobody who uses it notices."""
 
 import json
 import os
@@ -7,10 +7,9 @@ import signal
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from http.client import HTTPException
-from itertools import groupby
 from pathlib import Path
 
 import pytest
@@ -27,10 +26,9 @@ from tests.support.clusters.dev_cluster import SHORT_DELAYS
 from tests.support.clusters.managers import MANAGERS, SeveralManagers, several_managers
 from tests.support.data.backups import PASSWORD
 from tests.support.data.standbys import until_sent
-from tests.support.faults.commits import Commits
 from tests.support.faults.ledger import Writer, numbers
 from tests.support.faults.prober import addresses_of
-from tests.support.releases.released import EACH_RELEASE, ROOT, Release
+from tests.support.releases.released import ROOT, Release
 from tests.support.routes.route_clients import RouteClient
 from tests.support.traffic.service_under_load import ServiceUnderLoad, cpu_weight
 
@@ -39,7 +37,6 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 PAUSE_MS = 40
 RULE = re.compile(r'comment "(coveyd? [^"]+)" # handle (\d+)')
 MODULES = ("node", "manager", "agent", "agent.dns")
-COLUMNS = bytes([2])  # the first byte of a log entry with tasks as columns
 COUNT_STARTS = ("sh", "-c", "echo >>/data/starts; echo start $(wc -l </data/starts); exec idle")
 SINGLE = ("running", "stopped")
 ROUTE = "http://routed.localhost"
@@ -56,18 +53,17 @@ secrets:
 """
 
 
-@pytest.fixture(params=EACH_RELEASE)
-def release(request: pytest.FixtureRequest, tmp_path: Path) -> Release:
-    return Release(tmp_path / "released", request.param)
+@pytest.fixture
+def release(tmp_path: Path) -> Release:
+    return Release(tmp_path / "released")
 
 
 @pytest.fixture
 def dev(release: Release) -> Iterator[SeveralManagers]:
     """Three managers and two workers, all of the released version."""
-    btrfs = ("w1:1g", "w2:1g") if release.level >= 7 else ()
     with ExitStack() as stack:
         with release.for_new_nodes():
-            dev = stack.enter_context(several_managers("u", workers=2, btrfs=btrfs))
+            dev = stack.enter_context(several_managers("u", workers=2, btrfs=("w1:1g", "w2:1g")))
         yield dev
 
 
@@ -93,22 +89,15 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
     service = ServiceUnderLoad(dev, replicas=5)
     service.begin()
     dev.create("keeper", "--network", "net1", "--mount", "source=kept,target=/data", dev.tools, *COUNT_STARTS)
-    if release.level >= 2:
-        _deploy_stack(dev, release)
-    if release.level >= 3:
-        _hold_at_a_canary(dev, release)
-    if release.level >= 4:
-        _guard_a_route(dev, release)
-        _back_up(dev, release)
-        _run_single_containers(dev, release)
-    if release.level >= 5:
-        _run_a_sidecar_at_a_fixed_address(dev, release)
-    if release.level >= 6:
-        _remove_a_volume(dev, release)
-    if release.level >= 7:
-        _keep_a_standby(dev, release)
-    if release.level >= 8:
-        _record_usage(dev)
+    _deploy_stack(dev, release)
+    _hold_at_a_canary(dev, release)
+    _guard_a_route(dev, release)
+    _back_up(dev, release)
+    _run_single_containers(dev, release)
+    _run_a_sidecar_at_a_fixed_address(dev, release)
+    _remove_a_volume(dev, release)
+    _keep_a_standby(dev, release)
+    _record_usage(dev)
     assert not any(_is_new(dev, release, node) for node in dev.config.nodes)
     containers = dev.processes("web") | dev.processes("client")
     host = Host(dev.paths.socket("m1"))
@@ -116,28 +105,21 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
     with (
         service.load(PAUSE_MS, connections=12) as load,
         Writer(host, f"{dev.web}:1", seed=1, replicas_max=0) as writer,
-        _requests_to_the_route(dev, release) if release.level >= 4 else nullcontext(),
+        _requests_to_the_route(dev),
     ):
         with load.phase("upgrade of w1"):
             _upgrade(dev, release, "w1")
         _use(dev)  # an old leader, with an agent of each version
-        _write_for_the_standby(dev, release, "old-leader")
+        _write_for_the_standby(dev, "old-leader")
         last = dev.leader()
         for node in (node for node in MANAGERS if node != last):
             with load.phase(f"upgrade of {node}"):
                 _upgrade(dev, release, node)
-        if release.level == 2:
-            _read_tasks_as_columns(dev, last)
-        elif release.level == 1:
-            _refuse_what_is_new(dev, last)  # an old leader, which would not refuse it itself
         _depose(dev, last)
         assert not _is_new(dev, release, last)
         _use(dev)  # a new leader, with a manager and agents of the old version
-        _write_for_the_standby(dev, release, "new-leader")
-        if release.level >= 2:
-            _change_stack(dev, last, "second-password")
-        else:
-            _refuse_what_is_new(dev, last)
+        _write_for_the_standby(dev, "new-leader")
+        _change_stack(dev, last, "second-password")
         for node in (last, "w2"):
             with load.phase(f"upgrade of {node}"):
                 _upgrade(dev, release, node)
@@ -152,29 +134,21 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
     words = ("-m", "covey.cli", "service", "ls", "--format", "json")
     listed = json.loads(release.run(*words, COVEY_HOST=f"unix://{dev.paths.socket('m1')}"))
     assert {"web", "client"} <= {service["name"] for service in listed}, "an old program reads it"
-    _go_on_with_what_the_release_left(dev, release)
+    _go_on_with_what_the_release_left(dev)
 
 
-def _go_on_with_what_the_release_left(dev: SeveralManagers, release: Release) -> None:
+def _go_on_with_what_the_release_left(dev: SeveralManagers) -> None:
     _until_the_ingress_network_is_closed(dev)
     _stay_with_data(dev)
-    if release.level >= 3:
-        _promote_the_canary(dev)
-    else:
-        _follow_the_advice_on_data(dev)
-    if release.level >= 4:
-        _pass_the_guard(dev)
-        _restore_the_backup(dev)
-        _start_the_single_containers(dev)
-    if release.level >= 5:
-        _replace_the_owner_of_the_sidecar(dev)
-    if release.level >= 8:
-        assert "former" in dev.covey("stats", "--since", "1h")
-    if release.level >= 6:
-        _restore_the_volume(dev)
-    if release.level >= 7:
-        _move_to_the_standby(dev)
-        _return_to_the_first_release(dev)
+    _promote_the_canary(dev)
+    _pass_the_guard(dev)
+    _restore_the_backup(dev)
+    _start_the_single_containers(dev)
+    _replace_the_owner_of_the_sidecar(dev)
+    assert "former" in dev.covey("stats", "--since", "1h")
+    _restore_the_volume(dev)
+    _move_to_the_standby(dev)
+    _return_to_the_first_release(dev)
 
 
 def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
@@ -292,22 +266,17 @@ def _promote_the_canary(dev: SeveralManagers) -> None:
 
 
 @contextmanager
-def _requests_to_the_route(dev: SeveralManagers, release: Release) -> Iterator[None]:
-    """Ask each node's proxy again and again. Each may have one gap, which begins when its node replaces it."""
-    over, answered, replacing = threading.Event(), "answered", "failed while the proxy is replaced"
+def _requests_to_the_route(dev: SeveralManagers) -> Iterator[None]:
+    """Ask each node's proxy again and again. None may fail."""
+    over, answered = threading.Event(), "answered"
     outcomes = {node: list[str]() for node in dev.config.nodes}
 
     def ask(node: str) -> str:
         try:
             reply = RouteClient(dev.paths.netns(OUTSIDE), address_of(node), dev.paths.root).get(ROUTE)
         except (OSError, HTTPException) as error:
-            return unless_replaced(node, error)
-        if (reply.status, reply.text) == (503, "the proxy is starting\n"):
-            return unless_replaced(node, reply)
+            return repr(error)
         return answered if reply.status == 200 else repr(reply)
-
-    def unless_replaced(node: str, failure: object) -> str:
-        return replacing if "replacing HAProxy" in dev.paths.log(node).read_text() else repr(failure)
 
     def keep_asking(node: str) -> None:
         while not over.wait(0.2):
@@ -318,19 +287,12 @@ def _requests_to_the_route(dev: SeveralManagers, release: Release) -> Iterator[N
         asking = pool.map(keep_asking, outcomes)
         try:
             yield
-            dev.until(
-                "all proxies to answer", lambda: all(each[-1] == answered for each in outcomes.values())
-            )
         finally:
             over.set()
         list(asking)
     for node, each in outcomes.items():
-        print(f"the route on {node}: {each.count(replacing)} of {len(each)} requests failed")
-        assert [outcome for outcome, _ in groupby(each)] in ([answered], [answered, replacing, answered]), (
-            node
-        )
-        replaced = dev.paths.log(node).read_text().count("replacing HAProxy")
-        assert replaced == (1 if release.level < 5 else 0), "as the upgrade notes say"
+        assert set(each) == {answered}, node
+        assert "replacing HAProxy" not in dev.paths.log(node).read_text()
 
 
 def _run_single_containers(dev: SeveralManagers, release: Release) -> None:
@@ -386,15 +348,14 @@ def _keep_a_standby(dev: SeveralManagers, release: Release) -> None:
     covey("volume", "create", "--node", "w1", "mirrored")
     options = ("--standby", "5s", "--mount", "source=mirrored,target=/data", *SHORT_DELAYS)
     covey("service", "create", "--name", "mirrored", *options, dev.tools)
-    _write_for_the_standby(dev, release, "before")
+    _write_for_the_standby(dev, "before")
 
 
-def _write_for_the_standby(dev: SeveralManagers, release: Release, name: str) -> None:
-    """Wait until a new file has reached the standby's disk, if the release has standbys."""
-    if release.level >= 7:
-        (dev.paths.volumes("w1") / "mirrored/data" / name).touch()
-        until_sent(dev)
-        assert list(dev.paths.volumes("w2").glob(f".standby/mirrored/*/data/{name}"))
+def _write_for_the_standby(dev: SeveralManagers, name: str) -> None:
+    """Wait until a new file has reached the standby's disk."""
+    (dev.paths.volumes("w1") / "mirrored/data" / name).touch()
+    until_sent(dev)
+    assert list(dev.paths.volumes("w2").glob(f".standby/mirrored/*/data/{name}"))
 
 
 def _move_to_the_standby(dev: SeveralManagers) -> None:
@@ -465,38 +426,6 @@ def _change_stack(dev: SeveralManagers, node: str, password: str) -> None:
     )
 
 
-def _read_tasks_as_columns(dev: SeveralManagers, leader: str) -> None:
-    """The old leader writes tasks without a network or a port as columns; the upgraded followers must read them."""
-    assert dev.leader() == leader
-    followers, running = dev.followers(), _tasks_with_namespaces(dev)
-    before = queries.status(dev.paths, leader, local=True).applied_index
-    dev.create("plain", "--replicas", "3", dev.tools)
-    tasks = partial(dev.covey, "service", "ps", "--format", "{{.ID}} {{.Name}} {{.Node}}", "plain")
-    after = queries.status(dev.paths, leader, local=True).applied_index
-    for node in followers:
-        assert tasks(node=node) == tasks(node=leader)
-        written = [
-            each.data[:1] for each in Commits(dev.paths.state(node)).entries(after) if each.index > before
-        ]
-        assert COLUMNS in written, "the old leader wrote columns"
-    dev.covey("service", "rm", "plain")
-    dev.until("its tasks to go", lambda: _tasks_with_namespaces(dev) == running)
-
-
-def _refuse_what_is_new(dev: SeveralManagers, old: str) -> None:
-    """Have the upgraded managers refuse what the old one does not know, and say which host that is."""
-    for node in (node for node in MANAGERS if node != old):
-        for words in (
-            ("secret", "create", "db", str(_secret(dev))),
-            ("service", "create", "--detach", "--name", "tall", "--tty", f"{dev.web}:1"),
-            ("stack", "deploy", "-c", str(_stack(dev)), "shop"),
-            ("cluster", "client-certificate", "--directory", str(dev.paths.root / "anna"), "anna"),
-        ):
-            # Each attempt is refused. Until the leader has asked again, it adds that a thawed manager does not answer.
-            refusal = partial(dev.refused, *words, node=node)
-            dev.until("its name", lambda refusal=refusal: f"upgrade {old} first" in refusal())
-
-
 def _use_a_secret(dev: SeveralManagers) -> None:
     """Create a secret now that all nodes are upgraded, and have a task on each node read it."""
     dev.until(
@@ -528,14 +457,6 @@ def _stay_with_data(dev: SeveralManagers) -> None:
     dev.until("a task that waits", lambda: any(waits in task.error for task in dev.tasks("keeper")))
     dev.covey("node", "update", "--availability", "active", old.node)
     dev.until("its second start", lambda: "start 2" in dev.covey("service", "logs", "keeper"))
-
-
-def _follow_the_advice_on_data(dev: SeveralManagers) -> None:
-    """A cluster that began before volumes had locations goes on failing over, until it is told to wait."""
-    command = "covey cluster update --data-wait auto"
-    assert command in dev.covey("cluster", "status")
-    dev.covey(*command.split()[1:])
-    assert command not in dev.covey("cluster", "status")
 
 
 def _until_the_ingress_network_is_closed(dev: SeveralManagers) -> None:

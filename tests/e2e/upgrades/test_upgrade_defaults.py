@@ -13,12 +13,11 @@ from covey.client.cluster import ClusterClient
 from covey.feature_level import FEATURE_LEVEL
 from covey.io.encrypted_file import is_encrypted
 from covey.model.node_config import UPGRADE_BACKUP
-from tests.e2e.upgrades.test_add_and_upgrade_hosts import RESTART
 from tests.fakes.fake_hosts import FakeHosts, build_package
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.locked_managers import key_in, restart
 from tests.support.clusters.managers import several_managers
-from tests.support.releases.released import ROOT, V0_3, V0_8, Release
+from tests.support.releases.released import RESTART, ROOT, V0_3, V0_8, Release
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
 

@@ -26,8 +26,9 @@ def test_a_new_agent_has_the_old_dns_server_replaced(tmp_path: Path, commit: str
     with ExitStack() as stack:
         with release.for_new_nodes():
             dev = stack.enter_context(several_managers("d", managers=1, workers=0))
-        dev.covey("network", "create", "net1")
-        dev.create("old", "--network=net1", dev.tools, "idle")
+        with release.as_command():
+            dev.covey("network", "create", "net1")
+            dev.create("old", "--network=net1", dev.tools, "idle")
         [coveyd], [server] = processes(dev, "node", "agent.dns")
         assert release.runs(server)
         task = dev.running("old")

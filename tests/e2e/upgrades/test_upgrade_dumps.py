@@ -1,4 +1,4 @@
-"""The dumps that earlier releases made are restored: by their own agent, and after the upgrade."""
+"""The dumps that earlier releases made are restored after the upgrade."""
 
 from contextlib import ExitStack
 from functools import partial
@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from covey.feature_level import FEATURE_LEVEL
-from devcluster import nodes
 from tests.e2e.data.test_databases import rows, shell, until_healthy
+from tests.support.clusters.locked_managers import restart
 from tests.support.clusters.managers import several_managers
 from tests.support.data import database_image
 from tests.support.data.backups import PASSWORD
@@ -50,18 +50,13 @@ def test_the_dumps_of_a_release_are_restored(tmp_path: Path, commit: str, names:
             shell(dev, name, sample.asking("flushall" if name == "redis" else "DELETE FROM orders;"))
             old("service", "stop", name)
 
-        for node, restored in (("m1", names[-1:]), ("w1", names)):
-            nodes.power_loss(dev.paths, node)
-            dev.power_on()
-            dev.until_agents_answer()
-            dev.until(
-                "the new level",
-                lambda: dev.call(lambda client: client.cluster()).feature_level == FEATURE_LEVEL,
-            )
-            for name in restored:
-                dev.covey("backup", "restore", "--force", name, *[LOAD] * by_command, timeout_s=600)
-                assert rows(dev, name) == saved[name]
-                shell(
-                    dev, name, SAMPLES[name].asking("flushall" if name == "redis" else "DELETE FROM orders;")
-                )
-                dev.covey("service", "stop", name, timeout_s=120)
+        for node in ("m1", "w1"):
+            restart(dev, node)
+        dev.until_agents_answer()
+        dev.until(
+            "the new level", lambda: dev.call(lambda client: client.cluster()).feature_level == FEATURE_LEVEL
+        )
+        for name in names:
+            dev.covey("backup", "restore", "--force", name, *[LOAD] * by_command, timeout_s=600)
+            assert rows(dev, name) == saved[name]
+            dev.covey("service", "stop", name, timeout_s=120)

@@ -4,15 +4,16 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from devcluster import nodes
+from devcluster import cluster, nodes
 from devcluster.paths import ClusterPaths
+from tests.support.commands import warm_covey
 
 ROOT = Path(__file__).parents[3]
 V0_1 = "ae3156d0b0017004f05a2f95f8f46728faca170f"
@@ -41,6 +42,21 @@ EACH_RELEASE = [
     for commit in LEVELS
 ]
 """Cases of a test: the latest release in `make extended`, the others in `make campaign`."""
+EACH_OLD_RELEASE = [
+    pytest.param(commit, id=commit[:7], marks=() if level == LEVELS[LATEST] - 1 else pytest.mark.campaign)
+    for commit, level in LEVELS.items()
+    if commit != LATEST
+]
+"""The same for the releases that are no longer supported."""
+RESTART = """
+import sys
+from devcluster.cluster_config import DevClusterConfig
+from devcluster.paths import ClusterPaths
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.clusters.locked_managers import restart
+restart(DevCluster(ClusterPaths(sys.argv[1]), DevClusterConfig()), sys.argv[2])
+"""
+"""A script that restarts the coveyd of a node, given the names of the cluster and the node."""
 _PACKAGES = ("covey", "manager", "agent", "gateway", "node")  # compiled once, as `make setup` does
 
 
@@ -110,6 +126,21 @@ class Release:
             for name, value in self.variables.items():
                 patch.setenv(name, value)
             patch.setattr(nodes, "settings", partial(_known_settings, self.commit))
+            yield
+
+    @contextmanager
+    def as_command(self) -> Iterator[None]:
+        """Have `DevCluster.covey` run this release's command. The checkout's changes no cluster that is too old."""
+
+        def run(
+            arguments: Sequence[str], environment: Mapping[str, str], timeout_s: float
+        ) -> subprocess.CompletedProcess[str]:
+            return cluster.run_command(
+                arguments, {**environment, **self.variables, "PYTHONSAFEPATH": "1"}, timeout_s
+            )
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(warm_covey, "run", run)
             yield
 
     def runs(self, pid: int) -> bool:

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unauthenticated
-from covey.feature_level import FEATURE_LEVEL
+from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
 from covey.identity import Identity, make_token
 from covey.ids import new_id
 from covey.model.objects import Cluster, JoinSecrets, Node, RootCa
@@ -135,8 +135,16 @@ def test_a_renewed_certificate_has_the_current_role() -> None:
 
 def test_a_manager_that_could_not_read_the_state_is_refused() -> None:
     draft = a_draft()
-    draft.put(replace(CLUSTER, feature_level=2))
+    draft.put(replace(CLUSTER, feature_level=FEATURE_LEVEL))
     token = str(join_token(CLUSTER, NodeRole.MANAGER))
     with pytest.raises(FailedPrecondition, match="m2 runs an older release"):
-        admit(draft, token, NODE, "m2", Availability.ACTIVE, feature_level=1)
-    admit(draft, WORKER_TOKEN, NODE, "w1", Availability.ACTIVE, feature_level=1)
+        admit(draft, token, NODE, "m2", Availability.ACTIVE, OLDEST_LEVEL)
+    admit(draft, WORKER_TOKEN, NODE, "w1", Availability.ACTIVE, OLDEST_LEVEL)
+
+
+@pytest.mark.parametrize("role", list(NodeRole))
+def test_a_host_that_is_too_old_is_refused(role: NodeRole) -> None:
+    draft = a_draft()
+    with pytest.raises(FailedPrecondition, match=r"h2 runs Covey 0\.7\.0, .*upgrade that host"):
+        admit(draft, str(join_token(CLUSTER, role)), NODE, "h2", Availability.ACTIVE, 7)
+    assert draft.get(Node, NODE) is None

@@ -1,5 +1,6 @@
-"""`covey cluster upgrade`: installs a package on one host after another, through ssh."""
+"""`covey cluster upgrade`: installs a package on one host after another, or on all together, through ssh."""
 
+import asyncio
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -25,6 +26,7 @@ from covey.cli.hosts.package_file import PackageFile, PackageVersion, is_newer
 from covey.cli.hosts.package_supply import PackageSupply, package_supply
 from covey.cli.hosts.remote_host import RemoteHost
 from covey.cli.hosts.upgrade_changes import CHANGED_IN, BeforeUpgrade, changes_text, upgrade_changes
+from covey.cli.hosts.upgrade_levels import check_levels
 from covey.cli.hosts.upgrade_networks import settle_networks
 from covey.cli.hosts.upgrade_order import (
     blocking_managers,
@@ -48,6 +50,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.quantity import counted
 from covey.model.states import NodeRole
+from covey.supported_releases import OLDEST_RELEASE
 
 from .backup import choose_passphrase, encrypted, passphrase_option, save_backup, unencrypted_option
 
@@ -90,6 +93,12 @@ class _HostUpgrade:
 @passphrase_option("Keep the backup in --backup-dir, encrypted with the passphrase in this file.")
 @unencrypted_option
 @click.option("--plain-networks", is_flag=True, help="If the cluster's networks are plain, keep them so.")
+@click.option(
+    "--together",
+    is_flag=True,
+    help=f"Upgrade all managers at once, and then all workers, as hosts older than {OLDEST_RELEASE} need. Containers "
+    "keep running, but nothing is changed or replaced meanwhile.",
+)
 @click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 @return_timeout
 @click.pass_obj
@@ -102,6 +111,7 @@ def upgrade(
     passphrase: str | None,
     unencrypted: bool,
     plain_networks: bool,
+    together: bool,
     yes: bool,
     timeout_ns: int,
 ) -> int:
@@ -113,6 +123,8 @@ def upgrade(
     workers, the managers, and last the leader. No manager is restarted while another one is unreachable, and those with
     autolock are unlocked. At the end, a cluster that has not chosen plain networks switches to encrypted ones.
 
+    Only a cluster of the release before this one is upgraded host by host. An older one needs --together.
+
     It stops at the first host that does not come back. Run it again to continue. Hosts that do not run from the
     package are left out, and the exit code is then 1, unless --skip names them.
     """
@@ -122,6 +134,7 @@ def upgrade(
         packaged = [each for each in hosts if each[1].runs_from_package]
         left_out = [node_name(node) for node, remote in hosts if not remote.runs_from_package]
         print_warnings(f"{name} was not installed from the package, and is skipped" for name in left_out)
+        run(lambda: _check_levels(host, packaged, supply.version, together=together))
         has_changes = not is_newer(CHANGED_IN, supply.version)
         if has_changes:
             _confirm_changes(host, packaged, asks=not yes, stays_plain=plain_networks)
@@ -130,12 +143,13 @@ def upgrade(
             upgrades = await _prepare(host, packaged, supply)
             nodes, status = await _look(host)
             if any(each.restarts for each in upgrades.values()):
-                _refuse_endangered_quorum(upgrades, nodes, status)
+                if not together:
+                    _refuse_endangered_quorum(upgrades, nodes, status)
                 if local:
                     await save_backup(host, *local)
                 elif any(is_manager(node, status) and upgrades[node.id].restarts for node, _ in packaged):
                     await _back_up_on_managers(host, hosts, status)
-            await _upgrade_all(host, upgrades, timeout_ns)
+            await (_upgrade_together if together else _upgrade_all)(host, upgrades, timeout_ns)
             echo(f"Covey {supply.version} runs on {len(upgrades)} of {counted(len(nodes), 'node')}.")
             if has_changes:
                 await settle_networks(host, stays_plain=plain_networks)
@@ -153,6 +167,16 @@ def _local_backup(folder: Path, passphrase: str | None, *, unencrypted: bool) ->
         return None
     file = folder / time.strftime("covey-backup-%Y%m%d-%H%M%S")
     return file, choose_passphrase(passphrase, unencrypted=unencrypted)
+
+
+async def _check_levels(
+    host: Host, hosts: Sequence[tuple[Node, RemoteHost]], version: str, *, together: bool
+) -> None:
+    nodes, status = await _look(host)
+    async with connect(host) as cluster:
+        level = (await cluster.cluster()).feature_level
+    upgraded = {node.id for node, _ in hosts}
+    print_warnings(check_levels(level, nodes, status, upgraded, version, together=together))
 
 
 def _confirm_changes(
@@ -250,19 +274,42 @@ async def _upgrade_all(host: Host, upgrades: dict[str, _HostUpgrade], timeout_ns
         if blocking and await patience.again():
             continue
         _refuse_restart(node, blocking)
-        if step.restarts or why_not_back(node, status, step.package.covey_version):
-            await _upgrade_host(host, node, step, timeout_ns, is_manager(node, status))
-        else:
-            echo(f"{node_name(node)}: is up to date")
+        await _upgrade_host(host, node, step, status, timeout_ns, await _unlock_key(host, [node], status))
         del left[node.id]
         patience.restart()
 
 
-async def _upgrade_host(host: Host, node: Node, step: _HostUpgrade, timeout_ns: int, may_lock: bool) -> None:
+async def _upgrade_together(host: Host, upgrades: dict[str, _HostUpgrade], timeout_ns: int) -> None:
+    """The managers go first: they keep the tasks of old workers, whereas old managers may not understand new ones.
+
+    A failure does not interrupt the other hosts of its group.
+    """
+    nodes, status = await _look(host)
+    pending = _pending(upgrades, nodes, status)
+    for are_managers in (True, False):
+        group = [node for node in pending if is_manager(node, status) is are_managers]
+        key = await _unlock_key(host, group, status)
+        steps = (_upgrade_host(host, node, upgrades[node.id], status, timeout_ns, key) for node in group)
+        if errors := [each for each in await asyncio.gather(*steps, return_exceptions=True) if each]:
+            print_warnings(map(str, errors[1:]))
+            raise errors[0]
+
+
+async def _unlock_key(host: Host, nodes: Sequence[Node], status: ClusterStatus) -> str:
+    """Fetch the key before managers restart, because they cannot tell it while they are locked."""
+    if not any(is_manager(node, status) for node in nodes):
+        return ""
     async with connect(host) as cluster:
-        # Now, because the only manager cannot tell it while it is locked.
-        unlock_key = await cluster.unlock_key() if may_lock else ""
+        return await cluster.unlock_key()
+
+
+async def _upgrade_host(
+    host: Host, node: Node, step: _HostUpgrade, status: ClusterStatus, timeout_ns: int, unlock_key: str
+) -> None:
     name, version = node_name(node), step.package.covey_version
+    if not (step.restarts or why_not_back(node, status, version)):
+        echo(f"{name}: is up to date")
+        return
     if step.restarts:
         echo(f"{name}: upgrading from {node.description.engine_version} to {version}")
         async with unlocking(step.remote, unlock_key):

@@ -21,6 +21,7 @@ from covey.cli.hosts.options import LOGIN, PackageCommand, package_option, retur
 from covey.cli.hosts.package_file import PackageFile, is_newer
 from covey.cli.hosts.package_supply import PackageSupply, package_supply
 from covey.cli.hosts.remote_host import RemoteHost
+from covey.cli.hosts.upgrade_levels import check_new_host
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import EnumChoice, ParsedType, example, given_options
 from covey.client.cluster import connect
@@ -163,6 +164,7 @@ async def _join(
     info = await remote.info() if remote.is_active else DaemonInfo()
     _refuse_other_cluster(remote, info, manager.cluster_id)
     if not info.cluster_id:
+        check_new_host(remote.hostname, supply.version, manager.version)
         _warn_of_other_version(remote, manager, supply.version)
         supply.use_cluster(host, manager.cluster_id)
         builders = await _called_manager(host, manager) if supply.builds else []
