@@ -20,7 +20,16 @@ from msgspec.structs import replace
 from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
 from covey.io.waiting import cancel_and_wait
 from covey.model import bootstrap
-from covey.model.objects import KINDS, ClientCertificate, Cluster, ClusterVersion, Node, Revision, Task
+from covey.model.objects import (
+    KINDS,
+    ClientCertificate,
+    Cluster,
+    ClusterVersion,
+    Node,
+    Revision,
+    Task,
+    VolumeLocation,
+)
 from covey.model.reasons import NodeReason, TaskReason
 from covey.model.states import NodeState
 from covey.model.volumes import local_mounts
@@ -40,6 +49,7 @@ from manager.leader.planning_loop import lead
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.store import Store
+from manager.store.view import BY_NODE
 from tests.compat.reading import RELEASES, STORED, differences
 from tests.support.store.store_alone import open_alone
 from tests.support.waiting import until
@@ -148,6 +158,8 @@ def test_a_leader_loses_nothing(release: str, is_restored: bool, tmp_path: Path)
                 assert down.description == old.description, "its level says what it has reported"
                 assert down.status.reason == NodeReason.NO_HEARTBEAT
                 assert {after["Task"][id].status.reason for id in bound} <= WAITS_FOR_DATA
+                claims = [c for each in store.find(VolumeLocation, BY_NODE, old.id) for c in each.claims]
+                assert {after["Task"][id].slot for id in bound} <= {each.slot for each in claims}
                 await store.update(add_pipeline)
                 assert [each.stack for each in get_cluster(store).client_certificates] == ["blog"]
         finally:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from covey import limits
+from covey.feature_level import OLDEST_LEVEL
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node
 from covey.model.one_offs import follows_docker
@@ -22,7 +23,6 @@ from .remote_host import RemoteHost
 CHANGED_IN = "0.9.0.dev0"
 """The first version with these changes."""
 _LEVEL = 9
-_BLOCK_SUBNET_LEVEL = 7
 
 
 class BeforeUpgrade(NamedTuple):
@@ -111,7 +111,7 @@ def _metadata(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
         if "=[]" in setting or "169.254.169.254" in setting:
             continue
         step = 'add "none" to `block-subnet` in' if setting else "add `block-subnet = []` to"
-        is_known = not setting and node.description.feature_level >= _BLOCK_SUBNET_LEVEL
+        is_known = not setting and node.description.feature_level >= OLDEST_LEVEL
         when = "before the upgrade" if is_known else "after the upgrade, and restart coveyd"
         names[f"{step} /etc/covey/coveyd.toml on such a host {when}"].append(node_name(node))
     for to_keep, hosts in names.items():

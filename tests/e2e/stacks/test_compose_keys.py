@@ -1,4 +1,4 @@
-"""Keys that Docker's stacks ignore: in stacks, in projects, and in a project that an earlier release has made."""
+"""Keys that Docker's stacks ignore: in stacks and in projects."""
 
 from pathlib import Path
 
@@ -6,7 +6,6 @@ import pytest
 
 from tests.e2e.stacks.test_compose import Folder
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.releases.released import V0_3, Release
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
@@ -21,7 +20,6 @@ services:
   alone: {{<<: *quick, command: [idle], network_mode: none}}
   shell: {{<<: *quick, command: [sh, -c, 'cat; echo closed; exec idle'], stdin_open: true}}
 """
-JOB = "  job: {{<<: *quick, command: [echo], links: [db], deploy: {{mode: replicated-job}}}}\n"
 
 
 def write(shop: Folder, text: str = FILE, app: str = "") -> None:
@@ -70,38 +68,3 @@ def test_a_stack_runs_a_command_once_and_keeps_its_protections(dev: DevCluster, 
     assert "eth0" not in dev.covey("exec", "keys_alone", "ls", "/sys/class/net")
     assert "127.0.0.1:8471" in dev.covey("service", "ls")
     assert not dev.answers("m1", 8471)
-
-
-@pytest.mark.campaign
-def test_a_project_of_an_earlier_release_keeps_its_tasks_until_they_change(
-    dev: DevCluster, tmp_path: Path
-) -> None:
-    shop, release = Folder(dev, tmp_path), Release(tmp_path / "released", V0_3)
-
-    def tasks() -> dict[str, set[str]]:
-        return {name: set(dev.covey("service", "ps", "-q", name).split()) for name in shop.services()}
-
-    def renewed(*words: str) -> tuple[set[str], str]:
-        before, said = tasks(), shop.compose("up", "-d", *words)
-        return {name.removeprefix("shop_") for name, ids in tasks().items() if ids - before[name]}, said
-
-    write(shop, FILE + JOB)
-    file = str(shop.path / "compose.yaml")
-    release.run("-m", "covey.cli", "compose", "-f", file, "up", "-d", COVEY_HOST=shop.variables["COVEY_HOST"])
-    for words, expected in ((["--dry-run"], set[str]()), ([], {"alone"}), ([], set[str]())):
-        keys, said = renewed(*words)
-        assert keys == expected  # a key that protects does not wait
-        for key in ("entrypoint: []", "stdin_open", "links"):
-            assert f"`{key}` has no effect yet" in said
-    assert "`covey compose up -d --no-deps --force-recreate shell`" in said
-    assert "eth0" not in interfaces(shop, "alone")
-    shop.compose("exec", "app", "ping", "-c1", "-W5", "database")
-
-    assert renewed("--no-deps", "--force-recreate", "shell")[0] == {"shell"}
-    write(shop, FILE + JOB, "environment: {A: b}")
-    keys, said = renewed()
-    assert (keys, "entrypoint" in said, "stdin_open" in said) == ({"app"}, False, False)
-
-    write(shop, FILE + JOB, "environment: {A: b}, stdin_open: true")  # now it is a change like any other
-    assert renewed()[0] == {"app"}
-    assert not renewed()[0]

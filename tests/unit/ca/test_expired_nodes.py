@@ -91,12 +91,10 @@ def test_a_removed_node_is_told_the_remedy() -> None:
         readmit(state(), TOKENS[NodeRole.WORKER], WORKER.id, WORKER.id)
 
 
-@pytest.mark.parametrize(("level", "stored_ns"), [(2, 0), (3, EXPIRED.not_after_ns)], ids=["old", "new"])
-def test_the_end_is_stored_only_if_all_managers_can_read_it(level: int, stored_ns: int) -> None:
+def test_the_end_of_a_certificate_is_stored() -> None:
     draft = state(MANAGER)
-    draft.put(replace(CLUSTER, feature_level=level))
     record_expiry(draft, read_certificate(EXPIRED.certificate_pem))
-    assert [node.certificate_expires_at_ns for node in draft.all(Node)] == [stored_ns]
+    assert [node.certificate_expires_at_ns for node in draft.all(Node)] == [EXPIRED.not_after_ns]
 
 
 def test_only_workers_that_cannot_return_are_named() -> None:

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.feature_level import OLDEST_LEVEL
-from covey.model.objects import Cluster, ClusterVersion, Node, NodeDescription
+from covey.model.objects import ClusterVersion, Node, NodeDescription
 from covey.model.states import NodeState
 from covey.problems.old_hosts import refused_nodes
 from covey.statemachine import Tick
@@ -13,6 +13,7 @@ from manager.dispatcher.events import Effect, EndSession, Registered, StartSessi
 from manager.dispatcher.node_writes import write_node
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from tests.support.planners.cluster_objects import change, two_nodes_one_service
 from tests.support.planners.problems import texts_of
 
@@ -26,7 +27,7 @@ def register(sessions: Sessions, description: NodeDescription) -> list[Effect]:
 
 def after_refusal() -> Draft:
     tables = two_nodes_one_service()
-    change(tables, Cluster(id="c", feature_level=OLDEST_LEVEL))
+    change(tables, replace(get_cluster(tables), feature_level=OLDEST_LEVEL))
     draft = Draft(tables)
     written, ended = register(Sessions(draft), OLD)
     assert isinstance(written, WriteNode)
