@@ -22,10 +22,11 @@ from covey.client.views import Reachability
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL, cluster_level
 from covey.model.names import listed
-from covey.model.objects import Cluster
+from covey.model.objects import Cluster, Node
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
+from covey.model.states import NodeRole
 from covey.problems.manager_facts import ManagerInfo
-from covey.supported_releases import OLDEST_RELEASE, release_of
+from covey.supported_releases import OLDEST_RELEASE, old_nodes, release_of
 from covey.v1 import control_pb2 as pb
 from covey.version_gate import refusal
 from covey.wire.changes import is_change
@@ -36,6 +37,7 @@ from covey.wire.services import ControlService
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.store import Store
+from manager.store.view import BY_ROLE
 
 from .status_server import AskStatus
 
@@ -87,7 +89,11 @@ class FeatureLevels:
 
         async def status(request: pb.GetClusterStatusRequest, caller: Caller) -> Any:
             response = await binding.handler(request, caller)
-            if not request.local and self._is_old() and (cause := _too_old(await self._levels())):
+            if (
+                not request.local
+                and self._may_have_old_manager()
+                and (cause := _too_old(await self._levels()))
+            ):
                 response.warnings.append(f"{cause}. {_UPGRADE_MANAGERS}")
                 if request.problems:
                     response.problems.insert(0, to_message(_problem(cause), pb.ClusterProblem))
@@ -128,13 +134,19 @@ class FeatureLevels:
     def _is_old(self) -> bool:
         return any(each.feature_level < OLDEST_LEVEL for each in self._store.all(Cluster))
 
+    def _may_have_old_manager(self) -> bool:
+        """One that was down when the level rose may return, and be elected."""
+        return self._is_old() or bool(old_nodes(self._store.find(Node, BY_ROLE, NodeRole.MANAGER)))
+
     async def _require_supported(self) -> None:
         """Raise an error if a manager that is too old may take part. One that is down does not."""
-        if not self._is_old():
+        if not self._may_have_old_manager():
             return
         levels = await self._levels()
         if cause := _too_old(levels):
             raise FailedPrecondition(f"{cause}. {_UPGRADE_MANAGERS}")
+        if not self._is_old():
+            return
         silent = [each for each, level in levels.items() if not level]
         voters = 1 + sum(map(_votes, levels))
         lacks_majority = 2 * sum(map(_votes, silent)) >= voters
@@ -173,7 +185,7 @@ def _too_old(levels: dict[ManagerInfo, int]) -> str:
         f"{_name(each, has)} ({release_of(has)})" for each, has in levels.items() if 0 < has < OLDEST_LEVEL
     ]
     return (
-        f"upgraded managers change nothing beside those older than {OLDEST_RELEASE}: {listed(old)}; tasks keep running"
+        f"upgraded managers take no change beside those older than {OLDEST_RELEASE}: {listed(old)}; tasks keep running"
         if old
         else ""
     )

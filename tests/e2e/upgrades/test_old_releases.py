@@ -58,14 +58,16 @@ def test_an_old_worker_is_refused_and_keeps_its_containers(tmp_path: Path, commi
             dev = stack.enter_context(several_managers("o", managers=1))
         containers, old = start_web(dev, release, 2), f"0.{release.level}.0"
         assert f"m1 ({old}), w1 ({old}). Nothing was changed" in dev.refused("service", "scale", "web=3")
-        dev.covey("cluster", "backup", "--unencrypted", "-o", str(tmp_path / "backup"))
+        dev.covey("cluster", "backup", "--unencrypted", str(tmp_path / "backup"))
 
         restart(dev, "m1")
         dev.until("the refusal", lambda: f"w1 runs Covey {old}" in problems(dev, "m1"))
         dev.until("its log to say so", lambda: "upgrade that host" in dev.paths.log("w1").read_text())
         if release.level >= 4:  # earlier ones tell no level
             with release.as_command():
-                assert f"this command is Covey {old}" in dev.refused("service", "scale", "-d", "web=3")
+                assert f"this command is Covey {old}" in dev.refused(
+                    "service", "update", "-d", "--label-add=a=b", "web"
+                )
         dev.kill_manager("m1")
         dev.until_managers_answer()
         # Nothing marks the time after which a node without a session would be down.
@@ -109,22 +111,14 @@ def test_an_old_manager_holds_the_others_back_until_all_are_upgraded_together(tm
         for name in ("m1", "m2"):  # as with plain apt
             subprocess.run(["sh", tmp_path / name / "postinst"], check=True, timeout=120)
             dev.until_managers_answer()
-        dev.until("a new leader", lambda: dev.leader() != "m3" or restart_old_manager(dev))
         for name in ("m1", "m2"):
             dev.until("its name", lambda name=name: "m3 (0.7.0)" in problems(dev, name))
             with release.as_command():
                 assert "m3 (0.7.0)" in dev.refused("network", "create", "net1", node=name)
-        assert level(dev) == release.level
 
         told = hosts.covey(*upgrade, "m3", "--together")
         assert hosts.installations()[-1] == "w1", told
         assert_manages(dev, containers)
-
-
-def restart_old_manager(dev: SeveralManagers) -> None:
-    """Its coveyd starts it again, with the same code. Meanwhile, the others may elect one of them."""
-    dev.kill_manager("m3")
-    dev.until_managers_answer()
 
 
 @pytest.mark.campaign

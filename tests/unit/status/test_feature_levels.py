@@ -14,7 +14,7 @@ from covey.client.views import Reachability
 from covey.errors import FailedPrecondition, Unavailable
 from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
 from covey.io.waiting import cancel_and_wait
-from covey.model.objects import Cluster
+from covey.model.objects import Cluster, Node, NodeDescription
 from covey.model.specs import (
     ClusterSpec,
     ContainerSpec,
@@ -25,7 +25,7 @@ from covey.model.specs import (
     StoredFileSpec,
     TaskSpec,
 )
-from covey.model.states import MountKind
+from covey.model.states import MountKind, NodeRole
 from covey.option import Option
 from covey.problems.manager_facts import ManagerInfo
 from covey.supported_releases import release_of
@@ -134,6 +134,22 @@ def test_nothing_is_written_or_changed_beside_an_old_manager(
             assert get_cluster(store).feature_level == OLDEST_LEVEL
             await call(features, ControlService.create_service)
             assert not (await call(features, ControlService.get_cluster_status)).warnings
+
+    asyncio.run(story())
+
+
+def test_no_change_is_taken_beside_an_old_manager_that_has_returned() -> None:
+    description = NodeDescription(engine_version=release_of(OLD), feature_level=OLD)
+    node = Node(id="n3", role=NodeRole.MANAGER, description=description)
+
+    async def story() -> None:
+        managers = Managers(m2=FEATURE_LEVEL)
+        async with at_level(OLDEST_LEVEL, managers) as (store, features):
+            await store.update(lambda draft: draft.put(node))
+            await call(features, ControlService.create_service)
+            managers.levels["m3"] = OLD
+            with pytest.raises(FailedPrecondition, match="m3"):
+                await call(features, ControlService.create_service)
 
     asyncio.run(story())
 
