@@ -9,20 +9,20 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from covey import limits
-from covey.feature_level import CLOSED_INGRESS, STRICT_CONFINEMENT, Feature
+from covey.feature_level import OLDEST_LEVEL
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node
 from covey.model.one_offs import follows_docker
-from covey.model.specs import ServiceSpec
+from covey.model.specs import ClusterSpec, ServiceSpec
 from covey.model.stacks import stack_of
 from covey.model.states import PublishMode
+from covey.option import option_of
 
 from .remote_host import RemoteHost
 
 CHANGED_IN = "0.9.0.dev0"
 """The first version with these changes."""
 _LEVEL = 9
-_BLOCK_SUBNET_LEVEL = 7
 
 
 class BeforeUpgrade(NamedTuple):
@@ -62,8 +62,8 @@ def changes_text(changes: Sequence[UpgradeChange]) -> str:
     return "\n".join(["This upgrade changes how the cluster behaves:", *entries])
 
 
-def _choose(before: BeforeUpgrade, setting: Feature, flag: str) -> str:
-    when = "before" if before.cluster.feature_level >= setting.level else "after"
+def _choose(before: BeforeUpgrade, setting: str, flag: str) -> str:
+    when = "before" if before.cluster.feature_level >= option_of(ClusterSpec, setting).since else "after"
     return f"run this {when} the upgrade: covey cluster update {flag}"
 
 
@@ -82,7 +82,7 @@ def _ingress(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
     if before.cluster.spec.closed_ingress is None:
         yield UpgradeChange(
             "The ingress network is closed: there, tasks reach only those ports of each other that are open to everybody",
-            _choose(before, CLOSED_INGRESS, "--ingress open"),
+            _choose(before, "closed_ingress", "--ingress open"),
         )
 
 
@@ -91,7 +91,7 @@ def _confinement(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
         yield UpgradeChange(
             "New containers and builds may not make the system calls that Docker refuses, which sandboxes such as "
             "Chromium's need. A service is confined from its next update, and a rollback undoes that",
-            _choose(before, STRICT_CONFINEMENT, "--confinement legacy"),
+            _choose(before, "strict_confinement", "--confinement legacy"),
         )
 
 
@@ -111,7 +111,7 @@ def _metadata(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
         if "=[]" in setting or "169.254.169.254" in setting:
             continue
         step = 'add "none" to `block-subnet` in' if setting else "add `block-subnet = []` to"
-        is_known = not setting and node.description.feature_level >= _BLOCK_SUBNET_LEVEL
+        is_known = not setting and node.description.feature_level >= OLDEST_LEVEL
         when = "before the upgrade" if is_known else "after the upgrade, and restart coveyd"
         names[f"{step} /etc/covey/coveyd.toml on such a host {when}"].append(node_name(node))
     for to_keep, hosts in names.items():
