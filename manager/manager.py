@@ -261,7 +261,7 @@ class _Manager:
 
     async def _listen(self, servers: list[wire.Server]) -> None:
         host = self._config.listen_address
-        user_bindings = self._user_bindings()
+        user_bindings = self._features.guard(self._user_bindings())
         control = join_host_port(host, self._config.control_port)
         bindings = user_bindings + self._node_bindings()
         find_operator = self._remote_access.find_operator
@@ -320,6 +320,7 @@ class _Manager:
 
     async def _run_leader_parts(self, status: LeaderStatus) -> None:
         await write_initial_content(self._store, self._config.state, self._backend.mode)
+        await self._features.reach_oldest()
         cluster = get_cluster(self._store)
         dispatcher = Dispatcher(self._store, self._backend.manager_addresses, cluster.spec.vxlan_port)
         try:

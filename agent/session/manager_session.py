@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import PeerFault
+from covey.feature_level import OLDEST_LEVEL
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, ProxyCertificates, VolumeReport
 from covey.model.autoscaling import UsageSample
 from covey.model.error_limits import RouteAnswers
@@ -21,6 +22,7 @@ from covey.model.objects import ClusterVersion, NodeDescription, NodeNetworking
 from covey.model.tables import NetworkTable, NetworkTableDelta, table_digest
 from covey.statemachine import StateMachine, Tick
 from covey.statemachine.backoff import doubled
+from covey.supported_releases import UPGRADE_HOST, too_old_text
 
 from .applied_tables import AppliedTables
 from .check_ins import CheckIns
@@ -434,6 +436,8 @@ class ManagerSession:
     def _started(self, message: SessionStarted) -> Sequence[Effect]:
         if self.phase is not SessionPhase.REGISTERING:
             return self._fail(f"{self.address} sent SessionStarted twice")
+        if 0 < message.feature_level < OLDEST_LEVEL:
+            return self._fail(f"{too_old_text(self.address, message.feature_level)}; {UPGRADE_HOST}")
         if message.version < self.last_seen:
             return self._fail(
                 f"{self.address} is at version {_text(message.version)}, but this node has seen "

@@ -73,6 +73,7 @@ class SessionStarted(Part, frozen=True):
     managers: tuple[str, ...] = ()
     vxlan_port: int = 0
     takes_volumes: bool = False
+    feature_level: int = 0
 
 
 class Pace(Part, frozen=True):

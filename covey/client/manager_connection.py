@@ -17,6 +17,7 @@ from .connection import open_socket
 from .daemon import DaemonInfo, connect_daemon
 from .host import Host
 from .retry import retry_unavailable
+from .supported_cluster import refusing_old_cluster
 
 if TYPE_CHECKING:
     from covey.wire.channel import Channel
@@ -30,11 +31,12 @@ async def open_manager(host: Host) -> AsyncIterator["Channel"]:
 
         address = join_host_port(host.remote.name, host.remote.port)
         async with connect_control(address, certificate_files.load()) as channel:
-            yield channel
+            yield refusing_old_cluster(channel)
         return
     if host.remote is None:
         await wait_for_manager(host)
-    async with open_socket(host, "manager") as channel:
+    async with open_socket(host, "manager") as plain:
+        channel = refusing_old_cluster(plain)
         if host.caller is None:
             yield channel
         else:  # the manager checks that certificate at each call, and names it in audit lines

@@ -27,6 +27,7 @@ class ProblemKind(StrEnum):
     NODE_DOWN = "node-down"
     MANAGER_SILENT = "manager-silent"
     MANAGER_CUT_OFF = "manager-cut-off"
+    HOST_TOO_OLD = "host-too-old"
     NODE_CLONED = "node-cloned"
     NODE_CERTIFICATE = "node-certificate"
     NODE_UNPROTECTED = "node-unprotected"

@@ -73,6 +73,8 @@ class NodeReason(StrEnum):
     """Its data address is IPv4 and those of the other nodes are IPv6, or the reverse."""
     AHEAD = "ahead"
     """It has seen changes that the managers have lost."""
+    TOO_OLD = "too-old"
+    """Its agent runs a release that is no longer supported."""
     FORMER_MANAGER = "former-manager"
     """It was a manager until the cluster was recovered without it."""
 

@@ -879,30 +879,16 @@ class RemoveServiceResponse(_message.Message):
     def __init__(self, warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RollBackServiceRequest(_message.Message):
-    __slots__ = ("service_id", "version", "revision", "together", "with_replicas", "automatic")
+    __slots__ = ("service_id", "version", "revision", "with_replicas")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
-    TOGETHER_FIELD_NUMBER: _ClassVar[int]
     WITH_REPLICAS_FIELD_NUMBER: _ClassVar[int]
-    AUTOMATIC_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     version: int
     revision: int
-    together: _containers.RepeatedCompositeFieldContainer[ServiceRollback]
     with_replicas: bool
-    automatic: bool
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., revision: _Optional[int] = ..., together: _Optional[_Iterable[_Union[ServiceRollback, _Mapping]]] = ..., with_replicas: _Optional[bool] = ..., automatic: _Optional[bool] = ...) -> None: ...
-
-class ServiceRollback(_message.Message):
-    __slots__ = ("service_id", "version", "revision")
-    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
-    VERSION_FIELD_NUMBER: _ClassVar[int]
-    REVISION_FIELD_NUMBER: _ClassVar[int]
-    service_id: str
-    version: int
-    revision: int
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., revision: _Optional[int] = ...) -> None: ...
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., revision: _Optional[int] = ..., with_replicas: _Optional[bool] = ...) -> None: ...
 
 class RollBackServiceResponse(_message.Message):
     __slots__ = ("revision", "warnings", "risks")

@@ -16,6 +16,7 @@ from functools import partial
 from typing import TypeVar
 
 from covey.errors import Conflict, ResourceExhausted
+from covey.feature_level import FEATURE_LEVEL
 from covey.io.clock import now_ms
 from covey.io.waiting import Broadcast, give_way
 from covey.model.objects import Network
@@ -362,6 +363,7 @@ class Dispatcher:
                     managers=managers,
                     vxlan_port=self._vxlan_port,
                     takes_volumes=True,  # agents of 0.8.0 still read it
+                    feature_level=FEATURE_LEVEL,
                 )
                 return ManagerMessage(session_started=started)
             case RefuseClone(_, reason):

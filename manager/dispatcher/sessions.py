@@ -359,9 +359,7 @@ class Sessions:
         ):
             self.liveness.step(ConnectionClosed(node.id))  # its agent asks again, with backoff
             return [*effects, *refusal]
-        session = AgentSession(
-            event.session_id, node.id, host_of(event), event.description, event.takes_batches
-        )
+        session = AgentSession(event.session_id, node.id, host_of(event), event.description)
         self.sessions[session.id] = self.by_node[node.id] = session
         self.clones.admitted(node, session.host)
         effects.append(WriteNode(node.id, NodeState.READY, "", event.address, event.description))

@@ -163,6 +163,7 @@ def test_a_bug_in_a_handler_fails_only_that_call(manager: Manager) -> None:
     (manager.home / "_get_cluster").touch()
     with pytest.raises(Bug, match="internal error"):
         asyncio.run(manager._cluster())
+    (manager.home / "_get_cluster").unlink()  # a change begins with that call
     manager.create("web")
     assert injected_bug.counted(manager.config.metrics_socket("manager")) == 1
     assert "a call of GetCluster failed with an unexpected error" in manager.log

@@ -39,6 +39,7 @@ from agent.session.messages import (
     TableVersion,
 )
 from covey import limits
+from covey.feature_level import OLDEST_LEVEL
 from covey.model.assignments import Assignments, AssignmentSet, ReportedVolume, TaskReport, VolumeReport
 from covey.model.objects import ClusterVersion, Network, NodeDescription, NodeNetworking, TaskStatus
 from covey.model.states import EndpointState, TaskState
@@ -154,6 +155,17 @@ def test_a_restored_cluster_of_a_higher_epoch_is_newer() -> None:
     session.step(StreamOpened(1))
     restored = SessionStarted("s1", 1000, ClusterVersion(2, 3))
     assert not any(isinstance(e, CloseStream) for e in hear(session, restored))
+
+
+@pytest.mark.parametrize(
+    ("level", "is_refused"), [(0, False), (OLDEST_LEVEL - 1, True), (OLDEST_LEVEL, False)]
+)
+def test_a_leader_that_tells_a_too_old_level_is_left(level: int, is_refused: bool) -> None:
+    session = new()
+    session.step(Tick(0))
+    session.step(StreamOpened(1))
+    started = SessionStarted("s1", 1000, ClusterVersion(1, 1), feature_level=level)
+    assert any(isinstance(e, CloseStream) for e in hear(session, started)) is is_refused
 
 
 def test_fitting_assignments_are_applied_and_then_their_version_is_saved() -> None:
