@@ -89,7 +89,7 @@ async def report_resources(
 def needs_reboot(root: Path) -> bool:
     """Tell whether a package has asked for a reboot, or a kernel was installed since the boot. Debian's do not ask.
 
-    `covey.cli.hosts.system_updates` has the same rule as a script.
+    `cli.hosts.system_updates` has the same rule as a script.
     """
     booted_s = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
     for kernel in root.glob("boot/vmlinu[xz]-*"):

@@ -21,7 +21,7 @@ agents never import each other; they share only the packages here.
 * `covey.io`: access to the operating system that several programs need (namespaces, processes, files, logs).
 * `covey.trash`: how a node stores removed data.
 * `covey.archives` and `covey.images`: tar archives of files; registries, and archives of images.
-* `covey.client` and `covey.cli`: the asynchronous API client, and the command that uses it.
+* `covey.client` and `cli`: the asynchronous API client, and the command that uses it.
 * `covey.wording`: what the command and the dashboard tell people, in the same words.
 
 `covey.v1` is generated from `proto/`. It is committed, and a test checks that it is current.

@@ -5,7 +5,7 @@ shm_bytes: Annotated[int, Option(since=2, label="shm-size", docker="ShmSize", bo
 ```
 
 `fields_of` reads the declarations. Feature levels (`covey.feature_level`), histories (`covey.model.difference`), range
-checks (`covey.validation.errors`), the paths that flags set (`covey.cli.spec.fields`) and the translation into Docker's
+checks (`covey.validation.errors`), the paths that flags set (`cli.spec.fields`) and the translation into Docker's
 JSON (`covey.docker_json.plain_fields`) derive from them.
 msgspec ignores an `Option`, so it changes no stored byte, and stored values outside their bounds can still be read.
 """

@@ -18,7 +18,7 @@ from .version import find_commit
 
 CARRIED = "covey/source.tar.gz"
 
-_PACKAGES = ("agent", "covey", "devcluster", "gateway", "manager", "node")
+_PACKAGES = ("agent", "cli", "covey", "devcluster", "gateway", "manager", "node")
 _FOLDERS = (*_PACKAGES, "deploy", "docs")
 _FILES = ("CHANGELOG.md", "README.md", "SECURITY.md", "pyproject.toml", "requirements-host.lock")
 _LEFT_BY_USE = {"__pycache__", "secrets", "root.pem"}

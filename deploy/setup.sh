@@ -36,7 +36,7 @@ fi
 
 # Whoever may not write here, or has PYTHONDONTWRITEBYTECODE set, would otherwise compile all of it in each process.
 compile() {
-    .venv/bin/python -m compileall -qq -j 0 covey manager agent gateway node devcluster tests/support tests/fakes || true
+    .venv/bin/python -m compileall -qq -j 0 covey cli manager agent gateway node devcluster tests/support tests/fakes || true
 }
 
 stamp=.venv/.covey-setup

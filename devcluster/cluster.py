@@ -37,7 +37,7 @@ def run_command(
     arguments: Sequence[str], environment: Mapping[str, str], timeout_s: float
 ) -> subprocess.CompletedProcess[str]:
     """Run `covey` as a program. Raises `TimeoutExpired`."""
-    argv = [sys.executable, "-m", "covey.cli", *arguments]
+    argv = [sys.executable, "-m", "cli", *arguments]
     return subprocess.run(
         argv, capture_output=True, text=True, timeout=timeout_s, env=environment, check=False
     )

@@ -4,5 +4,5 @@ States of tasks and nodes, explanations, plans, the differences between revision
 usage and volumes. Each module turns what `covey.client` returns into sentences, or into rows that a caller lays out.
 
 All of it is pure: the current time is an argument. What only a terminal needs, such as progress, templates and JSON, is
-in `covey.cli.show`. `text` is imported by `covey --help`, so it imports nothing that takes long.
+in `cli.show`. `text` is imported by `covey --help`, so it imports nothing that takes long.
 """

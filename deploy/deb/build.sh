@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the Debian package of this checkout, for the release of this machine. For `make deb`, and for `covey node add`,
-# which shows the steps, and takes the exit code 69 for a failed download (covey/cli/hosts/host_build.py).
+# which shows the steps, and takes the exit code 69 for a failed download (cli/hosts/host_build.py).
 # It needs python3-venv and a package index, but no root. It prints the path of the package. See also build-for.sh.
 #
 #   [ARCH=amd64|arm64] deploy/deb/build.sh [FOLDER]    where the package goes [dist]
@@ -41,7 +41,7 @@ native=$venv # the same projects for this machine's architecture, for the steps 
 project() { "$python" -c 'import sys, tomllib; print(tomllib.load(sys.stdin.buffer)["project"][sys.argv[1]])' "$1" <pyproject.toml; }
 
 # As in 0.4.0~dev0-20260131.120000.g1234abc+debian13, which apt sorts before 0.4.0. The time is the commit's, and stands
-# before its id, so that apt takes a later one for an upgrade. covey/cli/hosts/package_file.py reads and predicts this form.
+# before its id, so that apt takes a later one for an upgrade. cli/hosts/package_file.py reads and predicts this form.
 version() {
     local release commit
     IFS=+ read -r release commit < <("$python" -B -c 'from covey.version import VERSION; print(VERSION)')

@@ -11,8 +11,8 @@ from pathlib import Path
 import click
 import msgspec
 
-from covey.cli.app import covey
-from covey.cli.help_layout import command_sections, option_sections, summary
+from cli.app import covey
+from cli.help_layout import command_sections, option_sections, summary
 from covey.version import VERSION
 from node.__main__ import main as coveyd
 from node.settings import DEFAULT_FILE, DaemonSettings, setting_flags

@@ -67,10 +67,10 @@ def _shown(value: object) -> str:
 
 def commands_page() -> str:
     """Every command of `covey`, from the command tree itself: usage, options, examples."""
-    from covey.cli.app import covey
-    from covey.cli.help_layout import command_sections, option_sections
+    from cli.app import covey
+    from cli.help_layout import command_sections, option_sections
 
-    lines = ["# The `covey` command", "", _NOTE.format(source="covey/cli"), ""]
+    lines = ["# The `covey` command", "", _NOTE.format(source="cli"), ""]
     lines += [
         "Flags mean what they mean in Docker, with [a few differences](../how-to/come-from-docker-swarm.md#behaviour)."
     ]

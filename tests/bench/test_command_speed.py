@@ -35,7 +35,7 @@ def cpu_ms(arguments: list[str], host: str, **variables: str) -> float:
 
 
 def _covey(words: str) -> list[str]:
-    return ["-m", "covey.cli", *words.split()]
+    return ["-m", "cli", *words.split()]
 
 
 def test_commands(table: Benchmark) -> None:

@@ -38,8 +38,8 @@ FORMS: dict[str, tuple[Callable[..., Files], str]] = {
 }
 # The command, which then prints its peak memory. getrusage(2) would count that of the process that started it.
 COVEY = """
-import sys, covey.cli.app
-code = covey.cli.app.run_command()
+import sys, cli.app
+code = cli.app.run_command()
 print(open("/proc/self/status").read())
 sys.exit(code)
 """

@@ -75,7 +75,8 @@ def test_one_node(release: Release, table: Benchmark) -> None:
             wait_idle(swarms)
             table.add(f"memory, {MANY} tasks", swarm.name, "MB", swarm.memory_mb())
             variables = {} if swarm.name == NOW else release.variables
-            command, host = ["-P", "-m", "covey.cli", "service", "ls"], f"unix://{swarm.paths.socket('m1')}"
+            module = "cli" if swarm.name == NOW else "covey.cli"
+            command, host = ["-P", "-m", module, "service", "ls"], f"unix://{swarm.paths.socket('m1')}"
             table.add("`covey service ls`: CPU time", swarm.name, "ms", cpu_ms(command, host, **variables))
             swarm.remove(service)
 

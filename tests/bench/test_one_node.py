@@ -83,7 +83,7 @@ def test_exec_and_copy(swarms: Sequence[Swarm], table: Benchmark, tmp_path: Path
         docker = docker_packages.client(swarm.socket_of("m1"), tmp_path)
         clients = {f"`docker` on {swarm.name}": (docker, task["Status"]["ContainerStatus"]["ContainerID"])}
         if swarm.name != DOCKER:
-            clients["`covey`"] = [sys.executable, "-m", "covey.cli"], task["ID"]
+            clients["`covey`"] = [sys.executable, "-m", "cli"], task["ID"]
         environment = os.environ | {"COVEY_HOST": f"unix://{swarm.paths.socket('m1')}"}
         for number, (column, (client, target)) in enumerate([*clients.items()] * REPEATS):
             inside = (

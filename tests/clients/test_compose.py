@@ -8,8 +8,8 @@ from pathlib import Path
 import click
 import pytest
 
-from covey.cli.commands.compose.group import compose
-from covey.cli.compose_words import COMPOSE_FLAGS, COMPOSE_INSTEAD
+from cli.commands.compose.group import compose
+from cli.compose_words import COMPOSE_FLAGS, COMPOSE_INSTEAD
 from tests.support.docker_api.real_programs import program
 from tests.support.stacks.compose_cases import (
     CASES,

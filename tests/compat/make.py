@@ -145,7 +145,7 @@ KEPT = (
 def covey(*words: str, **variables: str) -> str:
     """Run the command, and return what it prints."""
     done = subprocess.run(
-        [sys.executable, "-m", "covey.cli", *words],
+        [sys.executable, "-m", "cli", *words],
         env={**os.environ, **variables},
         stdout=subprocess.PIPE,
         text=True,

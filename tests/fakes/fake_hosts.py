@@ -149,7 +149,7 @@ class FakeHosts:
     def covey(self, *arguments: object, code: int = 0) -> str:
         """Run a command that must end with `code`; returns all that it prints."""
         done = subprocess.run(
-            [sys.executable, "-m", "covey.cli", *map(str, arguments)],
+            [sys.executable, "-m", "cli", *map(str, arguments)],
             env=self.environment(),
             cwd=self.folder,
             stdin=subprocess.DEVNULL,

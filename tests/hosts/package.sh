@@ -58,6 +58,7 @@ mkdir -p "$checkout/build/hosts"
 source=$(mktemp -d "$checkout/build/hosts/source.XXXXXX")
 trap 'rm -rf "$source"' EXIT
 copy_source "${1:-}"
+[[ ! -d $source/cli ]] || code+=(cli) # up to 0.8.0, the command is in covey
 built=package-$(checksums "${packaging[@]}" | digest)
 name=$built
 cached "$built" build

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.hosts.package_file import read_package
+from cli.hosts.package_file import read_package
 from tests.support.hosts.served_tasks import no_request_lost, port, until_all_serve
 from tests.support.hosts.systemd_hosts import WEB, Hosts, build_package
 from tests.support.releases import released

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import event, given, settings
 from hypothesis import strategies as st
 
-from covey.cli.commands.service.create_update import LEFT_TO_US, create, update
-from covey.cli.options import given_options as chosen
-from covey.cli.service_options import flattened
-from covey.cli.spec.apply_options import create_spec, update_spec
+from cli.commands.service.create_update import LEFT_TO_US, create, update
+from cli.options import given_options as chosen
+from cli.service_options import flattened
+from cli.spec.apply_options import create_spec, update_spec
 from covey.client.host import DEFAULT_HOST, Host
 from covey.errors import InvalidArgument, Refused
 from covey.model.difference import changes

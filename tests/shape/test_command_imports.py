@@ -6,8 +6,8 @@ import sys
 _FOR_CALLS = {"asyncio", "google.protobuf", "grpc", "msgspec"}
 _FOR_OTHER_COMMANDS = {
     "aiohttp",
-    "covey.cli.converge",
-    "covey.cli.service_options",
+    "cli.converge",
+    "cli.service_options",
     "covey.client.certificate_files",
     "covey.client.ssh_tunnel",
     "covey.compose",
@@ -30,7 +30,7 @@ _PLAIN = (
 )
 _SCRIPT = """
 import sys
-from covey.cli.app import run_command
+from cli.app import run_command
 
 for words in sys.argv[1:]:
     run_command(["--host", "unix:///nonexistent/covey.sock", *words.split()])
@@ -39,8 +39,8 @@ for words in sys.argv[1:]:
 _COMPLETING = """
 import sys
 import click
-from covey.cli.app import covey
-from covey.cli.completion.shells import completer
+from cli.app import covey
+from cli.completion.shells import completer
 
 def complete(command, words):
     assert completer(covey, "zsh").get_completions(words, "--"), words

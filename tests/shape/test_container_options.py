@@ -11,9 +11,9 @@ import click
 import pytest
 from msgspec.structs import replace
 
+from cli.app import covey
+from cli.docker_words import FLAGS
 from covey import docker_json
-from covey.cli.app import covey
-from covey.cli.docker_words import FLAGS
 from covey.client.node_containers import ContainerHealth, NodeContainer
 from covey.compose.grants import needed_grants
 from covey.compose.stack import PASS_THROUGH, ComposeService

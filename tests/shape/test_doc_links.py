@@ -111,7 +111,7 @@ def test_paths_in_pages_exist() -> None:
 @pytest.mark.parametrize(
     ("text", "wrong"),
     [
-        ("open `covey/limits.py`, `covey/cli/` and `docs/*.md`", []),
+        ("open `covey/limits.py`, `cli/` and `docs/*.md`", []),
         ("open `covey/limit.py`", ["covey/limit.py"]),
         ("open `manager/no_such_folder`", ["manager/no_such_folder"]),
         ("open `covey/limits.py/`", ["covey/limits.py/"]),

@@ -11,7 +11,7 @@ import pytest
 from tests.support import repository
 from tests.support.syntax import last_name, parse, walk
 
-PRODUCT = re.compile(r"(covey|manager|agent|node|gateway|devcluster)/(?!v1/).*\.py")
+PRODUCT = re.compile(r"(covey|manager|agent|node|gateway|devcluster|cli)/(?!v1/).*\.py")
 _PREDICATES = re.compile(r"bool|any|all|isinstance|startswith|endswith|_?(is|has)_\w+")
 _FLAGS = re.compile(r"_?(is|has)_\w+")
 

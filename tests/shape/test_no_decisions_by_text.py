@@ -13,7 +13,7 @@ import pytest
 from tests.support import repository
 from tests.support.syntax import calls, parse, walk
 
-PRODUCT = re.compile(r"(covey(?!/v1/)|manager|agent|node|gateway|devcluster)/.*\.py")
+PRODUCT = re.compile(r"(covey(?!/v1/)|manager|agent|node|gateway|devcluster|cli)/.*\.py")
 ALLOWED = {
     "covey/model/released_texts.py": "",  # what released versions send and have stored
     "covey/derived/failed_task.py": "task.id",  # finds the id in a message, to show the log of the same task
@@ -25,7 +25,7 @@ ALLOWED = {
     "covey/wire/status.py": "SendStatusFromServerOperation",
     # These shorten or split a message that is then shown, and decide nothing:
     "agent/device_watcher.py": '.rpartition("; ")',
-    "covey/cli/show/service_convergence.py": "paused due to ",
+    "cli/show/service_convergence.py": "paused due to ",
     "covey/problems/backups.py": '.partition("\\n")',
     "manager/certificates/io/acme_client.py": ".partition(';')[0]",
     "manager/control/diagnostics/task_summary.py": ".removeprefix('stopped: ')",

@@ -10,7 +10,7 @@ from covey.feature_level import BASELINE, OLDEST_LEVEL, Feature
 from tests.support import repository
 from tests.support.syntax import last_name, parse, walk
 
-PRODUCT = re.compile(r"(covey(?!/v1/)|cli|manager|agent|node|gateway|devcluster)/.*\.py")
+PRODUCT = re.compile(r"(covey(?!/v1/)|cli|manager|agent|node|gateway|devcluster|cli)/.*\.py")
 STORED_LEVELS = ("past_agents.py", "cluster_restore.py")
 """There a level is data: that of a node's last agent, or that of a backup."""
 _LEVEL = re.compile(r"(\w+_)?(feature|cluster|client)_level|since")

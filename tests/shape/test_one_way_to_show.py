@@ -8,7 +8,7 @@ import pytest
 from tests.support import repository
 from tests.support.syntax import parse, walk
 
-SOURCE = re.compile(r"(agent|covey|devcluster|gateway|manager|node)/.*\.py")
+SOURCE = re.compile(r"(agent|cli|covey|devcluster|gateway|manager|node)/.*\.py")
 HOME = "covey/model/quantity.py"
 NAME = re.compile(r"_?(format|parse|human)_(bytes|duration|size)s?")
 UNITS = ({"k", "m", "g"}, {"KiB", "MiB"}, {"kB", "MB"}, {"ms", "s"}, {"min", "s"})
@@ -84,6 +84,6 @@ def test_only_the_screen_redraws_a_terminal() -> None:
     found = [
         name
         for name in repository.files()
-        if re.fullmatch(r"covey/.*\.py", name) and redraws.search((repository.ROOT / name).read_text())
+        if re.fullmatch(r"(cli|covey)/.*\.py", name) and redraws.search((repository.ROOT / name).read_text())
     ]
-    assert found == ["covey/cli/show/screen.py"], "show progress with its Screen"
+    assert found == ["cli/show/screen.py"], "show progress with its Screen"

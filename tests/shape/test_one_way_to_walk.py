@@ -8,7 +8,7 @@ RECURSES = re.compile(r"""\.rglob\(|glob\(f?["'][^"']*\*\*|\.walk\(|setrecursion
 
 
 def test_the_source_walks_no_tree_recursively() -> None:
-    packages = ("agent", "covey", "devcluster", "gateway", "manager", "node")
+    packages = ("agent", "cli", "covey", "devcluster", "gateway", "manager", "node")
     files = [each for package in packages for each in (ROOT / package).rglob("*.py")]
     assert files
     assert [each for each in files if RECURSES.search(each.read_text())] == [], "use walk_tree"

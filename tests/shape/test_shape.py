@@ -15,7 +15,7 @@ from tests.support import repository
 from tests.support.syntax import parse, walk
 
 ROOT = Path(__file__).parents[2]
-TOPS = ("covey", "manager", "agent", "gateway", "node", "devcluster")
+TOPS = ("covey", "cli", "manager", "agent", "gateway", "node", "devcluster")
 GENERATED = (ROOT / "covey" / "v1", ROOT / "gateway" / "v1")
 LONGEST_FILE_LINES = 600
 LONGEST_FUNCTION_LINES = 50
@@ -24,7 +24,8 @@ EXCEPTIONS = tomllib.loads((Path(__file__).parent / "exceptions.toml").read_text
 # Code that decides neither waits nor reads a clock or randomness. A file that may says why in a line `# shell: WHY` below
 # its docstring; `io/` folders need none, nor do interfaces (Protocols). These packages do not decide anything:
 GLUE = (
-    *(f"covey/{name}" for name in "archives builds cli client identity images io wire".split()),
+    *(f"covey/{name}" for name in "archives builds client identity images io wire".split()),
+    "cli",
     "devcluster",
 )
 MARK = re.compile(r"^# shell: \S+", re.MULTILINE)

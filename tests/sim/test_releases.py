@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.show import release_verdict
+from cli.show import release_verdict
 from covey.model.objects import Release
 from covey.model.states import ReleaseOutcome
 from manager.orchestrator import rollback_data

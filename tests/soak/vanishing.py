@@ -31,7 +31,7 @@ def _killed(
 
 
 def _covey(shop: Shop, manager: str, *arguments: str) -> list[str]:
-    return [sys.executable, "-m", "covey.cli", "-H", f"unix://{shop.dev.paths.socket(manager)}", *arguments]
+    return [sys.executable, "-m", "cli", "-H", f"unix://{shop.dev.paths.socket(manager)}", *arguments]
 
 
 def _flood(descriptor: int) -> None:

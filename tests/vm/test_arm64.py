@@ -86,7 +86,7 @@ def test_the_compiled_libraries_work(debian: Debian) -> None:
 def test_the_command_uses_the_bytecode_of_the_build(debian: Debian) -> None:
     told = debian.run("PYTHONVERBOSE=1 covey --version 2>&1")
     assert "covey, version" in told
-    assert re.search(r"matches \S+/covey/cli/app.py", told)
+    assert re.search(r"matches \S+/cli/app.py", told)
 
 
 def test_coveyd_answers(debian: Debian) -> None:

@@ -26,7 +26,7 @@ from google.protobuf.descriptor_pool import Default
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
-from covey.cli.app import run_command
+from cli.app import run_command
 
 from .commands import tree
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 import msgspec
 
-from covey.cli.app import covey
+from cli.app import covey
 from node.__main__ import main as coveyd
 from node.settings import DaemonSettings
 

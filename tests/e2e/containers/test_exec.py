@@ -19,7 +19,7 @@ from tests.support.runs.campaign import LONG
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
-COVEY = (sys.executable, "-m", "covey.cli")
+COVEY = (sys.executable, "-m", "cli")
 BYTES = 100_000_000 if LONG else 5_000_000
 SESSIONS = 20
 TIMEOUT_S = 120

@@ -89,7 +89,7 @@ def forwarded(dev: DevCluster, *ports: str) -> Iterator[tuple[list[int], "subpro
     argv = [
         sys.executable,
         "-m",
-        "covey.cli",
+        "cli",
         "-H",
         host,
         "port-forward",

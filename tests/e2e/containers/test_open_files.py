@@ -42,7 +42,7 @@ def counted(dev: DevCluster) -> Counter[tuple[str, str]]:
 @contextmanager
 def interrupted(dev: DevCluster, *arguments: str) -> Iterator[IO[bytes]]:
     """Yield the output of a command, and kill the command after the block."""
-    argv = [sys.executable, "-m", "covey.cli", "-H", f"unix://{dev.paths.socket('m1')}", *arguments]
+    argv = [sys.executable, "-m", "cli", "-H", f"unix://{dev.paths.socket('m1')}", *arguments]
     with subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE) as command:
         try:
             assert command.stdout is not None

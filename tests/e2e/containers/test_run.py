@@ -26,7 +26,7 @@ from tests.support.commands.terminal_session import in_terminal
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
-COVEY = (sys.executable, "-m", "covey.cli")
+COVEY = (sys.executable, "-m", "cli")
 TIMEOUT_S = 120
 ON_W1 = ("--constraint", "node.hostname==w1")
 

@@ -45,7 +45,7 @@ class Laptop:
 def laptop(dev: DevCluster, tmp_path: Path) -> Laptop:
     """Its `ssh` is a script that runs the command for the socket of m1."""
     builder, ssh = private_buildah(tmp_path / "builder"), tmp_path / "builder/bin/ssh"
-    there = f"{sys.executable} -m covey.cli -H unix://{dev.paths.socket('m1')}"
+    there = f"{sys.executable} -m cli -H unix://{dev.paths.socket('m1')}"
     ssh.write_text(f'#!/bin/sh\nfor last; do :; done\nexec {there} system dial-stdio "$last"\n')
     ssh.chmod(0o755)
     own = {"COVEY_HOST": "ssh://root@m1.invalid", without_linux.MACHINE: "riscv64"}

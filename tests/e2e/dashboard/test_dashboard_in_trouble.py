@@ -41,7 +41,7 @@ SSH = """#!/bin/bash
 while [ "$1" != -- ]; do shift; done
 shift 3
 echo $$ >>{folder}/pids
-COVEY_HOST=unix://{socket} exec {python} -m covey.cli "$@" > >(exec tee -a {folder}/received)
+COVEY_HOST=unix://{socket} exec {python} -m cli "$@" > >(exec tee -a {folder}/received)
 """
 
 

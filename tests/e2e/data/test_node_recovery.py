@@ -90,7 +90,7 @@ def test_a_run_goes_on_after_a_failure_and_the_next_ones_do_the_rest(dev: DevClu
     assert shell(dev, "files", "cat /data/photo; echo since > /data/photo") == "saved"
     (tmp_path / "away").rename(packs)
 
-    command = [sys.executable, "-m", "covey.cli", "node", "recover", "w1"]
+    command = [sys.executable, "-m", "cli", "node", "recover", "w1"]
     env = os.environ | cluster.exports(dev.paths, "m1")
     with subprocess.Popen(
         command, env=env, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True

@@ -35,7 +35,7 @@ def root(dev: DevCluster, tmp_path: Path) -> Iterator[Path]:
 
 @contextmanager
 def restoring(dev: DevCluster, *arguments: str) -> Iterator["subprocess.Popen[str]"]:
-    argv = [sys.executable, "-m", "covey.cli", "backup", "restore", "--force", *arguments]
+    argv = [sys.executable, "-m", "cli", "backup", "restore", "--force", *arguments]
     env = os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}
     with subprocess.Popen(
         argv, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True

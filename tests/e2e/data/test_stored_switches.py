@@ -85,7 +85,7 @@ class Recovery(NamedTuple):
 def recovery(dev: DevCluster) -> Iterator[Recovery]:
     """Start the command, and kill it after the block."""
     ours, theirs = pty.openpty()
-    argv = [sys.executable, "-m", "covey.cli", "node", "recover", "w1"]
+    argv = [sys.executable, "-m", "cli", "node", "recover", "w1"]
     env = os.environ | cluster.exports(dev.paths, "m1")
     with subprocess.Popen(argv, env=env, stdin=theirs, stdout=theirs, stderr=theirs) as process:
         try:

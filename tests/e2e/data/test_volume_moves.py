@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from cli.commands.volume.moves import _accept_files
 from covey import limits
-from covey.cli.commands.volume.moves import _accept_files
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
@@ -142,7 +142,7 @@ def runs(dev: DevCluster, node: str) -> list[str]:
 @contextmanager
 def command_until(dev: DevCluster, moment: str, *arguments: str) -> Iterator[subprocess.Popen[str]]:
     """Run `covey` until it prints a line that begins so."""
-    argv = [sys.executable, "-m", "covey.cli", "-H", f"unix://{dev.paths.socket('m1')}", *arguments]
+    argv = [sys.executable, "-m", "cli", "-H", f"unix://{dev.paths.socket('m1')}", *arguments]
     with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as command:
         assert command.stdout is not None
         assert any(line.startswith(moment) for line in command.stdout), command.communicate()

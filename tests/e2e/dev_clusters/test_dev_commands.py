@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
 
 
 def dev(*arguments: str) -> subprocess.CompletedProcess[str]:
-    argv = [sys.executable, "-m", "covey.cli", "dev", *arguments]
+    argv = [sys.executable, "-m", "cli", "dev", *arguments]
     return subprocess.run(argv, capture_output=True, text=True, timeout=4 * TIMEOUT_S, check=False)
 
 
@@ -44,7 +44,7 @@ def test_a_cluster_is_created_extended_and_removed(name: str) -> None:
     assert shown == {"m1": "running", "w1": "running", "registry": "running", "outside": "running"}
 
     exports = done("env", "--name", name)
-    script = f"{exports}\n{sys.executable} -m covey.cli node ls -q | wc -l; echo $COVEY_DEV_REGISTRY"
+    script = f"{exports}\n{sys.executable} -m cli node ls -q | wc -l; echo $COVEY_DEV_REGISTRY"
     assert subprocess.check_output(["bash", "-c", script], text=True).split() == ["2", "10.77.0.2:5000"]
     assert "10.77.2.1" in done("exec", "--name", name, "w1", "--", "ip", "address", "show", "eth0")
     assert dev("exec", "--name", name, "w1", "--", "sh", "-c", "exit 7").returncode == 7

@@ -147,7 +147,7 @@ def test_the_hint_for_export_works(dev: DevCluster) -> None:
     dev.covey("run", "-d", "--name=made", dev.tools, "sh", "-c", "echo x > /new; exec idle")
     dev.until("the file", lambda: "/new" in dev.covey("diff", "made").split())
     assert "made" in dev.covey("container", "ls")
-    covey = [sys.executable, "-m", "covey.cli", "-H", f"unix://{dev.paths.socket('m1')}", "cp", "made:/", "-"]
+    covey = [sys.executable, "-m", "cli", "-H", f"unix://{dev.paths.socket('m1')}", "cp", "made:/", "-"]
     archive = subprocess.run(covey, capture_output=True, check=True, timeout=2 * TIMEOUT_S).stdout
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         assert "new" in [Path(name).name for name in files.getnames()]

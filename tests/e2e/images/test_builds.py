@@ -100,7 +100,7 @@ def test_a_build_writes_and_sends_only_the_layers_that_the_cluster_lacks(shop: W
 
     def written_by_build(version: str) -> int:
         shop.write("app/version", f"version {version}\n")
-        line = f"{sys.executable} -m covey.cli build -q -t app app && grep wchar /proc/$$/io && true"
+        line = f"{sys.executable} -m cli build -q -t app app && grep wchar /proc/$$/io && true"
         said = subprocess.check_output(
             ["sh", "-c", line], cwd=shop.folder, env=variables, timeout=4 * TIMEOUT_S
         )
@@ -252,7 +252,7 @@ def test_standard_input(shop: Workshop, words: str) -> None:
     shop.write("site/Alone", f"FROM {shop.dev.web}:1\nRUN printf page >/www/index.html\n")
     with tarfile.open(shop.folder / "context.tar", "w") as archive:
         archive.add(shop.folder / "site", ".")
-    command = f"{sys.executable} -m covey.cli build -t site {words}"
+    command = f"{sys.executable} -m cli build -t site {words}"
     subprocess.run(
         ["sh", "-c", command], cwd=shop.folder, env=shop.variables, timeout=4 * TIMEOUT_S, check=True
     )

@@ -68,7 +68,7 @@ def test_forcing_a_new_cluster_completes_despite_kills(dev: SeveralManagers) -> 
         nodes.power_loss(dev.paths, node)
     dev.until("the loss to be noticed", lambda: not has_quorum(dev, alone))
     environment = os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket(alone)}"}
-    argv = [sys.executable, "-m", "covey.cli", "init", "--force-new-cluster"]
+    argv = [sys.executable, "-m", "cli", "init", "--force-new-cluster"]
     with subprocess.Popen(
         argv, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
     ) as asking:

@@ -207,7 +207,7 @@ def test_requests_at_a_node_that_loses_power_end_and_are_logged(dev: DevCluster,
     follow = [
         sys.executable,
         "-m",
-        "covey.cli",
+        "cli",
         "--host",
         f"unix://{dev.paths.socket('m1')}",
         "route",

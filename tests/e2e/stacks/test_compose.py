@@ -127,7 +127,7 @@ def test_up_without_detach_ends_with_its_tasks_or_by_ctrl_c(shop: Folder) -> Non
     for _ in range(2):  # the second time it has ended, and is started again
         assert shop.covey("compose", "up", "--no-log-prefix").stdout == "seeded\n"
     shop.write(DB)
-    command = [sys.executable, "-m", "covey.cli", "compose", "up", "--remove-orphans"]
+    command = [sys.executable, "-m", "cli", "compose", "up", "--remove-orphans"]
     with subprocess.Popen(
         command, cwd=shop.path, env=shop.variables, stdout=subprocess.PIPE, text=True
     ) as up:

@@ -25,7 +25,7 @@ from tests.support.releases.released import V0_3, Release
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
-_COVEY = (sys.executable, "-m", "covey.cli")
+_COVEY = (sys.executable, "-m", "cli")
 _QUICK = "deploy: {update_config: {monitor: 100ms}}"
 _POSTGRES = """
   db:

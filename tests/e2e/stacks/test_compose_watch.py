@@ -51,7 +51,7 @@ class Watched(Folder):
 
     @contextmanager
     def watching(self, *words: str) -> Iterator[subprocess.Popen[bytes]]:
-        command = [sys.executable, "-m", "covey.cli", "compose", *words]
+        command = [sys.executable, "-m", "cli", "compose", *words]
         with (
             (self.path.parent / "output").open("w") as output,
             subprocess.Popen(

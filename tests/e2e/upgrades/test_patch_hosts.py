@@ -174,7 +174,7 @@ def test_a_service_moves_back_although_the_command_is_killed_in_both_moves(
         return any(each.move and each.move.to_node_id == ids[node] for each in found)
 
     for source, target in (("w1", "w2"), ("w2", "w1")):
-        argv = [sys.executable, "-m", "covey.cli", *patch]
+        argv = [sys.executable, "-m", "cli", *patch]
         with subprocess.Popen(argv, env=hosts.environment(), cwd=tmp_path) as command:
             try:
                 dev.until(f"the move to {target}", partial(is_moving_to, target), 240)

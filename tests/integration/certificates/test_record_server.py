@@ -11,9 +11,9 @@ from typing import Any, cast
 import pytest
 from msgspec.structs import replace
 
+from cli.hosts.any_manager import AnyManager
+from cli.hosts.dns_withdrawal import DnsWithdrawal
 from covey import limits
-from covey.cli.hosts.any_manager import AnyManager
-from covey.cli.hosts.dns_withdrawal import DnsWithdrawal
 from covey.client.cluster import ClusterClient
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.feature_level import FEATURE_LEVEL

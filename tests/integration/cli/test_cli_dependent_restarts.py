@@ -8,7 +8,7 @@ from tempfile import TemporaryDirectory
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.app import run
+from cli.app import run
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Meta, Revision, Task
 from manager.store.draft import Draft

@@ -7,7 +7,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from covey.cli.find_task import find_task
+from cli.find_task import find_task
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound

@@ -24,7 +24,7 @@ def log_in(fake_cluster: FakeCluster, password: bytes, *words: str) -> "subproce
     command = [
         sys.executable,
         "-m",
-        "covey.cli",
+        "cli",
         "-H",
         fake_cluster.host,
         "login",

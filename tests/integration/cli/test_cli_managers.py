@@ -135,7 +135,7 @@ def test_a_terminal_asks_for_the_passphrase(fake_cluster: FakeCluster, tmp_path:
     terminal, end = pty.openpty()
     try:
         process = subprocess.Popen(
-            [sys.executable, "-m", "covey.cli", "cluster", "restore", str(file)],
+            [sys.executable, "-m", "cli", "cluster", "restore", str(file)],
             env={**os.environ, "COVEY_HOST": fake_cluster.host},
             stdin=end,
             stdout=end,

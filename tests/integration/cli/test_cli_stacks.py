@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from cli.app import print_warnings, run_command
 from covey import limits
-from covey.cli.app import print_warnings, run_command
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, FollowUp, Release
 from covey.model.states import ReleaseOutcome
@@ -338,7 +338,7 @@ def test_a_deploy_and_its_plan_warn_of_what_they_undo(
             fake_cluster.change(lambda draft: releases_at_warning.append(len(list(draft.all(Release)))))
         print_warnings(texts)
 
-    monkeypatch.setattr("covey.cli.deploy.deployment.print_warnings", warn)
+    monkeypatch.setattr("cli.deploy.deployment.print_warnings", warn)
 
     def said(digit: str, *flags: str) -> str:
         (file := tmp_path / "s.yml").write_text(
@@ -395,7 +395,7 @@ def test_an_overtaken_deploy_does_not_advise_to_undo_the_other_change(
     words = [
         sys.executable,
         "-m",
-        "covey.cli",
+        "cli",
         "--host",
         fake_cluster.host,
         *_two_services(tmp_path, "mine", "1h"),
@@ -457,8 +457,8 @@ def test_compose_up_reports_the_stored_outcome_among_its_logs(
         fake_cluster.change(fail)
         return await work
 
-    monkeypatch.setattr("covey.cli.commands.compose.up.StackLogs.follow_during", without_logs)
-    monkeypatch.setattr("covey.cli.projects.up._have_ended", lambda *_: True)
+    monkeypatch.setattr("cli.commands.compose.up.StackLogs.follow_during", without_logs)
+    monkeypatch.setattr("cli.projects.up._have_ended", lambda *_: True)
     fake_cluster.change(_upgrade)
     (file := tmp_path / "s.yml").write_text("services: {a: {image: a}}")
     assert run_command(["--host", fake_cluster.host, "compose", "-f", str(file), "-p", "s", "up"]) == 1

@@ -5,8 +5,8 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
+from cli.app import UNREACHABLE, run_command
 from covey import limits
-from covey.cli.app import UNREACHABLE, run_command
 from tests.support.runs.leftovers import prefix
 
 

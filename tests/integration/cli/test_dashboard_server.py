@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
-from covey.cli.app import run_command
+from cli.app import run_command
 from tests.integration.cli.test_cli_stacks import _upgrade
 from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.monitoring.dashboard import Dashboard, run_dashboard

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.hosts.package_file import common_version, read_package
-from covey.cli.hosts.remote_host import RemoteHost, parse_login
+from cli.hosts.package_file import common_version, read_package
+from cli.hosts.remote_host import RemoteHost, parse_login
 from tests.fakes.fake_hosts import FakeHosts, build_package
 
 ROOT = Path(__file__).parents[3]

@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from covey.cli.hosts.package_file import read_package
+from cli.hosts.package_file import read_package
 from covey.source_archive import CARRIED
 from covey.version import find_version
 from node.settings import DaemonSettings
@@ -29,7 +29,7 @@ ROOT = Path(__file__).parents[3]
 PYTHON = f"python{sys.version_info.major}.{sys.version_info.minor}"
 IMPORT_ALL = """
 import importlib, pkgutil
-for top in ("covey", "manager", "agent", "gateway", "node", "devcluster"):
+for top in ("covey", "cli", "manager", "agent", "gateway", "node", "devcluster"):
     package = importlib.import_module(top)
     for module in pkgutil.walk_packages(package.__path__, f"{top}."):
         if not module.name.endswith("__main__"):
@@ -161,7 +161,7 @@ def test_a_debian_package_works_on_the_release_that_built_it(tmp_path: Path) -> 
     imports = run(
         "sh", "-c", '"$0" -v "$1" --help 2>&1', home / "bin/python", home / "bin/covey", cwd=tmp_path
     )
-    assert f"matches {site}/covey/cli/app.py" in imports, "what was compiled at the build is used"
+    assert f"matches {site}/cli/app.py" in imports, "what was compiled at the build is used"
     assert missing_files(site) == []
     documents = tmp_path / "host/usr/share/doc/covey"
     assert "cryptography" in (documents / "copyright").read_text()

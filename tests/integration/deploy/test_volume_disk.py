@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.hosts import volume_disk
-from covey.cli.hosts.remote_host import RemoteHost, parse_login
+from cli.hosts import volume_disk
+from cli.hosts.remote_host import RemoteHost, parse_login
 from covey.errors import FailedPrecondition, InvalidArgument
 from tests.fakes.fake_hosts import FakeHosts
 from tests.support.commands.pages import BLOCK, ROOT

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from cli.app import REFUSED, UNREACHABLE, USAGE, run_command
 from covey import limits
-from covey.cli.app import REFUSED, UNREACHABLE, USAGE, run_command
 from covey.v1 import node_pb2
 from covey.wire.services import NodeDaemonService
 from tests.support.hosts.coveyd_host import Host

@@ -89,7 +89,7 @@ async def plan_recovery(
 
 
 async def carry_out(world: "CopiesWorld", plan: RecoveryPlan) -> None:
-    """Do what `covey/cli/commands/node/recover.py` does. If a switch fails, the operator runs the command again."""
+    """Do what `cli/commands/node/recover.py` does. If a switch fails, the operator runs the command again."""
     for switch in (each for each in plan.switches if not each.skipped):
         if not await make_switch(world, world.leading, switch.move):
             raise errors.Unavailable("the switch was cancelled")

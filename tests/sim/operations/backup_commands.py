@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 import pytest
 from msgspec.structs import replace
 
+from cli.commands import backup as command_line
 from covey import errors
 from covey.backups.selection import choose_backups
-from covey.cli.commands import backup as command_line
 from covey.model.objects import BackupSeries, Node, Service
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState

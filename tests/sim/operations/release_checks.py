@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-from covey.cli.show import release_verdict
-from covey.cli.show.release_verdict import differs
+from cli.show import release_verdict
+from cli.show.release_verdict import differs
 from covey.model.error_limits import WatchOutcome
 from covey.model.history import AUTOMATIC
 from covey.model.objects import Release, Revision, Service, Task

@@ -37,7 +37,7 @@ def boot(dev: DevCluster, node: str) -> bool:
 
 def unlock(dev: DevCluster, node: str, key: str) -> str:
     """Run `covey unlock`, and return its error; nothing if it succeeds."""
-    command = [sys.executable, "-m", "covey.cli", "-H", f"unix://{dev.paths.socket(node)}", "unlock"]
+    command = [sys.executable, "-m", "cli", "-H", f"unix://{dev.paths.socket(node)}", "unlock"]
     done = subprocess.run(command, input=key, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert bool(done.returncode) == bool(done.stderr), done
     return done.stderr

@@ -18,7 +18,7 @@ SHORT_MONITOR = ("--update-monitor=100ms", "--rollback-monitor=100ms")  # else e
 
 def start(fake_cluster: FakeCluster | None, *words: str, **environment: str) -> "subprocess.Popen[str]":
     return subprocess.Popen(
-        [sys.executable, "-m", "covey.cli", *words],
+        [sys.executable, "-m", "cli", *words],
         cwd=ROOT,
         env=_variables(fake_cluster, environment),
         stdout=subprocess.PIPE,

@@ -4,7 +4,7 @@ import re
 
 import click
 
-from covey.cli.app import covey
+from cli.app import covey
 
 
 def check_covey_commands(message: str) -> None:

@@ -21,6 +21,7 @@ from functools import cache
 from importlib import import_module
 from pathlib import Path
 
+import cli
 import covey
 from covey import limits
 
@@ -78,7 +79,10 @@ def _server() -> str:
 
 def _serve(address: str) -> None:
     """Fork for each connection."""
-    for module in pkgutil.walk_packages(covey.__path__, "covey."):
+    for module in (
+        *pkgutil.walk_packages(covey.__path__, "covey."),
+        *pkgutil.walk_packages(cli.__path__, "cli."),
+    ):
         if not module.name.endswith("__main__"):
             import_module(module.name)
     gc.freeze()  # or a collection in a command would copy all pages of this process
@@ -104,7 +108,7 @@ def _reap(*_: object) -> None:
 
 def _command(connection: socket.socket) -> int:
     """Run one command in this process, and send its exit code."""
-    from covey.cli.app import main
+    from cli.app import main
 
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     connection.send(str(os.getpid()).encode())

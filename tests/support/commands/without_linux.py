@@ -91,6 +91,6 @@ def _refuse_paths_of_linux(event: str, arguments: tuple[Any, ...]) -> None:
 if __name__ == "__main__":
     sys.addaudithook(_refuse_paths_of_linux)
     with without_linux():
-        from covey.cli.__main__ import main
+        from cli.__main__ import main
 
         main()

@@ -46,7 +46,7 @@ class Migration:
         return done.stdout + done.stderr
 
     def start(self, verb: str, *more: str) -> subprocess.Popen[bytes]:
-        command = [sys.executable, "-m", "covey.cli", *self.arguments(verb, *more)]
+        command = [sys.executable, "-m", "cli", *self.arguments(verb, *more)]
         return subprocess.Popen(command, env=self.variables, stdout=subprocess.DEVNULL)
 
     def follow(self, output: str, title: str) -> None:

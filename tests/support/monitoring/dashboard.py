@@ -59,7 +59,7 @@ def run_dashboard(
 ) -> Iterator[Dashboard]:
     """Run it for a socket of coveyd, or a `tcp://` or `ssh://` address. Fails if it reports a bug."""
     address = str(host) if "://" in str(host) else f"unix://{host}"
-    argv = [*prefix, sys.executable, "-m", "covey.cli", "--host", address, "dashboard", *flags]
+    argv = [*prefix, sys.executable, "-m", "cli", "--host", address, "dashboard", *flags]
     variables = {**os.environ, **(env or {})}
     with (
         TemporaryFile("w+") as errors,

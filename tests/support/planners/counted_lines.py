@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from types import FrameType
 from typing import Any
 
-_PACKAGES = ("covey.", "manager.")
+_PACKAGES = ("cli.", "covey.", "manager.")
 
 
 @dataclass

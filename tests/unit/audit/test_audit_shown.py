@@ -1,6 +1,6 @@
 """An audit as people read it."""
 
-from covey.cli.show.audit import audit_text, is_clean, is_complete
+from cli.show.audit import audit_text, is_clean, is_complete
 from covey.client.views import AuditedNode, ClusterAudit
 from covey.model.audit import AuditReport, Finding
 from covey.model.objects import AuditCount

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.spec.apply_options import update_spec
+from cli.spec.apply_options import update_spec
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import DockerMode, service_spec
 from covey.errors import InvalidArgument

@@ -8,10 +8,10 @@ from zoneinfo import ZoneInfo
 import pytest
 from msgspec.structs import replace
 
+from cli.spec.apply_options import update_spec
 from covey.backups.destination import read_destination, sftp_server, with_password
 from covey.backups.retention import expired
 from covey.backups.selection import choose_backups, choose_removals
-from covey.cli.spec.apply_options import update_spec
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import Backup, SeriesEntry, command_argv, policy_text
 from covey.model.objects import BackupSource, StoredFile

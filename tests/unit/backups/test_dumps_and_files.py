@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
+from cli.spec.apply_options import update_spec
 from covey.backups.dumped_files import dumped_files
 from covey.backups.selection import choose_backups
-from covey.cli.spec.apply_options import update_spec
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.backups import Backup, SeriesEntry, policy_text
 from covey.model.objects import BackupSource, VolumeLocation

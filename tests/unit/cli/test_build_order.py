@@ -2,8 +2,8 @@
 
 import pytest
 
+from cli.deploy.build_order import bases_in_dockerfile, build_order, service_contexts
 from covey.builds.builder_process import Build
-from covey.cli.deploy.build_order import bases_in_dockerfile, build_order, service_contexts
 from covey.errors import InvalidArgument
 from tests.support.stacks.stack_files import load
 

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
+from cli.build_platform import build_for_nodes, choose_platform
 from covey.builds.builder import Builder
 from covey.builds.builder_process import Build
-from covey.cli.build_platform import build_for_nodes, choose_platform
 from covey.client.host import Host
 from covey.errors import FailedPrecondition
 from covey.model.objects import Node, NodeDescription

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.commands.backup import _wait_for_attempts
+from cli.commands.backup import _wait_for_attempts
 from covey.model.backups import IMAGES, STATE
 from covey.model.objects import BackupSeries
 

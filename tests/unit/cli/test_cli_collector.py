@@ -7,7 +7,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[3]
 COMMAND = """
 import weakref
-from covey.cli import __main__, app
+from cli import __main__, app
 
 class Connection:
     pass
@@ -31,7 +31,7 @@ def test_cycles_do_not_pile_up_while_a_command_works() -> None:
 
 
 def test_whoever_starts_the_event_loop_of_a_command_resumes_collections() -> None:
-    files = [*ROOT.glob("covey/cli/**/*.py"), *ROOT.glob("gateway/dashboard/**/*.py")]
+    files = [*ROOT.glob("cli/**/*.py"), *ROOT.glob("gateway/dashboard/**/*.py")]
     starters = [each for each in files if "asyncio.run(" in each.read_text()]
     assert starters
     assert [each for each in starters if "resume_collections()" not in each.read_text()] == []

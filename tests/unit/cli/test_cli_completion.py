@@ -5,10 +5,10 @@ import re
 import click
 import pytest
 
-from covey.cli.app import OK, covey, run_command
-from covey.cli.completion import COMPLETION_VARIABLE
-from covey.cli.completion.shells import SHELLS, completer
-from covey.cli.completion.values import WORDS, OfferedName, completing
+from cli.app import OK, covey, run_command
+from cli.completion import COMPLETION_VARIABLE
+from cli.completion.shells import SHELLS, completer
+from cli.completion.values import WORDS, OfferedName, completing
 from tests.compat.surface.commands import tree
 
 COMMANDS = {path.removeprefix("covey "): command for path, command in tree()}

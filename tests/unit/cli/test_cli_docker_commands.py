@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from covey.cli.app import OK, run_command
-from covey.cli.docker_words import INSTEAD
+from cli.app import OK, run_command
+from cli.docker_words import INSTEAD
 from tests.support.commands.hints import check_covey_commands
 from tests.support.docker_api.docker_command import DOCKER_COMMANDS
 

@@ -6,10 +6,10 @@ import sys
 import click
 import pytest
 
-from covey.cli.app import OK, REFUSED, USAGE, covey, run_command
-from covey.cli.docker_compat import misplaced_option, normalized, with_own_names
-from covey.cli.docker_words import COMMANDS_HERE, INSTEAD
-from covey.cli.options import enum_texts, has_label, matches_filters
+from cli.app import OK, REFUSED, USAGE, covey, run_command
+from cli.docker_compat import misplaced_option, normalized, with_own_names
+from cli.docker_words import COMMANDS_HERE, INSTEAD
+from cli.options import enum_texts, has_label, matches_filters
 from covey.model.states import ServiceModeKind
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from covey.cli.show.files import FileUpdate, services_left, update_text
-from covey.cli.show.pretty import pretty
-from covey.cli.spec.apply_options import create_spec, missing_removals, update_spec
+from cli.show.files import FileUpdate, services_left, update_text
+from cli.show.pretty import pretty
+from cli.spec.apply_options import create_spec, missing_removals, update_spec
 from covey.client.views import ServiceDetail
 from covey.errors import InvalidArgument
 from covey.model.objects import FileVersion, Revision, Service, StoredFile

@@ -8,9 +8,9 @@ from copy import copy
 import click
 import pytest
 
-from covey.cli import option_headings
-from covey.cli.app import covey
-from covey.cli.help_layout import SectionedCommand, SectionedGroup, heading_words, matches, summary
+from cli import option_headings
+from cli.app import covey
+from cli.help_layout import SectionedCommand, SectionedGroup, heading_words, matches, summary
 from tests.compat.surface.commands import tree
 
 MANY_OPTIONS = 10
@@ -67,7 +67,7 @@ def test_many_options_stand_under_headings_after_the_examples(path: str) -> None
         for each in options_of(command)
         if not any(matches(p, heading_words(each)) for p in patterns)
     ]
-    assert not left, "put these under a heading in covey/cli/option_headings.py"
+    assert not left, "put these under a heading in cli/option_headings.py"
     shown = help_of(command)
     assert re.findall(r"^(\w.*):$", shown, re.MULTILINE)[:2] == ["Examples", option_headings.COMMON]
     for option in options_of(command):

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from cli.hosts.login_address import nat_notes, preferred_address
+from cli.hosts.package_file import common_version, is_newer, read_package
+from cli.hosts.remote_host import RemoteHost, parse_login
+from cli.hosts.upgrade_order import blocking_managers, in_order, why_not_back
 from covey import limits
-from covey.cli.hosts.login_address import nat_notes, preferred_address
-from covey.cli.hosts.package_file import common_version, is_newer, read_package
-from covey.cli.hosts.remote_host import RemoteHost, parse_login
-from covey.cli.hosts.upgrade_order import blocking_managers, in_order, why_not_back
 from covey.client.daemon import DaemonInfo
 from covey.client.ssh_logins import one_login_per_host
 from covey.client.ssh_tunnel import READY, open_tunnel

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
+from cli.show.service_convergence import ConvergeGoal, assess_service
 from covey import limits
-from covey.cli.show.service_convergence import ConvergeGoal, assess_service
 from covey.client.views import Progress, ServiceDetail
 from covey.model.objects import Meta, Revision, Service, Task, TaskStatus, UpdateStatus
 from covey.model.specs import Placement, ServiceMode, ServiceSpec, TaskSpec

@@ -2,7 +2,7 @@
 
 from io import BytesIO
 
-from covey.cli.show.log_writer import LogWriter
+from cli.show.log_writer import LogWriter
 from covey.client.views import LogLine
 
 

@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.app import USAGE, run_command
-from covey.cli.commands.network import create
-from covey.cli.docker_compat import normalized
-from covey.cli.spec.network import network_spec
+from cli.app import USAGE, run_command
+from cli.commands.network import create
+from cli.docker_compat import normalized
+from cli.spec.network import network_spec
 from covey.client.views import NetworkBackend, NetworkFollower, NetworkService, NetworkTruth
 from covey.errors import InvalidArgument
 from covey.model import predefined

@@ -8,7 +8,7 @@ from zipfile import ZipFile
 import click
 import pytest
 
-from covey.cli.app import OK, run_command
+from cli.app import OK, run_command
 
 NAMES = ("dashboard", "inspect", "run", "build", "compose", "load", "container", "service", "images")
 FILES = {
@@ -60,7 +60,7 @@ def test_help_lists_each_name_once_with_the_command_that_runs(capsys: pytest.Cap
 @pytest.mark.parametrize("installed", ["folder"], indirect=True)
 def test_without_a_plugin_the_slow_search_is_not_imported() -> None:
     script = (
-        "import sys; from covey.cli.plugins import find_plugin; "
+        "import sys; from cli.plugins import find_plugin; "
         "assert not find_plugin(['run']); assert 'importlib.metadata' not in sys.modules; assert find_plugin(['dev'])"
     )
     subprocess.run([sys.executable, "-c", script], check=True, timeout=60)

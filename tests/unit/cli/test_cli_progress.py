@@ -12,11 +12,11 @@ from tests.support.commands.terminal_session import in_terminal
 
 SCRIPT = """
 import sys
-from covey.cli.app import print_warnings
-from covey.cli.show.convergence import Convergence, SlotProgress
-from covey.cli.show.progress_display import ProgressDisplay
-from covey.cli.show.stack_progress import ServiceLine, StackDisplay
-from covey.cli.show.transfer_progress import ImageDisplay, MoveDisplay
+from cli.app import print_warnings
+from cli.show.convergence import Convergence, SlotProgress
+from cli.show.progress_display import ProgressDisplay
+from cli.show.stack_progress import ServiceLine, StackDisplay
+from cli.show.transfer_progress import ImageDisplay, MoveDisplay
 from covey.client.image_loads import BlobProgress
 from covey.client.volume_moves import MoveStep
 from covey.model.states import TaskState

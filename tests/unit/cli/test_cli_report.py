@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.commands.system import report
-from covey.cli.show.report import ReportFacts, services_json, summary_text
+from cli.commands.system import report
+from cli.show.report import ReportFacts, services_json, summary_text
 from covey.client.host import Host
 from covey.client.views import AuditedNode, ClusterAudit, ClusterDescription, ClusterStatus, ServiceDetail
 from covey.errors import FailedPrecondition

@@ -4,8 +4,8 @@ import shlex
 
 import pytest
 
-from covey.cli.app import run_command
-from covey.cli.commands.container.run import run, spec_of
+from cli.app import run_command
+from cli.commands.container.run import run, spec_of
 from covey.client.views import ServiceDetail
 from covey.model.objects import Revision, Service, Task, TaskStatus
 from covey.model.one_offs import as_one_off, exit_code_of, why_ended

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.spec.apply_options import create_spec, update_spec
+from cli.spec.apply_options import create_spec, update_spec
 from covey.errors import InvalidArgument
 from covey.parse.security import security_option
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from covey.cli.show.images import usage_entry, usage_fields, usage_table
-from covey.cli.show.jsonable import jsonable
-from covey.cli.show.pretty import pretty
+from cli.show.images import usage_entry, usage_fields, usage_table
+from cli.show.jsonable import jsonable
+from cli.show.pretty import pretty
 from covey.client.volume_copies import VolumeCopies
 from covey.client.volume_restores import choose_set_aside, not_kept_warnings, set_aside_notes
 from covey.client.volumes import NodeAnswers, NodeVolume, SetAsideCopy

@@ -2,9 +2,9 @@ import json
 
 from msgspec.structs import replace
 
-from covey.cli.show.jsonable import json_array
-from covey.cli.show.pretty import pretty
-from covey.cli.show.service_convergence import ConvergeGoal, assess_service
+from cli.show.jsonable import json_array
+from cli.show.pretty import pretty
+from cli.show.service_convergence import ConvergeGoal, assess_service
 from covey.client.views import Progress, ServiceDetail
 from covey.model.objects import Meta, Node, NodeDescription, Revision, Service, Task, TaskStatus, UpdateStatus
 from covey.model.quantity import age

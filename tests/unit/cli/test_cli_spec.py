@@ -5,15 +5,15 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.commands.service.create_update import LEFT_TO_US, create, update
-from covey.cli.spec.apply_options import (
+from cli.commands.service.create_update import LEFT_TO_US, create, update
+from cli.spec.apply_options import (
     create_spec,
     missing_removals,
     parse_scale_argument,
     update_node_spec,
     update_spec,
 )
-from covey.cli.spec.fields import LISTS, MAPS, SCALARS
+from cli.spec.fields import LISTS, MAPS, SCALARS
 from covey.errors import InvalidArgument, NotFound
 from covey.model.replicas import scale_spec
 from covey.model.specs import (

@@ -12,7 +12,7 @@ class Interrupt:
             raise KeyboardInterrupt
 
 sys.meta_path.insert(0, Interrupt())
-from covey.cli.__main__ import main
+from cli.__main__ import main
 main(["service", "ls"])
 """
 

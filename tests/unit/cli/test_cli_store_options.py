@@ -7,7 +7,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from covey.cli.store_options import etcd_options, store_options
+from cli.store_options import etcd_options, store_options
 from covey.client.daemon import StoreOptions
 from covey.errors import FailedPrecondition
 from covey.model.store_access import credential

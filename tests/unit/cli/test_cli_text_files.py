@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
+from cli.app import run_command
+from cli.commands.cluster.ca import read_pem
 from covey.builds.builder_process import Build
 from covey.builds.contexts import ignore_rules
-from covey.cli.app import run_command
-from covey.cli.commands.cluster.ca import read_pem
 from covey.errors import InvalidArgument
 from covey.parse.security import security_option
 

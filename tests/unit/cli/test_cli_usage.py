@@ -6,8 +6,8 @@ from collections.abc import Iterator
 import click
 import pytest
 
+from cli.app import USAGE, covey, run_command
 from covey import limits
-from covey.cli.app import USAGE, covey, run_command
 from covey.client.retry import retry_on_conflict
 from covey.errors import Conflict
 from covey.model.names import unused_name

@@ -5,11 +5,11 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from covey.cli.app import run_command
+from cli.app import run_command
 from covey.errors import NotFound
 from tests.unit.gateway.test_usage_history_pages import START, Nodes, node
 
-STATS = "covey.cli.commands.container.stats"
+STATS = "cli.commands.container.stats"
 
 
 @pytest.mark.parametrize("form", ["table", "{{.Total}}", "json"])

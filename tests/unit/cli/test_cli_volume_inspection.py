@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from msgspec.structs import fields
 
-from covey.cli.commands.volume.inspection import print_volumes, read_known_copies
+from cli.commands.volume.inspection import print_volumes, read_known_copies
 from covey.client.volumes import NodeVolume
 from covey.derived.known_copies import KnownCopy
 from covey.errors import Unavailable

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from cli.app import run_command
+from cli.terminal import write_output
 from covey.builds.builder import find_builder
-from covey.cli.app import run_command
-from covey.cli.terminal import write_output
 from covey.errors import FailedPrecondition
 from covey.model.signals import signal_number
 from tests.support.commands.without_linux import without_linux
@@ -21,7 +21,7 @@ IMPORTS = """
 import importlib, pkgutil
 from tests.support.commands.without_linux import without_linux
 with without_linux():
-    for top in ("covey.cli", "covey.client", "gateway.dashboard"):
+    for top in ("cli", "covey.client", "gateway.dashboard"):
         for module in pkgutil.walk_packages(importlib.import_module(top).__path__, f"{top}."):
             importlib.import_module(module.name)
     import devcluster.commands, node.__main__

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.projects.watch.changes import Replacement, ServiceChanges, Sync
-from covey.cli.projects.watch.file_events import changed_paths
-from covey.cli.projects.watch.file_tree import FileTree
-from covey.cli.projects.watch.session import watch_rules
+from cli.projects.watch.changes import Replacement, ServiceChanges, Sync
+from cli.projects.watch.file_events import changed_paths
+from cli.projects.watch.file_tree import FileTree
+from cli.projects.watch.session import watch_rules
 from covey.compose import (
     LoadedStack,
     ProjectOptions,
@@ -252,5 +252,5 @@ def test_events_go_on_when_folders_and_files_are_replaced(tmp_path: Path) -> Non
 
 
 def test_up_without_watch_does_not_import_the_library() -> None:
-    code = "import sys, covey.cli.commands.compose.up; sys.exit('watchfiles' in sys.modules)"
+    code = "import sys, cli.commands.compose.up; sys.exit('watchfiles' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0

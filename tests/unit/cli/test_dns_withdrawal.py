@@ -7,8 +7,8 @@ from typing import Any, cast
 
 import pytest
 
-from covey.cli.hosts.any_manager import AnyManager
-from covey.cli.hosts.dns_withdrawal import DnsWithdrawal
+from cli.hosts.any_manager import AnyManager
+from cli.hosts.dns_withdrawal import DnsWithdrawal
 from covey.client.cluster import ClusterClient
 from covey.errors import FailedPrecondition
 from covey.model.objects import AddressRecords, Cluster, NodeAddress, PublishedName

@@ -6,8 +6,8 @@ from typing import Any, cast
 
 import pytest
 
+from cli.last_output import LastOutput
 from covey import limits
-from covey.cli.last_output import LastOutput
 from covey.client.cluster import ClusterClient
 from covey.derived.limits_hit import starvation_texts
 from covey.errors import PermissionDenied

@@ -5,8 +5,8 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.hosts.moved_services import in_effect, place_text, return_commands, with_move
-from covey.cli.hosts.reboot_rules import ClusterState
+from cli.hosts.moved_services import in_effect, place_text, return_commands, with_move
+from cli.hosts.reboot_rules import ClusterState
 from covey.client.views import ClusterStatus, ServiceDetail
 from covey.feature_level import storable
 from covey.model.objects import Node, NodeReboot, RebootMove, Service, VolumeLocation

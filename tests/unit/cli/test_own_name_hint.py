@@ -2,7 +2,7 @@
 
 import pytest
 
-from covey.cli.own_name_hint import failed_binds, own_name_hint
+from cli.own_name_hint import failed_binds, own_name_hint
 from covey.model.objects import Service, VirtualIp
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec, TaskSpec
 

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 import covey
+from cli.hosts.package_file import PackageFile, PackageVersion, read_package, version_for
+from cli.hosts.package_supply import package_supply
+from cli.hosts.remote_host import RemoteHost, parse_login
 from covey import limits
-from covey.cli.hosts.package_file import PackageFile, PackageVersion, read_package, version_for
-from covey.cli.hosts.package_supply import package_supply
-from covey.cli.hosts.remote_host import RemoteHost, parse_login
 from covey.client.host import Host
 from covey.errors import FailedPrecondition
 from covey.source_archive import CARRIED, archive_time, source_archive

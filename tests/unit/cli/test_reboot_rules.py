@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.hosts.reboot_rules import (
+from cli.hosts.reboot_rules import (
     ClusterState,
     catching_up,
     harms_after,
@@ -17,7 +17,7 @@ from covey.cli.hosts.reboot_rules import (
     start_failure,
     tasks_left,
 )
-from covey.cli.hosts.upgrade_order import why_not_back
+from cli.hosts.upgrade_order import why_not_back
 from covey.client.views import (
     ClusterStatus,
     ManagerStatus,

@@ -1,7 +1,7 @@
 """What commands say of the certificates of routes, and of nodes that are denied their keys."""
 
-from covey.cli.commands.node.group import limits_of_denial
-from covey.cli.commands.route.group import certificate_notes
+from cli.commands.node.group import limits_of_denial
+from cli.commands.route.group import certificate_notes
 from covey.client.routes import RouteDetail
 from covey.model.objects import CertificateProblem, Cluster, Node
 from covey.model.route_certificates import CertificateStatus

@@ -1,8 +1,8 @@
 """What `covey cluster upgrade` says will change: only what applies, with advice that works in time."""
 
-from covey.cli.hosts.remote_host import RemoteHost, parse_login
-from covey.cli.hosts.upgrade_changes import BeforeUpgrade, changes_text, upgrade_changes
-from covey.cli.hosts.upgrade_networks import why_not_encrypted
+from cli.hosts.remote_host import RemoteHost, parse_login
+from cli.hosts.upgrade_changes import BeforeUpgrade, changes_text, upgrade_changes
+from cli.hosts.upgrade_networks import why_not_encrypted
 from covey.model.objects import Cluster, Node, NodeDescription, NodeNetworking, NodeStatus
 from covey.model.specs import ClusterSpec, EndpointSpec, OneOff, PortConfig, ServiceSpec
 from covey.model.stacks import NAMESPACE_LABEL

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.hosts.upgrade_levels import check_levels, check_new_host
+from cli.hosts.upgrade_levels import check_levels, check_new_host
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.errors import FailedPrecondition
 from covey.feature_level import OLDEST_LEVEL

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.show.convergence import UnhealthyWatch
-from covey.cli.show.service_convergence import ConvergeGoal, assess_service
+from cli.show.convergence import UnhealthyWatch
+from cli.show.service_convergence import ConvergeGoal, assess_service
 from covey.client.views import Progress, ServiceDetail
 from covey.model.objects import Task, TaskStatus
 from covey.model.specs import ContainerSpec, NetworkAttachmentSpec, ServiceMode, ServiceSpec, TaskSpec

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.show.stacks import stack_plan_text
+from cli.show.stacks import stack_plan_text
 from covey.client.views import NodePlan, Plan, StackAction, StackDeployment, StackStep
 from covey.model.objects import KINDS, Node
 from covey.model.specs import Mount

@@ -6,9 +6,9 @@ from msgspec.structs import replace
 from agent.runtime.runtime import SecretVariable
 from agent.tasks.events import AssignmentsReceived, CreateContainer
 from agent.tasks.task_files import FetchedFile, secret_variables
+from cli.show.files import variable_warnings as warnings_of_update
+from cli.spec.apply_options import update_spec
 from covey import docker_json, limits
-from covey.cli.show.files import variable_warnings as warnings_of_update
-from covey.cli.spec.apply_options import update_spec
 from covey.client.views import ServiceDetail
 from covey.derived.stable_revision import current_revision
 from covey.docker_json.containers import DockerFileTarget, DockerSecretReference

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from covey.cli.spec.apply_options import update_spec
+from cli.spec.apply_options import update_spec
 from covey.model.difference import FieldChange, changes, flat
 from covey.model.specs import (
     ContainerSpec,

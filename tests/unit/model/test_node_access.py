@@ -2,7 +2,7 @@
 
 import pytest
 
-from covey.cli.spec.apply_options import update_spec
+from cli.spec.apply_options import update_spec
 from covey.errors import InvalidArgument
 from covey.model import generic
 from covey.model.node_access import not_allowed

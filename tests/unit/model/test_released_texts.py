@@ -13,7 +13,7 @@ from agent.runtime.runtime import Container, Exit
 from agent.tasks.events import AssignmentsReceived
 from agent.tasks.io.action_runner import _to_failure  # pyright: ignore[reportPrivateUsage]
 from agent.tasks.lifecycle import ActionKind
-from covey.cli.show.convergence import allocation_text
+from cli.show.convergence import allocation_text
 from covey.client.views import ServiceDetail
 from covey.errors import InvalidArgument, ResourceExhausted
 from covey.model.assignments import TaskReport

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
+from cli import find_task
 from covey import limits
-from covey.cli import find_task
 from covey.model.objects import Node, Service, Task
 from covey.model.specs import ClusterSpec, RestartPolicy, ServiceMode, ServiceSpec
 from covey.model.states import (

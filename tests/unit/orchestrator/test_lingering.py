@@ -6,10 +6,10 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from cli.converge import allowed_s
+from cli.deploy.wait import timeouts_of
+from cli.wait_for import stop_target
 from covey import docker_json
-from covey.cli.converge import allowed_s
-from covey.cli.deploy.wait import timeouts_of
-from covey.cli.wait_for import stop_target
 from covey.client.views import Plan, PlanAction, PlanStep, Progress, ServiceDetail
 from covey.model.objects import KINDS, ClusterVersion, NodeDescription, Task
 from covey.model.states import Availability, HealthState, ServiceModeKind, TaskState, UpdateState

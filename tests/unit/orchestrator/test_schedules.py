@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 import pytest
 from msgspec.structs import replace
 
+from cli.show.job_convergence import assess_schedule
 from covey import limits
-from covey.cli.show.job_convergence import assess_schedule
 from covey.client.views import Progress, ServiceDetail
 from covey.model.jobs import has_timed_out
 from covey.model.objects import JobRun, Revision, ScheduleState

@@ -6,8 +6,8 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
+from cli.show.service_convergence import ConvergeGoal, assess_service
 from covey import limits
-from covey.cli.show.service_convergence import ConvergeGoal, assess_service
 from covey.client.views import Progress, ServiceDetail
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.find_registry_login import ask_helper, registry_login_option
+from cli.find_registry_login import ask_helper, registry_login_option
 from covey.errors import InvalidArgument
 from covey.model.specs import OAUTH_USER, RegistryAuth
 from covey.parse.registry_login import AskHelper, find_login, helper_answer

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from cli.show.problems import problem_lines
 from covey import limits
-from covey.cli.show.problems import problem_lines
 from covey.model.conditions import DISK_FULL, EFFECT_EXCLUDE, PATH_BLOCKED
 from covey.model.objects import JobRun, NodeCondition, ScheduleState
 from covey.model.problem import ClusterProblem, ProblemKind

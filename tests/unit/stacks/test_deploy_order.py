@@ -6,9 +6,9 @@ from random import Random
 
 import pytest
 
-from covey.cli.show.convergence import Convergence
-from covey.cli.show.service_convergence import ConvergeGoal, assess_service
-from covey.cli.show.stacks import summary_text
+from cli.show.convergence import Convergence
+from cli.show.service_convergence import ConvergeGoal, assess_service
+from cli.show.stacks import summary_text
 from covey.client.views import Progress, ServiceDetail
 from covey.model.objects import Revision, Task
 from covey.model.states import TaskState

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.spec.apply_options import update_spec
+from cli.spec.apply_options import update_spec
 from covey.compose import convert
 from covey.compose.write import write_stack
 from covey.docker_json.parse.services import updated_service

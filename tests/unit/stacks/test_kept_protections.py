@@ -9,7 +9,7 @@ from typing import NamedTuple
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.spec.apply_options import update_spec
+from cli.spec.apply_options import update_spec
 from covey.derived.stable_revision import current_revision
 from covey.docker_json import service_spec
 from covey.docker_json.parse.services import updated_service

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.error_watch import lasting_watches, most_telling
-from covey.cli.show.release_verdict import verdict_of
+from cli.error_watch import lasting_watches, most_telling
+from cli.show.release_verdict import verdict_of
 from covey.client.views import ServiceDetail
 from covey.model.error_limits import WatchOutcome
 from covey.model.objects import ErrorWatch, Meta, Release, Service, StoredFile, Task, TaskStatus

@@ -2,10 +2,10 @@
 
 import pytest
 
-from covey.cli.show.convergence import Convergence
-from covey.cli.show.stack_progress import StackDisplay
-from covey.cli.show.stack_rollbacks import mixed_releases_text
-from covey.cli.show.stacks import summary_text
+from cli.show.convergence import Convergence
+from cli.show.stack_progress import StackDisplay
+from cli.show.stack_rollbacks import mixed_releases_text
+from cli.show.stacks import summary_text
 from covey.client.views import ServiceDetail
 from covey.model.objects import Service
 from covey.wire.codec import from_message

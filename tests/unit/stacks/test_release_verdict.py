@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.show.release_verdict import verdict_of
+from cli.show.release_verdict import verdict_of
 from covey.model.history import AUTOMATIC
 from covey.model.objects import Release, ReleasedService
 from covey.model.states import ReleaseKind, ReleaseOutcome

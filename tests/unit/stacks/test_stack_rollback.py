@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.show.stack_rollbacks import mixed_releases_text
+from cli.show.stack_rollbacks import mixed_releases_text
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, NotFound, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.commands.service.create_update import update
-from covey.cli.options import given_options
-from covey.cli.show.pretty import pretty
-from covey.cli.spec.apply_options import update_spec
+from cli.commands.service.create_update import update
+from cli.options import given_options
+from cli.show.pretty import pretty
+from cli.spec.apply_options import update_spec
 from covey.compose import convert
 from covey.compose.write import write_stack
 from covey.docker_json.parse.services import new_service, updated_service

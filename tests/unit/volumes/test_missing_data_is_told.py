@@ -6,9 +6,9 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from cli.show.convergence import NOTE_AFTER_S, DataAwaitedError, DataWaitWatch, ServerWatch
+from cli.show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
 from covey import docker_json, limits
-from covey.cli.show.convergence import NOTE_AFTER_S, DataAwaitedError, DataWaitWatch, ServerWatch
-from covey.cli.show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
 from covey.client.views import Explanation, ObjectChange, Progress, ServiceDetail, StateChange, StoredObject
 from covey.model.objects import KINDS, Service, Task, TaskStatus
 from covey.model.reasons import TaskReason

@@ -1,0 +1,96 @@
+"""`covey route logs`: the requests that the nodes' proxies serve."""
+
+import json
+from collections.abc import Sequence
+from contextlib import aclosing
+
+import click
+from click import echo
+
+from cli.app import print_warnings, run
+from cli.options import example
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.route_log import NodeLog, read_route_log
+from covey.errors import NotFound, Unavailable
+from covey.model.names import node_name
+from covey.model.objects import Node
+from covey.model.quantity import counted
+from covey.parse.routes import route
+from covey.v1.route_traffic_pb2 import ReadRouteLog, RouteRequest
+from covey.wording import text
+from covey.wording.route_requests import request_text
+
+
+@click.command(epilog=example("covey route logs", "covey route logs --errors --no-follow shop.example.com"))
+@click.argument("name", metavar="[HOST]", default="")
+@click.option(
+    "--errors", is_flag=True, help="Only requests that failed at the proxy, or got a status of 500 or higher."
+)
+@click.option("--node", "node_names", multiple=True, metavar="NODE", help="Only this node; may be repeated.")
+@click.option(
+    "-n",
+    "--tail",
+    type=click.IntRange(0, 10_000),
+    default=20,
+    help="Number of earlier requests to show first.",
+)
+@click.option("-f", "--follow/--no-follow", default=True, help="Keep printing new requests (the default).")
+@click.option("--format", "form", type=click.Choice(["json"]), help="json: one object per line.")
+@click.pass_obj
+def logs(
+    host: Host,
+    *,
+    name: str,
+    errors: bool,
+    node_names: Sequence[str],
+    tail: int,
+    follow: bool,
+    form: str | None,
+) -> None:
+    """Follow the requests to routes on all nodes, or those for one host.
+
+    A line has time, node, client, request, status, bytes, duration and task, and the cause if the request failed at the
+    proxy. It is written when the request ends, and never has the query or a header.
+    """
+
+    async def work() -> None:
+        asked = ReadRouteLog(tail=tail, follow=follow, errors=errors, host=route(name).host if name else "")
+        async with connect(host) as cluster:
+
+            async def nodes() -> list[Node]:
+                return [
+                    each for each in await cluster.nodes() if not node_names or node_name(each) in node_names
+                ]
+
+            if unknown := sorted(set(node_names) - set(map(node_name, await nodes()))):
+                raise NotFound(f"no node is named {unknown[0]}; `covey node ls` lists them")
+            async with aclosing(read_route_log(cluster.channel, nodes, asked)) as answers:
+                first = await anext(answers)
+                _print(first, form, tail)
+                if not follow and (failed := [each.node for each in first if each.error]):
+                    raise Unavailable(f"the requests of {text.first_few(failed)} are missing")
+                async for more in answers:
+                    _print(more, form)
+
+    run(work)
+
+
+def _print(answers: Sequence[NodeLog], form: str | None, tail: int | None = None) -> None:
+    requests = [(each.node, request) for each in answers for request in each.log.requests]
+    requests.sort(key=lambda each: each[1].at_ns)
+    for node, request in requests if tail is None else requests[max(len(requests) - tail, 0) :]:
+        echo(_json(node, request) if form else f"{text.date(request.at_ns)} {node} {request_text(request)}")
+    print_warnings(f"no requests from {each.node}: {each.error}" for each in answers if each.error)
+    print_warnings(
+        f"{each.node} serves too many requests to show all: {counted(each.log.skipped, 'request')} left out"
+        for each in answers
+        if each.log.skipped
+    )
+
+
+def _json(node: str, request: RouteRequest) -> str:
+    fields = ("client", "method", "host", "path", "status", "size", "duration_ms", "task", "cause")
+    return json.dumps(
+        {"time": text.date(request.at_ns), "node": node} | {name: getattr(request, name) for name in fields}
+    )
