@@ -12,7 +12,7 @@ agents never import each other; they share only the packages here.
 * `covey.version`: the version that all programs report. `covey.source_archive`: the source of that version.
 * `covey.usage_metrics`: what the usage history records.
 * `covey.parse`, `covey.validation` and `covey.limits`: read values as people write them, and check specs.
-* `covey.compose`, `covey.docker_json` and `covey.gotemplate`: stack files, Docker's JSON, and Go's templates.
+* `cli.compose`, `covey.docker_json` and `covey.gotemplate`: stack files, Docker's JSON, and Go's templates.
 * `covey.wire`: gRPC. One codec maps structs to the protobuf messages in `covey.v1` by field name; channels and
   servers enforce the TLS rules.
 * `covey.identity`: certificates, join tokens, and the roles they prove.

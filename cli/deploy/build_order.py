@@ -3,10 +3,10 @@
 import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from cli.compose.read_build import SERVICE_CONTEXT
+from cli.compose.stack import ComposeService
 from covey.builds.builder_process import Build
 from covey.builds.dockerfile import parse
-from covey.compose.read_build import SERVICE_CONTEXT
-from covey.compose.stack import ComposeService
 from covey.errors import InvalidArgument
 from covey.parse.build_options import familiar_name
 

@@ -11,16 +11,16 @@ from msgspec.structs import replace
 from cli.app import print_notes
 from cli.build_platform import build_for_nodes, nodes_platform
 from cli.built_images import load_built
+from cli.compose import LoadedStack
+from cli.compose.convert import with_image_names
+from cli.compose.problems import Problem, in_order
+from cli.compose.read_build import SERVICE_CONTEXT
+from cli.compose.stack import ComposeBuild, ComposeService
 from cli.service_urls import forwards_or_warning
 from covey.builds.builder import find_builder
 from covey.builds.builder_process import Build
 from covey.builds.cluster_transfers import cluster_images
 from covey.client.host import Host
-from covey.compose import LoadedStack
-from covey.compose.convert import with_image_names
-from covey.compose.problems import Problem, in_order
-from covey.compose.read_build import SERVICE_CONTEXT
-from covey.compose.stack import ComposeBuild, ComposeService
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model import reference
 from covey.model.cluster_images import is_pinned_name

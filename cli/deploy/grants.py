@@ -9,9 +9,9 @@ import click
 from msgspec import Struct
 
 from cli.app import print_notes, run
+from cli.compose import Stack, needed_grants
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.compose import Stack, needed_grants
 from covey.errors import FailedPrecondition
 from covey.model.names import listed
 from covey.model.specs import ServiceSpec

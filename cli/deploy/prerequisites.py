@@ -10,12 +10,12 @@ from pathlib import Path
 
 from cli.app import print_notes, print_warnings
 from cli.chosen_nodes import choose_nodes
+from cli.compose import LoadedStack, Problem, StackError
 from covey import limits
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.volume_owners import check_of_no_project, stack_volumes
 from covey.client.volumes import ask_nodes
-from covey.compose import LoadedStack, Problem, StackError
 from covey.errors import InvalidArgument, NotFound
 from covey.model import predefined
 from covey.model.names import listed, node_name

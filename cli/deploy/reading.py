@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 import click
 from msgspec.structs import replace
 
+from cli.compose import DeployScope, LoadedStack, convert, load_stack, read_file
 from cli.find_registry_login import find_registry_login
 from covey.client.host import Host
-from covey.compose import DeployScope, LoadedStack, convert, load_stack, read_file
 from covey.model import reference
 from covey.model.names import name_fault
 from covey.model.stacks import StackSpecs

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from cli.app import print_warnings
+from cli.compose import StackError
 from covey import limits
-from covey.compose import StackError
 
 
 @contextmanager

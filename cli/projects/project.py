@@ -8,12 +8,7 @@ from functools import cached_property
 import click
 
 from cli.app import print_notes, run
-from cli.deploy.makers import check_maker
-from cli.deploy.refused_files import warnings_before_errors
-from covey.client.cluster import ClusterClient, connect
-from covey.client.host import Host
-from covey.client.views import ServiceDetail
-from covey.compose import (
+from cli.compose import (
     DeployScope,
     LoadedStack,
     Project,
@@ -23,12 +18,17 @@ from covey.compose import (
     project_name,
     read_file,
 )
-from covey.compose.files import STANDARD_INPUT
+from cli.compose.files import STANDARD_INPUT
+from cli.deploy.makers import check_maker
+from cli.deploy.refused_files import warnings_before_errors
+from covey.client.cluster import ClusterClient, connect
+from covey.client.host import Host
+from covey.client.views import ServiceDetail
 from covey.errors import NotFound
 from covey.model.names import listed
 from covey.model.stacks import StackMaker, maker_of, stack_of
 
-OPTIONS_KEY = "covey.compose"
+OPTIONS_KEY = "cli.compose"
 """Where the group leaves its `ProjectOptions` in the context's `meta`."""
 
 

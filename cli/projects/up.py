@@ -10,6 +10,7 @@ from click import echo
 from msgspec.structs import replace
 
 from cli.app import print_warnings, run
+from cli.compose import DeployScope
 from cli.deploy.builds import Builds
 from cli.deploy.deployment import orphans, prepare_stack, print_messages, print_plan, send_stack
 from cli.deploy.grants import GrantChanges
@@ -29,7 +30,6 @@ from covey.client.views import (
     StackDeployment,
     StackStep,
 )
-from covey.compose import DeployScope
 from covey.errors import InvalidArgument, NotFound
 from covey.model.objects import Task
 from covey.model.replicas import scale_spec

@@ -2,9 +2,9 @@
 
 from contextlib import suppress
 
-from covey.compose.dotenv import parse_dotenv
-from covey.compose.problems import Problems
-from covey.compose.variables import bounded, substitute
+from cli.compose.dotenv import parse_dotenv
+from cli.compose.problems import Problems
+from cli.compose.variables import bounded, substitute
 from covey.errors import InvalidArgument
 from tests.fuzz.campaign import fuzz
 from tests.fuzz.target import Target, as_text

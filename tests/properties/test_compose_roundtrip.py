@@ -6,8 +6,8 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from covey.compose import Stack, load_stack, write_stack
-from covey.compose import stack as s
+from cli.compose import Stack, load_stack, write_stack
+from cli.compose import stack as s
 from tests.support.runs.campaign import examples
 
 # Any text, including what YAML or Compose could misread. No control characters: YAML cannot represent all of them.

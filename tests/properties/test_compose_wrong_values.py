@@ -6,7 +6,7 @@ import yaml
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from covey.compose import StackError, convert
+from cli.compose import StackError, convert
 from covey.errors import InvalidArgument
 from tests.support.runs.campaign import examples
 from tests.support.stacks.stack_files import load, reader

@@ -10,7 +10,7 @@ _FOR_OTHER_COMMANDS = {
     "cli.service_options",
     "covey.client.certificate_files",
     "covey.client.ssh_tunnel",
-    "covey.compose",
+    "cli.compose",
     "covey.docker_json",
     "covey.identity",
     "covey.io.logs",

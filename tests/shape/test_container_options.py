@@ -12,11 +12,11 @@ import pytest
 from msgspec.structs import replace
 
 from cli.app import covey
+from cli.compose.grants import needed_grants
+from cli.compose.stack import PASS_THROUGH, ComposeService
 from cli.docker_words import FLAGS
 from covey import docker_json
 from covey.client.node_containers import ContainerHealth, NodeContainer
-from covey.compose.grants import needed_grants
-from covey.compose.stack import PASS_THROUGH, ComposeService
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.one_offs import DockerContainerCreate, one_off_spec
 from covey.docker_json.parse.services import new_service

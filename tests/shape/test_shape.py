@@ -28,6 +28,7 @@ GLUE = (
     "cli",
     "devcluster",
 )
+DECIDING_IN_GLUE = ("cli/compose/",)
 MARK = re.compile(r"^# shell: \S+", re.MULTILINE)
 
 # What a state machine takes and returns is called so in each module; `Part` is public in both of its homes.
@@ -81,7 +82,8 @@ def is_marked(path: Path) -> bool:
 
 def decides(path: Path) -> bool:
     """Whether a file is one of those that decide: all, but for glue and what is in an `io/` folder."""
-    return "io" not in path.parts and not any(name_of(path).startswith(f"{package}/") for package in GLUE)
+    is_glue = any(name_of(path).startswith(f"{package}/") for package in GLUE)
+    return "io" not in path.parts and (not is_glue or name_of(path).startswith(DECIDING_IN_GLUE))
 
 
 def tracked() -> Iterator[tuple[str, str]]:

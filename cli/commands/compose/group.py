@@ -10,6 +10,7 @@ from click import echo
 from msgspec.structs import replace
 
 from cli.app import as_usage_error, print_warnings, run
+from cli.compose import ProjectOptions, check_convertible, write_stack
 from cli.deploy.builds import build_services
 from cli.deploy.refused_files import warnings_before_errors
 from cli.lazy_group import LazyCommand, LazyGroup
@@ -25,7 +26,6 @@ from cli.terminal import is_terminal
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.views import ServiceDetail
-from covey.compose import ProjectOptions, check_convertible, write_stack
 from covey.model.stacks import StackMaker, maker_of, stack_of
 from covey.wording import text
 

@@ -9,6 +9,7 @@ import click
 from msgspec.structs import replace
 
 from cli import app, option_headings
+from cli.compose import DeployScope
 from cli.deploy.builds import Builds
 from cli.deploy.grants import GrantChanges
 from cli.deploy.prerequisites import written_folders
@@ -23,7 +24,6 @@ from cli.service_options import flattened, some_options
 from cli.service_urls import print_urls
 from cli.spec.apply_options import create_spec
 from cli.terminal import is_terminal
-from covey.compose import DeployScope
 from covey.errors import CoveyError, InvalidArgument
 from covey.model.one_offs import NOT_RUN, generated_name, like
 from covey.model.project_data import with_label

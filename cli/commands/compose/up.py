@@ -11,6 +11,7 @@ from click import echo
 
 from cli import option_headings
 from cli.app import INTERRUPTED, SomeFailedError, as_usage_error, run
+from cli.compose import DeployScope
 from cli.deploy.builds import Builds, with_pull_flag
 from cli.deploy.grants import GrantChanges
 from cli.deploy.reading import ReadStack
@@ -43,7 +44,6 @@ from covey.client.views import (
     StackAction,
     StackDeployment,
 )
-from covey.compose import DeployScope
 
 from ..stack.logs import StackLogs
 from ..stack.options import grant_options, take_over_option

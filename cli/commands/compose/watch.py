@@ -6,6 +6,7 @@ from contextlib import suppress
 import click
 
 from cli.app import INTERRUPTED, run
+from cli.compose import DeployScope
 from cli.deploy.builds import Builds
 from cli.deploy.grants import GrantChanges
 from cli.interrupts import sigterm_interrupts
@@ -16,7 +17,6 @@ from cli.projects.watch.session import WatchSession
 from cli.risk_option import accept_risk_option
 from covey.client.cluster import connect
 from covey.client.views import StackDeployment
-from covey.compose import DeployScope
 
 from ..stack.options import allow_option, take_over_option
 

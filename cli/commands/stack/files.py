@@ -6,9 +6,9 @@ import click
 from click import echo
 
 from cli.app import print_notes, print_warnings
+from cli.compose import check_convertible, load_stack, read_file, write_stack
 from cli.deploy.refused_files import warnings_before_errors
 from cli.options import example
-from covey.compose import check_convertible, load_stack, read_file, write_stack
 from covey.model.names import listed
 
 compose_files = click.option(

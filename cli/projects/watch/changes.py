@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from covey.compose.stack import ComposeWatchCommand
+from cli.compose.stack import ComposeWatchCommand
 
 from .rules import WatchRule
 

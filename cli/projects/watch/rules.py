@@ -4,8 +4,8 @@ import posixpath
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from cli.compose.stack import ComposeWatchRule
 from covey.builds.patterns import IgnoreRules
-from covey.compose.stack import ComposeWatchRule
 
 _OF_TOOLS = (
     *(".git", ".idea", ".DS_Store", "*~", "*.kate-swp", ".goutputstream-*"),

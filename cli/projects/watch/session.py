@@ -12,15 +12,15 @@ from click import echo
 from msgspec.structs import replace
 
 from cli.app import print_notes, print_warnings
+from cli.compose import LoadedStack
+from cli.compose.problems import in_order
+from cli.compose.stack import ComposeService, ComposeWatchRule
 from cli.deploy.reading import ReadStack
 from cli.deploy.refused_files import warnings_before_errors
 from covey.builds.contexts import ignore_rules
 from covey.builds.patterns import IgnoreRules
 from covey.client.cluster import connect
 from covey.client.manager_connection import open_manager
-from covey.compose import LoadedStack
-from covey.compose.problems import in_order
-from covey.compose.stack import ComposeService, ComposeWatchRule
 from covey.errors import InvalidArgument
 from covey.io.waiting import Broadcast, cancel_and_wait, within
 from covey.model.names import listed

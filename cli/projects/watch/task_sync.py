@@ -7,12 +7,12 @@ from contextlib import aclosing, suppress
 from click import echo
 
 from cli.app import print_error, print_warnings
+from cli.compose.stack import ComposeWatchCommand
 from covey import limits
 from covey.archives.packing import pack_listed
 from covey.client.archives import archive_pieces
 from covey.client.cluster import ClusterClient
 from covey.client.node_calls import call_node
-from covey.compose.stack import ComposeWatchCommand
 from covey.errors import CoveyError, FailedPrecondition, Refused
 from covey.io.waiting import Broadcast, within
 from covey.model.names import listed, place_name

@@ -7,7 +7,7 @@ from typing import TypeVar
 
 import pytest
 
-from covey.compose import convert, load_stack, read_file, write_stack
+from cli.compose import convert, load_stack, read_file, write_stack
 from covey.docker_json import DockerServiceSpec
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec

@@ -6,7 +6,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.compose import convert, load_stack, read_file
+from cli.compose import convert, load_stack, read_file
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackSpecs
 

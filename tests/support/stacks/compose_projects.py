@@ -5,7 +5,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from covey.compose import ProjectOptions
+from cli.compose import ProjectOptions
 
 FOLDER = "My Shop.2"
 NAME = "myshop2"

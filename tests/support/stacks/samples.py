@@ -4,7 +4,7 @@ import re
 import shutil
 from pathlib import Path
 
-from covey.compose import LoadedStack, convert, load_stack, read_file
+from cli.compose import LoadedStack, convert, load_stack, read_file
 from covey.model.stacks import StackSpecs
 
 FOLDER = Path(__file__).parents[3] / "deploy" / "stacks"

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from covey.compose import LoadedStack, StackError, check_convertible, load_stack
+from cli.compose import LoadedStack, StackError, check_convertible, load_stack
 from covey.errors import InvalidArgument
 
 FOLDER = "/stacks/shop"

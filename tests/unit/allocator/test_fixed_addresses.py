@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from covey.compose import convert
+from cli.compose import convert
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.feature_level import FEATURE_LEVEL
 from covey.model import one_offs

@@ -11,11 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.projects.watch.changes import Replacement, ServiceChanges, Sync
-from cli.projects.watch.file_events import changed_paths
-from cli.projects.watch.file_tree import FileTree
-from cli.projects.watch.session import watch_rules
-from covey.compose import (
+from cli.compose import (
     LoadedStack,
     ProjectOptions,
     StackError,
@@ -24,6 +20,10 @@ from covey.compose import (
     read_file,
     write_stack,
 )
+from cli.projects.watch.changes import Replacement, ServiceChanges, Sync
+from cli.projects.watch.file_events import changed_paths
+from cli.projects.watch.file_tree import FileTree
+from cli.projects.watch.session import watch_rules
 from covey.errors import InvalidArgument
 
 SYNC = "{action: sync, path: src, target: /app}"

@@ -2,9 +2,9 @@
 
 import pytest
 
-from covey.compose import StackError, convert, write_stack
-from covey.compose.read_build import built_image_name
-from covey.compose.stack import ComposeBuild
+from cli.compose import StackError, convert, write_stack
+from cli.compose.read_build import built_image_name
+from cli.compose.stack import ComposeBuild
 from covey.model import reference
 from tests.support.stacks.stack_files import load, reader
 

@@ -5,8 +5,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from covey.compose import convert, load_stack, read_file, write_stack
-from covey.compose.stack import Stack
+from cli.compose import convert, load_stack, read_file, write_stack
+from cli.compose.stack import Stack
 from covey.errors import InvalidArgument
 from covey.model.specs import (
     ContainerSpec,

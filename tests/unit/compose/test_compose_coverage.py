@@ -7,9 +7,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from covey.compose import convert
-from covey.compose.read_service import NO_EFFECT, UNSUPPORTED
-from covey.compose.stack import PASS_THROUGH, Bytes, ComposeService
+from cli.compose import convert
+from cli.compose.read_service import NO_EFFECT, UNSUPPORTED
+from cli.compose.stack import PASS_THROUGH, Bytes, ComposeService
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import GRANTS
 from covey.option import DeclaredField, fields_of

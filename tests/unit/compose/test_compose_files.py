@@ -2,8 +2,8 @@ from pathlib import Path
 
 import pytest
 
+from cli.compose import load_stack, read_file
 from covey import limits
-from covey.compose import load_stack, read_file
 from covey.errors import InvalidArgument
 
 

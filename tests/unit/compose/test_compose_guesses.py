@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
-from covey.compose import (
+from cli.compose import (
     DeployScope,
     LoadedStack,
     ProjectOptions,

@@ -2,8 +2,8 @@
 
 import pytest
 
-from covey.compose import convert
-from covey.compose.problems import StackError
+from cli.compose import convert
+from cli.compose.problems import StackError
 from covey.model.states import RestartCondition
 from tests.support.stacks.stack_files import load, reader
 

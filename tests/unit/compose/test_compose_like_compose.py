@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.compose import convert
+from cli.compose import convert
 from tests.support.stacks.compose_cases import CASES, app, specs_of, specs_of_text
 from tests.support.stacks.stack_files import load, reader
 

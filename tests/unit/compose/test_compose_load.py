@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.compose.stack import (
+from cli.compose.stack import (
     ComposeDependency,
     ComposeLogging,
     ComposePort,

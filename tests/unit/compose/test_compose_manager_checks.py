@@ -2,9 +2,9 @@
 
 import pytest
 
-from covey.compose import StackError, check_convertible, convert
-from covey.compose.manager_checks import blaming
-from covey.compose.problems import Place, Problems
+from cli.compose import StackError, check_convertible, convert
+from cli.compose.manager_checks import blaming
+from cli.compose.problems import Place, Problems
 from covey.errors import InvalidArgument
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import GRANTS

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.compose import (
+from cli.compose import (
     LoadedStack,
     ProjectOptions,
     convert,

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from covey.compose import LoadedStack, ProjectOptions, convert, find_project, load_project, write_stack
+from cli.compose import LoadedStack, ProjectOptions, convert, find_project, load_project, write_stack
 from covey.errors import InvalidArgument
 from covey.model import template
 from covey.model.specs import Autoscale, NetworkAttachmentSpec, ServiceSpec

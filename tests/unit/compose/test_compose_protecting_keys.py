@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from covey.compose import LoadedStack, StackError, convert, write_stack
+from cli.compose import LoadedStack, StackError, convert, write_stack
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import GRANTS
 from covey.model.states import RestartCondition

@@ -2,8 +2,8 @@
 
 import pytest
 
-from covey.compose import StackError, convert
-from covey.compose.write import write_stack
+from cli.compose import StackError, convert
+from cli.compose.write import write_stack
 from tests.support.stacks.stack_files import load, reader
 
 

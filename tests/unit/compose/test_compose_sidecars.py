@@ -2,7 +2,7 @@
 
 import pytest
 
-from covey.compose.convert import convert
+from cli.compose.convert import convert
 from covey.errors import InvalidArgument
 from covey.model.stacks import GRANTS
 from tests.support.stacks.stack_files import load, reader

@@ -2,9 +2,9 @@
 
 import pytest
 
-from covey.compose.problems import Problems
-from covey.compose.scalars import as_text, resolve
-from covey.compose.tree import YamlNode, parse_yaml
+from cli.compose.problems import Problems
+from cli.compose.scalars import as_text, resolve
+from cli.compose.tree import YamlNode, parse_yaml
 from covey.errors import InvalidArgument
 
 

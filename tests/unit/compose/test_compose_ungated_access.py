@@ -2,7 +2,7 @@
 
 import pytest
 
-from covey.compose import convert
+from cli.compose import convert
 from tests.support.stacks.stack_files import load, reader
 
 OBJECTS = """

@@ -1,9 +1,9 @@
 import pytest
 
-from covey.compose import load_stack
-from covey.compose.dotenv import parse_dotenv
-from covey.compose.problems import Problems
-from covey.compose.variables import substitute
+from cli.compose import load_stack
+from cli.compose.dotenv import parse_dotenv
+from cli.compose.problems import Problems
+from cli.compose.variables import substitute
 from covey.errors import InvalidArgument
 from tests.support.stacks.compose_cases import DOTENV, DOTENV_SHELL, REFUSED_DOTENV
 from tests.support.stacks.stack_files import FOLDER, load, problems, reader

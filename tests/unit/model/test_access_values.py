@@ -5,8 +5,8 @@ import re
 import pytest
 from msgspec.structs import replace
 
+from cli.compose import StackError, convert
 from cli.spec.apply_options import update_spec
-from covey.compose import StackError, convert
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import service_spec
 from covey.errors import InvalidArgument

@@ -5,9 +5,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from cli.compose import convert
+from cli.compose.write import write_stack
 from covey import limits
-from covey.compose import convert
-from covey.compose.write import write_stack
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.docker_json.services import service_spec
 from covey.errors import InvalidArgument

@@ -8,10 +8,10 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cli.commands.service.create_update import update
+from cli.compose import convert
+from cli.compose.write import write_stack
 from cli.options import given_options
 from cli.spec.apply_options import missing_removals, update_spec
-from covey.compose import convert
-from covey.compose.write import write_stack
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.docker_json.services import DockerEndpointSpec, DockerPort, service_spec
 from covey.errors import InvalidArgument

@@ -9,7 +9,7 @@ from typing import NoReturn
 import pytest
 from msgspec.structs import replace
 
-from covey.compose import LoadedStack, convert, load_stack, read_file
+from cli.compose import LoadedStack, convert, load_stack, read_file
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Service
 from covey.model.stacks import StackSpecs

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
+from cli.compose import convert
+from cli.compose.write import write_stack
 from cli.spec.apply_options import update_spec
-from covey.compose import convert
-from covey.compose.write import write_stack
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import service_spec
 from covey.model.specs import ServiceSpec

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from covey.compose import convert, load_stack, read_file
+from cli.compose import convert, load_stack, read_file
 from covey.validation.validate import check_service
 from tests.support.docker_api.recording_daemon import deploy
 

@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from covey.compose import convert, load_stack, read_file
+from cli.compose import convert, load_stack, read_file
 from covey.model.specs import file_target
 from covey.model.states import MountKind
 from covey.validation.validate import check_service
