@@ -18,6 +18,19 @@ from cli.docker_compat import DockerCompatGroup
 from cli.find_registry_login import registry_login_option
 from cli.help_layout import SectionedCommand
 from cli.interrupts import sigterm_interrupts
+from cli.migration.exported import SwarmExport, SwarmNode, SwarmVolume
+from cli.migration.io.copy_back import copy_back
+from cli.migration.io.docker_api import docker_address
+from cli.migration.io.export_file import open_export, read_export, write_export
+from cli.migration.io.import_run import ImportCallbacks
+from cli.migration.io.importer import run_import
+from cli.migration.io.mount_facts import with_blank_volumes
+from cli.migration.io.source_host import SourceHost
+from cli.migration.io.swarm_reader import ExportOptions, SwarmReading, read_swarm, saved_images
+from cli.migration.next_steps import ImportOutcome
+from cli.migration.options import ImportOptions
+from cli.migration.shell_commands import SwarmManager, stop_or_start_commands
+from cli.migration.swarm_placement import harmed_by_drain, local_data, tied_to
 from cli.nodes import find_node
 from cli.options import ParsedType, example
 from cli.output_file import output_file
@@ -29,19 +42,6 @@ from covey.client.remote_address import RemoteAddress
 from covey.client.ssh_logins import one_login_per_host
 from covey.client.views import StackAction, StackStep
 from covey.errors import Corrupt, FailedPrecondition, InvalidArgument
-from covey.migration.exported import SwarmExport, SwarmNode, SwarmVolume
-from covey.migration.io.copy_back import copy_back
-from covey.migration.io.docker_api import docker_address
-from covey.migration.io.export_file import open_export, read_export, write_export
-from covey.migration.io.import_run import ImportCallbacks
-from covey.migration.io.importer import run_import
-from covey.migration.io.mount_facts import with_blank_volumes
-from covey.migration.io.source_host import SourceHost
-from covey.migration.io.swarm_reader import ExportOptions, SwarmReading, read_swarm, saved_images
-from covey.migration.next_steps import ImportOutcome
-from covey.migration.options import ImportOptions
-from covey.migration.shell_commands import SwarmManager, stop_or_start_commands
-from covey.migration.swarm_placement import harmed_by_drain, local_data, tied_to
 from covey.model.names import listed
 from covey.model.quantity import counted
 from covey.model.states import FileKind

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.migration.io.secret_reader import LIFETIME_S
+from cli.migration.io.secret_reader import LIFETIME_S
 from devcluster import cluster_config, nodes
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.images import oci_layout

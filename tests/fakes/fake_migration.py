@@ -16,12 +16,12 @@ from unittest.mock import AsyncMock
 import pytest
 from msgspec.structs import replace
 
+from cli.migration.exported import SwarmNode, SwarmVolume
+from cli.migration.io.source_host import FolderSurvey
 from covey.archives.digest import ArchiveDigest
 from covey.client.views import Plan, ServiceDetail
 from covey.client.volumes import NodeAnswers
 from covey.errors import NotFound
-from covey.migration.exported import SwarmNode, SwarmVolume
-from covey.migration.io.source_host import FolderSurvey
 from covey.model.objects import (
     Node,
     NodeDescription,
@@ -192,7 +192,7 @@ class ModelCluster:
             "volume_copier.call_node": self._call_node,
             "volume_import.find_volumes": self._find_volumes,
         }.items():
-            patch.setattr(f"covey.migration.io.{name}", fake)
+            patch.setattr(f"cli.migration.io.{name}", fake)
 
     def _change(self, change: Callable[[], object]) -> None:
         for step in (change, lambda: None):

@@ -10,12 +10,12 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from covey.migration.exported import SwarmExport
-from covey.migration.io.import_run import ImportCallbacks
-from covey.migration.io.importer import run_import
-from covey.migration.io.swarm_reader import ExportOptions, read_swarm
-from covey.migration.next_steps import ImportOutcome
-from covey.migration.options import ImportOptions
+from cli.migration.exported import SwarmExport
+from cli.migration.io.import_run import ImportCallbacks
+from cli.migration.io.importer import run_import
+from cli.migration.io.swarm_reader import ExportOptions, read_swarm
+from cli.migration.next_steps import ImportOutcome
+from cli.migration.options import ImportOptions
 from covey.model.specs import ServiceSpec
 from tests.fakes.fake_migration import NODES, Killed, ModelCluster, ModelService, ModelSwarm, archive_of
 
@@ -220,7 +220,7 @@ def test_a_test_run_on_a_bound_folder_is_not_taken_for_the_move() -> None:
     with pytest.MonkeyPatch.context() as patch:
         move.cluster = ModelCluster(move.swarm, lambda _: None)
         move.cluster.install(patch)
-        patch.setattr("covey.migration.io.service_import.bound_folders", AsyncMock(return_value=[]))
+        patch.setattr("cli.migration.io.service_import.bound_folders", AsyncMock(return_value=[]))
         move.export()
         assert "db" in move.run(move.exports[-1], start_anyway=True).started
         move.stop(db)

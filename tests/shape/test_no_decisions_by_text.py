@@ -18,7 +18,7 @@ ALLOWED = {
     "covey/model/released_texts.py": "",  # what released versions send and have stored
     "covey/derived/failed_task.py": "task.id",  # finds the id in a message, to show the log of the same task
     # The words of other programs:
-    "covey/migration/io/swarm_reader.py": "manifest unknown",
+    "cli/migration/io/swarm_reader.py": "manifest unknown",
     "covey/model/cron.py": "Bad day-of-month",
     "covey/backups/io/restic.py": "_NOT_LOADED",
     "covey/wire/channel.py": "_SENDING_FAILED",

@@ -28,7 +28,7 @@ GLUE = (
     "cli",
     "devcluster",
 )
-DECIDING_IN_GLUE = ("cli/compose/",)
+DECIDING_IN_GLUE = ("cli/compose/", "cli/migration/")
 MARK = re.compile(r"^# shell: \S+", re.MULTILINE)
 
 # What a state machine takes and returns is called so in each module; `Part` is public in both of its homes.

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from covey.migration.exported import (
+from cli.migration.exported import (
     MountedVolume,
     SwarmExport,
     SwarmFile,
@@ -20,7 +20,7 @@ from covey.migration.exported import (
     SwarmService,
     SwarmVolume,
 )
-from covey.migration.io.export_file import write_export
+from cli.migration.io.export_file import write_export
 from covey.model.states import FileKind
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data.migration import PASSPHRASE, Migration, files_of, write_odd_files

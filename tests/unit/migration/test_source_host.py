@@ -11,17 +11,17 @@ from pathlib import Path
 
 import pytest
 
+from cli.migration.exported import SwarmNode, SwarmVolume
+from cli.migration.io.source_host import MissingFolderError, SourceHost
 from covey.archives.listing import listing_of
 from covey.errors import Unavailable
-from covey.migration.exported import SwarmNode, SwarmVolume
-from covey.migration.io.source_host import MissingFolderError, SourceHost
 
 HOST = SourceHost(SwarmNode("id", "h1", "unix://"))
 
 
 @pytest.fixture(autouse=True)
 def _no_sudo(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("covey.migration.io.source_host._AS_ROOT", ())
+    monkeypatch.setattr("cli.migration.io.source_host._AS_ROOT", ())
 
 
 def test_a_node_and_a_host_of_the_swarm_list_a_copy_alike(tmp_path: Path) -> None:

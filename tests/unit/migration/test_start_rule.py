@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from covey.migration.exported import LastRun, MountedVolume, SwarmExport, SwarmNode, SwarmService, SwarmVolume
-from covey.migration.history import STOP_CONSTRAINT, before_stop, changed_settings, history_of
-from covey.migration.next_steps import ImportOutcome
-from covey.migration.record import CopyReceipt, ImportRecord
-from covey.migration.start_rule import (
+from cli.migration.exported import LastRun, MountedVolume, SwarmExport, SwarmNode, SwarmService, SwarmVolume
+from cli.migration.history import STOP_CONSTRAINT, before_stop, changed_settings, history_of
+from cli.migration.next_steps import ImportOutcome
+from cli.migration.record import CopyReceipt, ImportRecord
+from cli.migration.start_rule import (
     FolderFacts,
     Obstacle,
     StartFacts,
@@ -20,8 +20,8 @@ from covey.migration.start_rule import (
     VolumeFacts,
     decide,
 )
-from covey.migration.swarm_placement import written_folders
-from covey.migration.translation import Translation
+from cli.migration.swarm_placement import written_folders
+from cli.migration.translation import Translation
 from covey.model.objects import Node, NodeDescription, VolumeLocation
 
 H1, H2 = (Node(id=f"id-{name}", description=NodeDescription(hostname=name)) for name in ("h1", "h2"))

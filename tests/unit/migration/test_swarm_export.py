@@ -7,16 +7,16 @@ from typing import Any
 
 import pytest
 
+from cli.migration.exported import Json, SwarmExport, SwarmFile, SwarmImage, SwarmNode, SwarmService
+from cli.migration.inventory import DockerHost, Inventory, image_names, node_names, volume_notes
+from cli.migration.io.export_file import open_export, read_export, write_export
+from cli.migration.options import ImportOptions
+from cli.migration.shell_commands import over_ssh
+from cli.migration.swarm_placement import harmed_by_drain
+from cli.migration.translation import Named, Translation
 from covey.client.remote_address import RemoteAddress
 from covey.errors import Corrupt, InvalidArgument
 from covey.io.encrypted_file import Encryptor
-from covey.migration.exported import Json, SwarmExport, SwarmFile, SwarmImage, SwarmNode, SwarmService
-from covey.migration.inventory import DockerHost, Inventory, image_names, node_names, volume_notes
-from covey.migration.io.export_file import open_export, read_export, write_export
-from covey.migration.options import ImportOptions
-from covey.migration.shell_commands import over_ssh
-from covey.migration.swarm_placement import harmed_by_drain
-from covey.migration.translation import Named, Translation
 from covey.model.difference import changes
 from covey.model.network_options import encrypted
 from covey.model.specs import ContainerSpec, IpamConfig, LogConfig, Mount, ServiceSpec, TaskSpec
