@@ -9,7 +9,7 @@ agents never import each other; they share only the packages here.
 * `covey.derived`: what follows from those objects, such as whether a task serves.
 * `covey.option` and `covey.feature_level`: what the model's fields declare, and which release a value needs.
   `covey.version_gate` refuses what not all hosts know yet.
-* `covey.version`: the version that all programs report. `covey.source_archive`: the source of that version.
+* `covey.version`: the version that all programs report. `cli.source_archive`: the source of that version.
 * `covey.usage_metrics`: what the usage history records.
 * `covey.parse`, `covey.validation` and `covey.limits`: read values as people write them, and check specs.
 * `cli.compose`, `covey.docker_json` and `covey.gotemplate`: stack files, Docker's JSON, and Go's templates.

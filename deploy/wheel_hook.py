@@ -11,14 +11,14 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
 class SourceHook(BuildHookInterface):
-    """Adds `covey.source_archive.CARRIED` to a wheel or a source distribution."""
+    """Adds `cli.source_archive.CARRIED` to a wheel or a source distribution."""
 
     _folder = ""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Pack the source, unless the checkout is installed in place, or has the archive already."""
         sys.path.insert(0, self.root)
-        from covey.source_archive import CARRIED, source_archive
+        from cli.source_archive import CARRIED, source_archive
 
         if version == "editable" or Path(self.root, CARRIED).exists():
             return

@@ -12,10 +12,10 @@ from click import echo
 
 import covey
 from cli.app import as_usage_error, print_warnings
+from cli.source_archive import archive_time, source_archive
 from covey.client.host import Host
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.cleanup import temporary_directory
-from covey.source_archive import archive_time, source_archive
 from covey.version import VERSION
 
 from .host_build import CannotBuildHere, build_package

@@ -17,7 +17,7 @@ import msgspec
 import pytest
 
 from cli.hosts.package_file import read_package
-from covey.source_archive import CARRIED
+from cli.source_archive import CARRIED
 from covey.version import find_version
 from node.settings import DaemonSettings
 from tests.support import repository

@@ -12,10 +12,10 @@ import covey
 from cli.hosts.package_file import PackageFile, PackageVersion, read_package, version_for
 from cli.hosts.package_supply import package_supply
 from cli.hosts.remote_host import RemoteHost, parse_login
+from cli.source_archive import CARRIED, archive_time, source_archive
 from covey import limits
 from covey.client.host import Host
 from covey.errors import FailedPrecondition
-from covey.source_archive import CARRIED, archive_time, source_archive
 from covey.version import VERSION, find_commit
 from tests.fakes.fake_hosts import FakeHosts, build_package
 from tests.support.repository import ROOT

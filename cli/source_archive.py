@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from .io.trees import walk_tree
-from .version import find_commit
+from covey.io.trees import walk_tree
+from covey.version import find_commit
 
 CARRIED = "covey/source.tar.gz"
 
