@@ -25,7 +25,7 @@ from .cluster_config import DevClusterConfig
 from .fabric import Fabric
 from .localhost.process import start_forwarding, stop_forwarding
 from .membership import ReportStep
-from .paths import OUTSIDE, REGISTRY, ClusterPaths, address_of
+from .paths import CHECKOUT, OUTSIDE, REGISTRY, ClusterPaths, address_of
 
 _command_timeout_s = 60.0
 
@@ -37,7 +37,10 @@ def run_command(
     arguments: Sequence[str], environment: Mapping[str, str], timeout_s: float
 ) -> subprocess.CompletedProcess[str]:
     """Run `covey` as a program. Raises `TimeoutExpired`."""
-    argv = [sys.executable, "-m", "cli", *arguments]
+    # Our `cli` and `covey` come first, whatever the current folder and the caller's path have under these names.
+    path = os.pathsep.join(filter(None, (str(CHECKOUT), environment.get("PYTHONPATH"))))
+    environment = {**environment, "PYTHONPATH": path}
+    argv = [sys.executable, "-P", "-m", "cli", *arguments]
     return subprocess.run(
         argv, capture_output=True, text=True, timeout=timeout_s, env=environment, check=False
     )
