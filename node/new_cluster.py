@@ -187,7 +187,7 @@ def restore_cluster(
     A host that still has its key from that cluster is the same node again. Any other host is a new node. Raises
     `InvalidArgument` if the file is not a backup, or not complete, or if the passphrase is not right for it.
     """
-    from manager.api.backup import archive
+    from manager.backups.runner import archive
     from manager.group.bootstrap.content import restored_content as content_restored
 
     try:

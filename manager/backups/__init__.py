@@ -1,4 +1,4 @@
-"""Decides what is saved when, and what a restore has to do. `manager.api.backup` carries that out, with nodes and restic.
+"""Decides what is saved when, and what a restore has to do. `runner` carries that out, with nodes and restic.
 
 * `destination`: the secret that names the destination, and the checks that guard it.
 * `sources`: finds what is to be saved (`BackupItem`): copies of volumes, dumps, and the cluster's state and images.

@@ -24,7 +24,7 @@ from agent.volumes.volumes import Volumes
 from covey.model import node_config
 from covey.model.objects import KINDS
 from covey.trash.folders import TrashFolders
-from manager.api.backup import open_archive
+from manager.backups.runner import open_archive
 from manager.raft.entry import EntryKind
 from manager.raft.io.sqlite_disk import SqliteDisk
 from node import membership

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from covey.errors import Corrupt, InvalidArgument
 from covey.io.encrypted_file import Encryptor
 from covey.model.objects import Cluster, Node, Object, Task
-from manager.api.backup import BackupHeader, open_archive, pack
+from manager.backups.runner import BackupHeader, open_archive, pack
 from manager.store import snapshot
 from manager.store.tables import Tables
 from tests.support.planners.cluster_objects import change

@@ -35,8 +35,8 @@ from covey.model.states import NodeState
 from covey.model.volumes import local_mounts
 from covey.statemachine import Tick
 from covey.version import VERSION
-from manager.api.backup import open_archive
 from manager.api.status.feature_levels import FeatureLevels
+from manager.backups.runner import open_archive
 from manager.control.stacks.follow_ups import FollowUps
 from manager.dispatcher.dispatcher import Dispatcher
 from manager.dispatcher.events import Registered, WriteNode

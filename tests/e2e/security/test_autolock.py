@@ -14,7 +14,7 @@ from covey.identity.unlock_keys import new_unlock_key
 from devcluster import members, nodes, queries
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of
-from manager.api.backup import archive
+from manager.backups.runner import archive
 from tests.support.clusters import traces
 from tests.support.clusters.dev_cluster import DevCluster, boot_hosts, remove_cluster
 from tests.support.clusters.expiry import DAY_NS, root_of

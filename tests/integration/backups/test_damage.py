@@ -24,9 +24,9 @@ from covey.model.specs import ClusterSpec, StoredFileSpec
 from covey.parse.backup import backup_policy
 from covey.v1.backups_pb2 import RunBackupsRequest, SetBackupDestinationRequest
 from covey.wire.method import Caller, Role
-from manager.api.backup.cluster_series import ClusterData
-from manager.api.backup.series_server import SeriesServer
 from manager.backups.known_series import live_series, with_losses
+from manager.backups.runner.cluster_series import ClusterData
+from manager.backups.runner.series_server import SeriesServer
 from manager.control.files.changes import create_file
 from manager.store.draft import Draft
 from manager.store.store import Store

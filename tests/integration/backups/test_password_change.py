@@ -14,8 +14,8 @@ from covey.model.objects import BackupSettings, BackupSource, Cluster
 from covey.model.specs import StoredFileSpec
 from covey.v1.backups_pb2 import ChangeBackupPasswordRequest
 from covey.wire.method import Caller, Role
-from manager.api.backup.destination_access import DestinationAccess
-from manager.api.backup.series_server import SeriesServer
+from manager.backups.runner.destination_access import DestinationAccess
+from manager.backups.runner.series_server import SeriesServer
 from manager.control.files.changes import create_file
 from manager.store.draft import Draft
 from manager.store.store import Store

@@ -7,10 +7,10 @@ from covey import errors
 from covey.backups.selection import ChosenBackup, choose_backups
 from covey.derived.recovery_plan import RecoveryPlan
 from covey.v1.node_calls_pb2 import NodeCallResponse
-from manager.api.backup.restorer import Restorer
 from manager.api.standbys.passes import read_standbys
 from manager.backups.known_series import live_series, with_losses, without_earlier_series
 from manager.backups.restore_plan import RestoredVolume, RestorePlan, plan_restore
+from manager.backups.runner.restorer import Restorer
 from manager.control import node_recovery
 from manager.control.services.changes import start_service, stop_service
 from manager.control.volumes.empty_start import start_empty
@@ -65,7 +65,7 @@ async def start_without_data(world: "CopiesWorld", slot: str) -> None:
 async def plan_recovery(
     world: "CopiesWorld", node: str = "", service: str = "", replaced: Sequence[str] = ()
 ) -> RecoveryPlan:
-    """Do what `manager/api/backup/series_server.py` does."""
+    """Do what `manager/backups/runner/series_server.py` does."""
     leader, equal_at = world.leading, dict[str, int]()
     view = leader.view
     lost = (

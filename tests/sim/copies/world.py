@@ -116,7 +116,7 @@ class CopiesWorld(StandbysWorld):
         with pytest.MonkeyPatch.context() as patch:
             for name, value in _LIMITS.items():
                 patch.setattr(limits, name, value)
-            patch.setattr("manager.api.backup.restorer.Poll", partial(_Poll, self))
+            patch.setattr("manager.backups.runner.restorer.Poll", partial(_Poll, self))
             self.clock.run(2_000)
             self._bootstrap()
             self.clock.run(3_000)

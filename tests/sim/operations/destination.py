@@ -1,6 +1,6 @@
 """The destination of backups, and the leader's loop that writes to it, without restic.
 
-It calls the product's pure functions as `manager/api/backup/attempts.py` does. A backup has the rows of its copy.
+It calls the product's pure functions as `manager/backups/runner/attempts.py` does. A backup has the rows of its copy.
 """
 
 from collections import defaultdict

@@ -11,7 +11,7 @@ import pytest
 from covey.identity import RootAuthority, create_request, node_identity, sign_request
 from covey.io.files import write_atomic
 from devcluster import nodes
-from manager.api.backup import archive
+from manager.backups.runner import archive
 from tests.support.clusters.dev_cluster import DevCluster
 
 DAY_NS = 86_400 * 1_000_000_000

@@ -39,8 +39,6 @@ from covey.wire.services import ControlService, NodeDaemonService
 from manager.api.audit.cluster_audit_server import ClusterAuditServer
 from manager.api.autolock import KeyReporter, UnlockKeyServer
 from manager.api.autoscaling import autoscaling_bindings
-from manager.api.backup import open_archive
-from manager.api.backup.backup_server import BackupServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.node_calls import NodeCallServer
 from manager.api.notifications import Notifications
@@ -48,6 +46,8 @@ from manager.api.registries.login_server import LoginServer
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.root_rotation import RotationServer
 from manager.api.standbys.standby_server import StandbyServer
+from manager.backups.runner import open_archive
+from manager.backups.runner.backup_server import BackupServer
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
 from manager.control.one_offs.one_off_server import OneOffServer

@@ -10,9 +10,9 @@ from covey.errors import Corrupt, InvalidArgument, Unavailable
 from covey.model.objects import Cluster, Node, Object, Task
 from covey.v1 import control_pb2 as pb
 from covey.wire.method import Caller, Role
-from manager.api.backup import BackupHeader, open_archive, pack
-from manager.api.backup.archive import check_content
-from manager.api.backup.backup_server import BackupServer
+from manager.backups.runner import BackupHeader, open_archive, pack
+from manager.backups.runner.archive import check_content
+from manager.backups.runner.backup_server import BackupServer
 from manager.store import snapshot
 from manager.store.draft import Draft
 from manager.store.kinds import ObjectKind

@@ -19,10 +19,10 @@ from covey.parse.backup import backup_policy
 from covey.problems.backups import of_series, unloaded_dumps, without_series
 from covey.problems.facts import ProblemFacts
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from manager.api.backup.restorer import Restorer
 from manager.api.status.current_problems import StoreView
 from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success, request_backups
 from manager.backups.restore_plan import RestorePlan, note_loaded, note_written, plan_restore, set_awaits_dump
+from manager.backups.runner.restorer import Restorer
 from manager.control.files.changes import create_file
 from manager.control.services import update_service
 from manager.control.volumes.empty_start import start_empty

@@ -22,8 +22,8 @@ from covey.model.specs import (
 from covey.model.states import Availability, FileKind
 from covey.v1 import control_pb2 as pb
 from covey.wire.method import Caller, Role
-from manager.api.backup import open_archive
-from manager.api.backup.backup_server import BackupServer
+from manager.backups.runner import open_archive
+from manager.backups.runner.backup_server import BackupServer
 from manager.control.files.changes import create_file, update_file
 from manager.control.files.references import fetch_content
 from manager.control.services.changes import create_service

@@ -8,8 +8,8 @@ import pytest
 from covey.errors import Unavailable
 from covey.model.objects import Node, NodeDescription
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from manager.api.backup import refusals
 from manager.backups.restore_plan import NodeHasData
+from manager.backups.runner import refusals
 
 
 @pytest.mark.parametrize("state", ["alive", "silent", "disconnected"])
