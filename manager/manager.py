@@ -47,8 +47,6 @@ from manager.api.registries.login_server import LoginServer
 from manager.api.registries.logins import find_login
 from manager.api.registries.tag_digests import TagDigests
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
-from manager.api.standbys.standby_server import StandbyServer
-from manager.api.standbys.switch_server import SwitchServer
 from manager.api.status.cluster_facts import describe_managers
 from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.log_room import keeping_log_room
@@ -77,6 +75,8 @@ from manager.leader.tunnels import rotate_keys
 from manager.metrics.manager_metrics import manager_families, read_manager, read_sessions
 from manager.metrics.tracing.exporter import export_traces, open_traces
 from manager.raft.interfaces import Removed
+from manager.standbys.standby_server import StandbyServer
+from manager.standbys.switch_server import SwitchServer
 from manager.store.draft import Draft
 from manager.store.log.log import LeaderStatus
 from manager.store.lookup import name_of_any

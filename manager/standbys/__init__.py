@@ -1,4 +1,6 @@
-"""Plans the standby copies of volumes ([ADR 71](../../docs/adr/0071-standby-copies.md)), which `manager.api` fills.
+"""Keeps the standby copies of volumes ([ADR 71](../../docs/adr/0071-standby-copies.md)).
+
+What decides:
 
 * `sets`: which volumes are snapshotted together, and why their sending may have to pause.
 * `placement`: which nodes can keep the standby of a set.
@@ -6,8 +8,18 @@
 * `restarts`: stops the tasks of a volume once, so that it can become a subvolume.
 * `progress`: what only this leader knows: the exact lags, the last errors, and when a pass is due.
 
+What carries that out on the leader:
+
+* `passes`: the calls of one pass, and those that clean up. `node_link` makes them, and carries the streams.
+* `chores`: decides which of these calls are due.
+* `switches`: the passes and the promotion of a move to a standby.
+* `standby_loop` runs all this, and `standby_server` answers the requests.
+* `switch_server`: takes requests for switches after a loss, and runs `manager.control.volumes.switch_planner`.
+
 Invariants:
 
 * A standby keeps its node while its source cannot send, unless that node is removed.
 * A complete standby that ends, or gets another node, becomes a `SpareCopy`. It stays until its successor is complete.
+* A standby's node has the truth about what it holds. It writes a standby's time to disk before a switch relies on it.
+* The files of a standby go to the trash. They are deleted at once only if its successor has all their writes.
 """

@@ -7,7 +7,7 @@
 Until step 3 the sources are the current copies. Tasks can only write to them again once the marks are gone, and without
 its marks a move cannot be completed. So the copied files never replace newer data.
 
-A *switch* is a move whose files come from their standbys (`manager.api.standbys.switches`). After a loss, its source is
+A *switch* is a move whose files come from their standbys (`manager.standbys.switches`). After a loss, its source is
 not asked, and nothing waits for the tasks on a node that is down. The leader then takes these steps itself, and
 needs no lease (`switch_planner`).
 """

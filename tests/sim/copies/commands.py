@@ -7,7 +7,6 @@ from covey import errors
 from covey.backups.selection import ChosenBackup, choose_backups
 from covey.derived.recovery_plan import RecoveryPlan
 from covey.v1.node_calls_pb2 import NodeCallResponse
-from manager.api.standbys.passes import read_standbys
 from manager.backups.known_series import live_series, with_losses, without_earlier_series
 from manager.backups.restore_plan import RestoredVolume, RestorePlan, plan_restore
 from manager.backups.runner.restorer import Restorer
@@ -16,6 +15,7 @@ from manager.control.services.changes import start_service, stop_service
 from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.other_copy import use_volume
 from manager.data_check.check import check_change
+from manager.standbys.passes import read_standbys
 from manager.standbys.sets import node_fault
 from manager.store.draft import Draft
 from manager.store.lookup import find_service

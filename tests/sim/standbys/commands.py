@@ -15,14 +15,14 @@ from covey.model.states import Availability, NodeState
 from covey.model.volume_moves import PlannedMove
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.standbys_pb2 import PromoteStandbys
-from manager.api.standbys.passes import read_standbys
-from manager.api.standbys.switches import what_waits_after_promotion
 from manager.control.nodes import remove_node, update_node
 from manager.control.services.changes import update_service
 from manager.control.volumes.move_plan import plan_drain, plan_moves
 from manager.control.volumes.moves import begin_move, end_move, renew_move, what_waits
 from manager.control.volumes.switch_plan import plan_switches
 from manager.control.volumes.switch_records import cancel_switch, request_switches
+from manager.standbys.passes import read_standbys
+from manager.standbys.switches import what_waits_after_promotion
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NODE
 from tests.fakes.fake_standbys import FakeVolume
@@ -102,7 +102,7 @@ async def _pass(leader: StandbyLeader, move: PlannedMove) -> str:
 
 
 async def make_switch(world: "StandbysWorld", leader: StandbyLeader, planned: PlannedMove) -> bool:
-    """Do what the command and `manager/api/standbys/switches.py` do. Some are cancelled at the last moment.
+    """Do what the command and `manager/standbys/switches.py` do. Some are cancelled at the last moment.
 
     Returns whether it is complete.
     """

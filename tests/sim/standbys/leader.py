@@ -9,8 +9,8 @@ from covey import errors
 from covey.model.standbys import StandbyStatus
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from manager.api.standbys.chores import Chore, Chores
-from manager.api.standbys.passes import DiskFull
+from manager.standbys.chores import Chore, Chores
+from manager.standbys.passes import DiskFull
 from manager.store.draft import Draft
 from tests.fakes.fake_standbys import FakeStandbys
 from tests.sim.leader import SimulatedLeader

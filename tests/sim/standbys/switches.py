@@ -1,4 +1,4 @@
-"""Carries out the stored switches during one term, as `manager/api/standbys/switch_server.py` does."""
+"""Carries out the stored switches during one term, as `manager/standbys/switch_server.py` does."""
 
 from contextlib import suppress
 from functools import partial
@@ -8,10 +8,10 @@ from covey import errors
 from covey.model.objects import SwitchRecord
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.standbys_pb2 import PromoteStandbys
-from manager.api.standbys.switches import created_times
 from manager.control.volumes.moves import what_waits
 from manager.control.volumes.switch_planner import CallOutcome, SwitchCall, SwitchPlanner
 from manager.control.volumes.switch_records import under_way
+from manager.standbys.switches import created_times
 from tests.sim.standbys.coroutines import sleep, spawn
 
 if TYPE_CHECKING:

@@ -45,7 +45,6 @@ from manager.api.notifications import Notifications
 from manager.api.registries.login_server import LoginServer
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.root_rotation import RotationServer
-from manager.api.standbys.standby_server import StandbyServer
 from manager.backups.runner import open_archive
 from manager.backups.runner.backup_server import BackupServer
 from manager.control.control_server import ControlServer
@@ -55,6 +54,7 @@ from manager.control.services.spec_checker import SpecChecker
 from manager.control.stacks.follow_ups import FollowUps
 from manager.dispatcher.applied_versions import AppliedVersions
 from manager.leader.planning_loop import lead
+from manager.standbys.standby_server import StandbyServer
 from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.support.store.store_alone import open_alone

@@ -14,9 +14,9 @@ from covey.model.specs import Mount
 from covey.model.standbys import StandbyStatus
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from manager.api.standbys.chores import Chores
-from manager.api.standbys.passes import DiskFull
 from manager.control.volumes.users import mounting_tasks
+from manager.standbys.chores import Chores
+from manager.standbys.passes import DiskFull
 from manager.store.draft import Draft
 from manager.store.view import View
 from tests.fakes.fake_standbys import FakeStandbys, FakeVolume

@@ -11,7 +11,7 @@ from covey.errors import Corrupt, CoveyError, NotFound, ResourceExhausted, Unava
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.standbys_pb2 import SnapshotVolume
 from manager.api.node_calls import NodeCallServer
-from manager.api.standbys.node_link import PIECES_BUFFERED, NodeLink
+from manager.standbys.node_link import PIECES_BUFFERED, NodeLink
 from manager.store.tables import Tables
 
 PIECES = 50

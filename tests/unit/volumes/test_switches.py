@@ -13,7 +13,6 @@ from covey.model.states import Availability, MountKind, NodeState
 from covey.model.volume_moves import PlannedMove
 from covey.v1.standbys_pb2 import HeldStandby, StandbyList
 from covey.wording.node_recovery import plan_text, switch_warnings, to_do_text
-from manager.api.standbys.switches import what_waits_after_promotion
 from manager.control.node_recovery import (
     find_lost_node,
     find_lost_service,
@@ -24,6 +23,7 @@ from manager.control.node_recovery import (
 from manager.control.nodes import remove_node
 from manager.control.volumes.move_plan import plan_drain, plan_moves, plan_standby_moves
 from manager.standbys.planner import StandbyPlanner
+from manager.standbys.switches import what_waits_after_promotion
 from manager.volumes import copies
 from manager.volumes.standby_records import all_standbys
 from tests.support.planners.data_cluster import mount
