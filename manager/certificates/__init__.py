@@ -4,7 +4,7 @@ Each host with a route for HTTPS has one `RouteCertificate`, which always has a 
 that names the host, or else from the ACME CA. Until that one has come, and without ACME, the cluster's root for routes
 signs. A secret that has expired or has the label's value `until-acme` is a *stand-in*: it serves while the CA is asked.
 A host below a wildcard route has a copy of the certificate that the CA has issued for the wildcard.
-`manager.api.certificates` runs all this, and `manager.dispatcher.certificate_delivery` sends the result to nodes.
+`manager.certificates.runner` runs all this, and `manager.dispatcher.certificate_delivery` sends the result to nodes.
 
 * `authority.py`: the root for routes and the ACME account, and their settings.
 * `pem.py`: reads and checks a chain with its key. `own_certificates.py`: those in secrets.

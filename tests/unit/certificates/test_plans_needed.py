@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from covey.model.objects import Meta, Revision, Service
 from covey.model.specs import EndpointSpec, HttpRoute
-from manager.api.certificates import affects_certificates
+from manager.certificates.runner import affects_certificates
 from manager.store.transaction import Change
 from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
