@@ -32,8 +32,8 @@ from covey.wire.gate import Gate
 from covey.wire.method import Binding, Method
 from covey.wire.services import RaftService
 from covey.wire.tls import LoadIdentity
+from manager.address_records.record_server import RecordServer
 from manager.allocator.allocator import Allocator
-from manager.api.address_records.record_server import RecordServer
 from manager.api.audit.cluster_audit_server import ClusterAuditServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.forwarding import Forwarding, LeaderConnection

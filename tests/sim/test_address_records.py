@@ -12,8 +12,8 @@ from covey.errors import Unavailable
 from covey.model import address_records
 from covey.model.address_records import WantedAddresses, addresses_of, is_ipv6, wanted_addresses
 from covey.model.objects import AddressRecords, PublishedName
-from manager.api.address_records.planner import AddressPlanner
-from manager.api.address_records.rounds import (
+from manager.address_records.planner import AddressPlanner
+from manager.address_records.rounds import (
     AskServers,
     CallProvider,
     ConfirmLead,

@@ -13,9 +13,9 @@ from covey.errors import Unavailable
 from covey.model.address_records import WantedAddresses
 from covey.model.objects import PublishedName
 from covey.model.specs import StoredFileSpec
-from manager.api.address_records.dns_calls import make_call
-from manager.api.address_records.record_loop import drive
-from manager.api.address_records.rounds import (
+from manager.address_records.dns_calls import make_call
+from manager.address_records.record_loop import drive
+from manager.address_records.rounds import (
     CallProvider,
     ConfirmLead,
     NameKeeper,

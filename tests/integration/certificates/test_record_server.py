@@ -24,8 +24,8 @@ from covey.model.states import FileKind
 from covey.v1 import address_records_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.method import Caller, Role
-from manager.api.address_records.record_loop import PLAN_PERIOD_S
-from manager.api.address_records.record_server import RecordServer
+from manager.address_records.record_loop import PLAN_PERIOD_S
+from manager.address_records.record_server import RecordServer
 from manager.certificates.dns_zones import check_dns_change, dns_secret_id
 from manager.control.files.changes import create_file
 from manager.store.lookup import get_cluster

@@ -18,8 +18,8 @@ from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeState
 from covey.problems.routes import address_records
 from covey.wording.address_records import fault_texts, foreign_texts, progress_text, served_state_text
-from manager.api.address_records.planner import AddressPlanner
-from manager.api.address_records.rounds import (
+from manager.address_records.planner import AddressPlanner
+from manager.address_records.rounds import (
     AskServers,
     CallProvider,
     NameKeeper,
