@@ -38,8 +38,6 @@ from manager.api.audit.cluster_audit_server import ClusterAuditServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.forwarding.relay import relaying
-from manager.api.images.declared_volumes import DeclaredVolumes
-from manager.api.images.image_server import ImageServer
 from manager.api.logs.logs_server import LogsServer
 from manager.api.pipelines.confinement import StackConfinement
 from manager.api.registries.image_lookups import ImageLookups
@@ -68,6 +66,8 @@ from manager.group.leadership import while_leading
 from manager.group.log_backend import LogBackend, open_backend
 from manager.group.roles.raft_group import group_state
 from manager.group.roles.role_manager import run_roles
+from manager.images.runner.declared_volumes import DeclaredVolumes
+from manager.images.runner.image_server import ImageServer
 from manager.leader.leader import Leader as Planner
 from manager.leader.planning_loop import lead
 from manager.leader.planning_stats import PlanningStats

@@ -2,7 +2,7 @@
 
 The store has a `ClusterImage` for each, and never its bytes. An image is *in use* while it has a name or a revision
 refers to it. One whose last name went to another image is *listed* for a day more, but is not in use: it is neither
-backed up nor missed. `manager.api.images` serves the requests, and has the nodes make the copies.
+backed up nor missed. `manager.images.runner` serves the requests, and has the nodes make the copies.
 
 * `catalog`: finds images, and says what refers to them and whether copies are missing.
 * `changes`: loads, names, and what holders report.

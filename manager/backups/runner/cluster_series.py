@@ -22,8 +22,8 @@ from covey.model.image_copies import available_holders
 from covey.model.names import listed
 from covey.model.objects import BackupSource
 from covey.v1 import backups_pb2 as pb
-from manager.api.images.image_server import ImageServer
 from manager.images.catalog import images_in_use, images_without_holder
+from manager.images.runner.image_server import ImageServer
 from manager.store.store import Store
 
 from .backup_server import state_pieces

@@ -25,7 +25,6 @@ from covey.v1 import objects_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import BackupsService
-from manager.api.images.image_server import ImageServer
 from manager.backups.destination import (
     check_not_paused,
     clear_destination,
@@ -57,6 +56,7 @@ from manager.control.paging import split_pages
 from manager.control.volumes.switch_plan import awaits_retirement
 from manager.control.volumes.switch_records import with_ids
 from manager.dispatcher.call_node import CallNode
+from manager.images.runner.image_server import ImageServer
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, find_service, get_cluster
 from manager.store.store import Store

@@ -33,8 +33,8 @@ from covey.wire.method import NODES, Bidirectional, ServedBy, ServerStream
 from covey.wire.server import Server, serve_control
 from covey.wire.services import NodeCallBrokerService
 from manager.api.forwarding import Forwarding, LeaderConnection
-from manager.api.images.image_copier import ImageCopier
 from manager.api.node_calls import NodeCallServer
+from manager.images.runner.image_copier import ImageCopier
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.faults.injected_bug import bug
