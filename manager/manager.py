@@ -86,9 +86,9 @@ from .api.autolock import KeyReporter, UnlockKeyServer
 from .api.autoscaling import autoscaling_bindings
 from .api.encryption.encryption_server import EncryptionServer
 from .api.node_calls import NodeCallServer
-from .api.notifications import Notifications
 from .api.root_rotation import RotationServer
 from .certificates.runner import CertificateServer, IssuingLoop
+from .notifications.runner import Notifications
 from .store.lookup import get_cluster
 
 SERVER_STOP_GRACE_S = 2.0

@@ -4,7 +4,7 @@
 * `notifier`: the planner. Problems and what was sent go in, deliveries come out. `sightings` measures how long each
   problem has lasted, or has been gone, and `news` compares that with what one receiver was told.
 * `messages`: the texts.
-* `io`: the child process that sends, and its caller. `manager.api.notifications` has the leader's loop, and the calls.
+* `io`: the child process that sends, and its caller. `manager.notifications.runner` has the leader's loop, and the calls.
 
 Rules:
 

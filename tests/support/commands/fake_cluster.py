@@ -41,7 +41,6 @@ from manager.api.autolock import KeyReporter, UnlockKeyServer
 from manager.api.autoscaling import autoscaling_bindings
 from manager.api.feed.feed_server import FeedServer
 from manager.api.node_calls import NodeCallServer
-from manager.api.notifications import Notifications
 from manager.api.registries.login_server import LoginServer
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.root_rotation import RotationServer
@@ -54,6 +53,7 @@ from manager.control.services.spec_checker import SpecChecker
 from manager.control.stacks.follow_ups import FollowUps
 from manager.dispatcher.applied_versions import AppliedVersions
 from manager.leader.planning_loop import lead
+from manager.notifications.runner import Notifications
 from manager.standbys.standby_server import StandbyServer
 from manager.store.draft import Draft
 from manager.store.store import Store

@@ -12,12 +12,12 @@ from covey.model.specs import ClusterSpec, StoredFileSpec
 from covey.model.states import FileKind
 from covey.problems.facts import ProblemFacts
 from covey.problems.listing import find_problems
-from manager.api.notifications import LOOK_S
 from manager.api.status.current_problems import StoreView
 from manager.control.clusters import update_cluster
 from manager.control.files.changes import create_file, update_file
 from manager.notifications.messages import Message
 from manager.notifications.notifier import Delivery, DeliveryResult, Notifier
+from manager.notifications.runner import LOOK_S
 from manager.store.lookup import find_file
 from tests.support.planners.data_cluster import DataCluster
 

@@ -14,10 +14,10 @@ from covey.model.objects import Cluster, Task, VolumeLocation
 from covey.model.problem import ClusterProblem
 from covey.model.specs import ClusterSpec
 from covey.v1.dispatcher_pb2 import AgentMessage
-from manager.api import notifications
 from manager.control.files.changes import create_file
 from manager.dispatcher.node_writes import LOCATIONS_PER_COMMIT_MAX, REPORTS_PER_COMMIT_MAX
 from manager.metrics.tracing import exporter
+from manager.notifications import runner as notifications
 from manager.store import entry
 from manager.store.draft import Draft
 from manager.store.store import Store

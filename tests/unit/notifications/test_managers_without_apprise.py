@@ -13,8 +13,8 @@ from covey.model.specs import ClusterSpec
 from covey.problems.manager_facts import ManagerInfo
 from covey.problems.notifications import managers_without_apprise
 from covey.v1.control_pb2 import GetClusterStatusResponse
-from manager.api import notifications
 from manager.control.files.changes import create_file
+from manager.notifications import runner as notifications
 from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog

@@ -12,8 +12,8 @@ from covey.model.objects import Cluster, NotificationReceiver
 from covey.model.specs import ClusterSpec
 from covey.v1 import control_pb2
 from covey.wire.method import Caller, Role
-from manager.api import notifications
 from manager.control.files.changes import create_file
+from manager.notifications import runner as notifications
 from manager.notifications.notifier import DeliveryResult
 from manager.store.draft import Draft
 from manager.store.store import Store

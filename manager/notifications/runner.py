@@ -24,6 +24,7 @@ from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
+from manager.api.status.status_server import AskStatus
 from manager.notifications.io.delivery import IN_CALL_S, deliver, find_faults, lacks_apprise
 from manager.notifications.messages import trial_message
 from manager.notifications.notifier import Delivery, Notifier, is_notifying
@@ -31,8 +32,6 @@ from manager.notifications.receivers import Receiver, is_notify_secret, read_rec
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.store import Store
-
-from .status.status_server import AskStatus
 
 LOOK_S = 3.0  # between two lists of problems
 APPRISE_CHECK_MS = 60_000  # how often the leader asks the managers whether they have Apprise
