@@ -86,7 +86,7 @@ from .api.autolock import KeyReporter, UnlockKeyServer
 from .api.autoscaling import autoscaling_bindings
 from .api.encryption.encryption_server import EncryptionServer
 from .api.node_calls import NodeCallServer
-from .api.root_rotation import RotationServer
+from .ca.runner import RotationServer
 from .certificates.runner import CertificateServer, IssuingLoop
 from .notifications.runner import Notifications
 from .store.lookup import get_cluster

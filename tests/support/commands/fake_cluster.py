@@ -43,9 +43,9 @@ from manager.api.feed.feed_server import FeedServer
 from manager.api.node_calls import NodeCallServer
 from manager.api.registries.login_server import LoginServer
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
-from manager.api.root_rotation import RotationServer
 from manager.backups.runner import open_archive
 from manager.backups.runner.backup_server import BackupServer
+from manager.ca.runner import RotationServer
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
 from manager.control.one_offs.one_off_server import OneOffServer
