@@ -84,10 +84,10 @@ from manager.store.store import Store
 
 from .api.autolock import KeyReporter, UnlockKeyServer
 from .api.autoscaling import autoscaling_bindings
-from .api.encryption.encryption_server import EncryptionServer
 from .api.node_calls import NodeCallServer
 from .ca.runner import RotationServer
 from .certificates.runner import CertificateServer, IssuingLoop
+from .encryption.encryption_server import EncryptionServer
 from .notifications.runner import Notifications
 from .store.lookup import get_cluster
 
