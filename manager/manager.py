@@ -34,7 +34,6 @@ from covey.wire.services import RaftService
 from covey.wire.tls import LoadIdentity
 from manager.address_records.record_server import RecordServer
 from manager.allocator.allocator import Allocator
-from manager.api.audit.cluster_audit_server import ClusterAuditServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.forwarding.relay import relaying
@@ -49,6 +48,7 @@ from manager.api.status.cluster_facts import describe_managers
 from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.log_room import keeping_log_room
 from manager.api.status.status_server import StatusServer, status_client
+from manager.audit.cluster_audit_server import ClusterAuditServer
 from manager.backups.runner.backup_server import BackupServer
 from manager.backups.runner.series_server import SeriesServer
 from manager.ca import AuthorityServer, join_token, rotate_token

@@ -36,13 +36,13 @@ from covey.v1 import control_pb2, node_pb2
 from covey.wire import server as wire
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService, NodeDaemonService
-from manager.api.audit.cluster_audit_server import ClusterAuditServer
 from manager.api.autolock import KeyReporter, UnlockKeyServer
 from manager.api.autoscaling import autoscaling_bindings
 from manager.api.feed.feed_server import FeedServer
 from manager.api.node_calls import NodeCallServer
 from manager.api.registries.login_server import LoginServer
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
+from manager.audit.cluster_audit_server import ClusterAuditServer
 from manager.backups.runner import open_archive
 from manager.backups.runner.backup_server import BackupServer
 from manager.ca.runner import RotationServer

@@ -17,7 +17,7 @@ from covey.v1.control_pb2 import ObjectChange
 from covey.v1.dispatcher_pb2 import AgentMessage, Register
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
-from manager.api.audit.store_audit import audit_store
+from manager.audit.store_audit import audit_store
 from manager.backups.planner import BackupPlanner
 from manager.control.visible import HIDDEN_KINDS, visible_change
 from manager.dispatcher.dispatcher_server import read_event

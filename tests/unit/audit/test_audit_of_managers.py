@@ -36,8 +36,8 @@ from covey.v1.dispatcher_pb2 import AuditAnswer, ManagerMessage
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Caller, Role
 from manager.allocator.allocator import Allocator
-from manager.api.audit import store_audit
-from manager.api.audit.cluster_audit_server import ClusterAuditServer
+from manager.audit import store_audit
+from manager.audit.cluster_audit_server import ClusterAuditServer
 from manager.dispatcher.network_table import network_table
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
