@@ -1,7 +1,7 @@
 """Feature levels: what every manager must know before a cluster uses it.
 
 An older manager cannot read stored objects with fields that it does not know. So each release has a level, and each
-cluster has one: the lowest of its managers (`Cluster.feature_level`, raised by `manager.api.status.feature_levels`). What
+cluster has one: the lowest of its managers (`Cluster.feature_level`, raised by `manager.feature_levels`). What
 needs a higher level is refused until all managers have been upgraded. A field that has its default is not stored, and
 needs no level.
 

@@ -45,7 +45,6 @@ from manager.api.registries.logins import find_login
 from manager.api.registries.tag_digests import TagDigests
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.status.cluster_facts import describe_managers
-from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.log_room import keeping_log_room
 from manager.api.status.status_server import StatusServer, status_client
 from manager.audit.cluster_audit_server import ClusterAuditServer
@@ -60,6 +59,7 @@ from manager.control.services.spec_checker import SpecChecker
 from manager.control.stacks.follow_ups import FollowUps
 from manager.dispatcher.dispatcher import Dispatcher
 from manager.dispatcher.dispatcher_server import DispatcherServer
+from manager.feature_levels import FeatureLevels
 from manager.group.bootstrap.archive_state import archive_state
 from manager.group.bootstrap.initial_content import write_initial_content
 from manager.group.leadership import while_leading

@@ -35,12 +35,12 @@ from covey.model.states import NodeState
 from covey.model.volumes import local_mounts
 from covey.statemachine import Tick
 from covey.version import VERSION
-from manager.api.status.feature_levels import FeatureLevels
 from manager.backups.runner import open_archive
 from manager.control.stacks.follow_ups import FollowUps
 from manager.dispatcher.dispatcher import Dispatcher
 from manager.dispatcher.events import Registered, WriteNode
 from manager.dispatcher.node_writes import write_node
+from manager.feature_levels import FeatureLevels
 from manager.group.bootstrap import StartNewCluster
 from manager.group.bootstrap.content import restored_content
 from manager.group.bootstrap.initial_content import write_initial_content

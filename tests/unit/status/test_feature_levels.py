@@ -34,9 +34,9 @@ from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, Method, Role
 from covey.wire.services import ControlService
-from manager.api.status.feature_levels import FeatureLevels
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
+from manager.feature_levels import FeatureLevels
 from manager.store.lookup import get_cluster
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
@@ -49,7 +49,7 @@ OLD = OLDEST_LEVEL - 1
 
 @pytest.fixture(autouse=True)
 def quick_checks(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("manager.api.status.feature_levels.FEATURE_LEVEL_CHECK_S", 0.01)
+    monkeypatch.setattr("manager.feature_levels.FEATURE_LEVEL_CHECK_S", 0.01)
 
 
 class Managers:

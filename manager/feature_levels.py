@@ -39,7 +39,7 @@ from manager.store.lookup import get_cluster
 from manager.store.store import Store
 from manager.store.view import BY_ROLE
 
-from .status_server import AskStatus
+from .api.status.status_server import AskStatus
 
 FEATURE_LEVEL_CHECK_S = 2.0  # how often the leader asks older managers whether they have been upgraded
 _UPGRADE_MANAGERS = (
