@@ -15,7 +15,7 @@ from agent.tasks.node_tasks import NodeTasks
 from covey import limits
 from covey.io.logs import RepeatFilter
 from covey.io.waiting import aligned_s
-from covey.model.autoscaling import UsageSample
+from covey.model.services.autoscaling import UsageSample
 from covey.model.states import TaskState
 
 log = logging.getLogger(__name__)

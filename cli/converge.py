@@ -9,12 +9,12 @@ from functools import partial
 from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.views import Progress, ServiceDetail
-from covey.derived.failed_task import failed_task
 from covey.derived.limits_hit import completion_warnings, starvation_texts
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait, within
 from covey.model.history import AUTOMATIC
 from covey.model.lingering import rollout_lingering_ns
+from covey.model.services.failed_task import failed_task
 from covey.model.states import HealthState
 
 from .app import print_warnings

@@ -6,11 +6,11 @@ from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
 from covey.ids import is_id
-from covey.model.jobs import is_outstanding
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import listed, place_name
 from covey.model.objects import Task
 from covey.model.one_offs import newest_task
+from covey.model.services.jobs import is_outstanding
 from covey.model.states import TaskState
 from covey.wording.text import enum_text
 

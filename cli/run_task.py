@@ -18,9 +18,9 @@ from covey.model.missing_data import borrowed_text, left_data
 from covey.model.objects import Task
 from covey.model.one_offs import NOT_RUN, as_one_off, exit_code_of, why_ended
 from covey.model.reasons import TaskReason
+from covey.model.services.timeline import Stage
 from covey.model.specs import RestartPolicy, ServiceSpec
 from covey.model.states import TaskState
-from covey.model.timeline import Stage
 from covey.v1.exec_pb2 import Exited
 
 from . import terminal

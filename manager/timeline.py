@@ -1,7 +1,8 @@
 """Writes the time lines of tasks, which `covey service timeline` shows. Pure.
 
 Planners note when they chose a task's node, and when they told it to stop. The rest is noted when its agent reports: an
-agent's times come with its reports, so they cost no writes of their own. See `covey/model/timeline.py` for the clocks.
+agent's times come with its reports, so they cost no writes of their own. See `covey/model/services/timeline.py` for the
+clocks.
 """
 
 from dataclasses import dataclass, field
@@ -10,8 +11,8 @@ from msgspec.structs import replace
 
 from covey.model.assignments import TaskReport
 from covey.model.objects import Endpoint, Task, Timeline
+from covey.model.services.timeline import AGENT_STAGES, Stage
 from covey.model.states import EndpointState, HealthState, TaskState
-from covey.model.timeline import AGENT_STAGES, Stage
 from manager.store.transaction import Commit
 from manager.store.view import BY_TASK, View
 

@@ -13,7 +13,6 @@ from covey.model.assignments import (
     TaskReport,
     VolumeReport,
 )
-from covey.model.autoscaling import UsageSample
 from covey.model.error_limits import RouteAnswers
 from covey.model.objects import (
     AuditSummary,
@@ -24,6 +23,7 @@ from covey.model.objects import (
     RouteFault,
     TunnelKey,
 )
+from covey.model.services.autoscaling import UsageSample
 from covey.model.specs import Resources
 from covey.model.tables import NetworkTable, NetworkTableDelta
 

@@ -16,8 +16,8 @@ from covey import limits
 from covey.errors import Refused, Unavailable
 from covey.model.assignments import Assignments, TaskReport
 from covey.model.objects import Network, Revision, Task, TaskStatus, Timeline
+from covey.model.services.timeline import Stage
 from covey.model.states import HealthState, TaskState
-from covey.model.timeline import Stage
 from covey.statemachine import StateMachine, Tick
 
 from .action_builder import ActionBuilder, awaits_credentials

@@ -14,8 +14,8 @@ from covey import limits
 from covey.model.fixed_addresses import AddressKey
 from covey.model.objects import LimitsHit, Revision, Task, TaskStatus, Timeline
 from covey.model.reasons import TaskReason, pending_check
+from covey.model.services.timeline import Stage
 from covey.model.states import HealthState, TaskState
-from covey.model.timeline import Stage
 
 from .draining import DrainProgress
 from .events import (

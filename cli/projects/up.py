@@ -32,7 +32,7 @@ from covey.client.views import (
 )
 from covey.errors import InvalidArgument, NotFound
 from covey.model.objects import Task
-from covey.model.replicas import scale_spec
+from covey.model.services.replicas import scale_spec
 from covey.model.specs import files_of
 from covey.model.stacks import StackMaker, StackSpecs
 

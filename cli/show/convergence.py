@@ -8,11 +8,11 @@ from covey.client.views import Progress, ServiceDetail
 from covey.derived.database_servers import database_server
 from covey.derived.limits_hit import forced_stop_texts
 from covey.errors import FailedPrecondition
-from covey.model.dependencies import held_for
 from covey.model.missing_data import awaited_data, waiting_summary, waits_for_ever
 from covey.model.objects import Task
 from covey.model.reasons import TaskReason
 from covey.model.released_texts import awaits_port
+from covey.model.services.dependencies import held_for
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 

@@ -4,9 +4,9 @@ from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from covey.derived.releases import changed_services, find_release
-from covey.model.autoscaling import scales_itself
 from covey.model.history import AUTOMATIC, same_settings
 from covey.model.objects import Release, ReleasedService
+from covey.model.services.autoscaling import scales_itself
 from covey.model.specs import ServiceSpec
 from covey.model.states import ReleaseKind, ReleaseOutcome
 from covey.wording.releases import without_advice

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from covey.client.views import ServiceDetail, StackAction, StackDeployment, StackStep
 from covey.derived.paused_releases import is_kept_for_data, paused_stack, without_remedies
-from covey.model.dependencies import run_once
 from covey.model.history import AUTOMATIC
+from covey.model.services.dependencies import run_once
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import IMAGE_LABEL, StackSpecs, stack_of
 from covey.wording import tasks

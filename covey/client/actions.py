@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
 from covey.model.objects import Node
-from covey.model.replicas import scale_spec
+from covey.model.services.replicas import scale_spec
 from covey.model.specs import NodeSpec, ServiceSpec
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2

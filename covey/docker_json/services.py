@@ -7,8 +7,8 @@ from msgspec import field
 from msgspec.structs import replace
 
 from covey.client.views import ServiceDetail
-from covey.model.jobs import extent
 from covey.model.objects import Network, Revision, Service
+from covey.model.services.jobs import extent
 from covey.model.specs import (
     PortConfig,
     ResourceRequirements,

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
-from covey.model.dependencies import with_wait
 from covey.model.missing_data import counted_state
 from covey.model.objects import Endpoint, Network, Revision, Service, Task, TaskStatus
+from covey.model.services.dependencies import with_wait
 from covey.model.specs import PortConfig
 from covey.model.states import PublishMode, TaskState
 

@@ -20,7 +20,7 @@ from covey import limits
 
 from .objects import BackupSeries, BackupSource, VolumeLocation
 from .quantity import duration_text
-from .schedules import schedule_text
+from .services.schedules import schedule_text
 from .specs import BackupPolicy, ServiceSpec
 
 VOLUME_FILE, DUMP_FILE, STATE_FILE, IMAGES_FILE = "volume.tar", "dump", "state", "images.tar"

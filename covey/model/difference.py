@@ -14,10 +14,10 @@ import msgspec
 
 from covey.option import DeclaredField, fields_of
 
-from .autoscaling import autoscale_text, scales_itself
 from .objects import Part
 from .quantity import cpus_text, size_text, wait_text
 from .routes import option_texts, route_key
+from .services.autoscaling import autoscale_text, scales_itself
 from .specs import (
     Autoscale,
     BackupPolicy,
@@ -270,7 +270,7 @@ def _whole() -> dict[type, Callable[[Any], str]]:
     from .canaries import canary_text
     from .error_limits import limit_text
     from .placement_rules import rules_text
-    from .schedules import schedule_text
+    from .services.schedules import schedule_text
 
     return {
         RegistryAuth: lambda _: HIDDEN,

@@ -5,8 +5,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from covey.model.autoscaling import with_replicas
 from covey.model.objects import Revision, Service, Trial
+from covey.model.services.autoscaling import with_replicas
 from covey.model.specs import ServiceMode, ServiceSpec
 from covey.model.task_changes import needs_new_tasks
 

@@ -3,11 +3,11 @@
 from covey import limits
 
 from .conditions import excluding
-from .jobs import extent
 from .objects import AwaitedBackup, MissingData, Node, Task
 from .quantity import duration_text
 from .reasons import TaskReason
 from .released_texts import task_reason
+from .services.jobs import extent
 from .specs import FOREVER_NS, ClusterSpec, ServiceSpec
 from .states import Availability, DataState, TaskState
 from .volumes import has_members, is_folder

@@ -830,8 +830,8 @@ class TaskStatus(Part, frozen=True):
 class Timeline(Part, frozen=True):
     """When a task reached which stage, for `covey service timeline`.
 
-    `reached_ms` has milliseconds by `covey.model.timeline.Stage`. They count from the task's creation, by the leader's
-    clock. In what an agent reports, they count from `begun_at_ns`, when it received the task, by its own clock.
+    `reached_ms` has milliseconds by `covey.model.services.timeline.Stage`. They count from the task's creation, by the
+    leader's clock. In what an agent reports, they count from `begun_at_ns`, when it received the task, by its own clock.
     `placement` says why the task got its node.
     """
 

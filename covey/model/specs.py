@@ -609,8 +609,8 @@ class Dependency(Spec, frozen=True):
 class Autoscale(Spec, frozen=True):
     """Lets the leader choose the number of replicas, so that each task uses about as much as the targets say.
 
-    A target of 0 is none. `covey.model.autoscaling` says what the percentages are of. The service shrinks once it has
-    needed fewer for `window_ns`. A task counts as starting until it has run for `warmup_ns`.
+    A target of 0 is none. `covey.model.services.autoscaling` says what the percentages are of. The service shrinks once
+    it has needed fewer for `window_ns`. A task counts as starting until it has run for `warmup_ns`.
     """
 
     min_replicas: Annotated[int, Option(label="autoscale min", bounds=between(1, limits.replicas_max))] = 1

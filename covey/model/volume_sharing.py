@@ -3,7 +3,7 @@
 from covey.errors import InvalidArgument
 
 from . import predefined
-from .jobs import extent
+from .services.jobs import extent
 from .specs import ServiceSpec
 from .states import PublishMode
 

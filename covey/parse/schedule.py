@@ -1,7 +1,7 @@
 """The value of `--schedule`: `30 2 * * * zone=Europe/Berlin overlap=wait`."""
 
 from covey.errors import InvalidArgument
-from covey.model.cron import zone_spelling
+from covey.model.services.cron import zone_spelling
 from covey.model.specs import Schedule
 from covey.model.states import Overlap
 

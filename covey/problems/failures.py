@@ -3,9 +3,9 @@
 from collections.abc import Collection, Iterable
 
 from covey import limits
-from covey.derived.slot_key import SlotKey, slot_key
 from covey.model.objects import Node, Revision, Service, Task
-from covey.model.schedules import last_run
+from covey.model.services.schedules import last_run
+from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.states import Availability, NodeState, TaskState
 from covey.model.stored_objects import StoredObjects
 

@@ -5,9 +5,9 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from covey.derived.paused_releases import paused_stack, stack_remedy
-from covey.model.dependencies import run_once
 from covey.model.objects import Service
 from covey.model.problem import ClusterProblem, ProblemKind
+from covey.model.services.dependencies import run_once
 from covey.model.stacks import stack_of
 
 from .facts import ProblemFacts

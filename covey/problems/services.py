@@ -17,10 +17,7 @@ from covey.derived.paused_releases import (
     paused_stack,
     without_remedies,
 )
-from covey.derived.serving import serves
-from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
-from covey.model.dependencies import run_once
 from covey.model.history import AUTOMATIC
 from covey.model.missing_data import awaited_data, counted_state, left_data, left_text, waiting_summary
 from covey.model.names import container_name, listed, node_name
@@ -29,7 +26,10 @@ from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import counted, duration_text
 from covey.model.reasons import TaskReason
 from covey.model.released_texts import task_reason
-from covey.model.schedules import explained_run_text
+from covey.model.services.dependencies import run_once
+from covey.model.services.schedules import explained_run_text
+from covey.model.services.serving import serves
+from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.sidecars import left_network_text
 from covey.model.stacks import stack_of
 from covey.model.states import RestartCondition, RunState, TaskState

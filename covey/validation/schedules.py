@@ -1,7 +1,7 @@
 """Checks the schedule and the time limit of a job."""
 
-from covey.model.cron import next_instant_ns, oversized_steps
 from covey.model.quantity import duration_text
+from covey.model.services.cron import next_instant_ns, oversized_steps
 from covey.model.specs import Schedule, ServiceSpec
 from covey.option import checking
 

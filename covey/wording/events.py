@@ -7,12 +7,12 @@ from msgspec import Struct
 
 from covey.client.views import ObjectChange, StateChange, StoredObject
 from covey.derived.limits_hit import limits_hit
-from covey.model.autoscaling import new_scaling
 from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import node_name
 from covey.model.objects import MissingData, Network, Node, Revision, Service, StoredFile, Task
 from covey.model.rebalancing import ended_move
-from covey.model.schedules import changed_runs
+from covey.model.services.autoscaling import new_scaling
+from covey.model.services.schedules import changed_runs
 from covey.wording.text import date, enum_text
 
 KINDS = ("service", "task", "node", "network", "secret", "config")

@@ -4,10 +4,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from covey.client.views import ServiceDetail
-from covey.model.autoscaling import scaling_text
 from covey.model.difference import FieldChange, changes
 from covey.model.history import rollback_target
 from covey.model.objects import Revision
+from covey.model.services.autoscaling import scaling_text
 
 from .hidden_values import HiddenValues
 from .plan import changes_text

@@ -1,9 +1,9 @@
 """Formats the runs of a scheduled job. Pure."""
 
 from covey.client.views import ServiceDetail
-from covey.model.cron import local_text
 from covey.model.objects import JobRun, ScheduleState
 from covey.model.quantity import duration_text
+from covey.model.services.cron import local_text
 from covey.model.specs import Schedule
 
 from .text import date, enum_text, table

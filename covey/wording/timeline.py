@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from covey.client.views import ServiceDetail
 from covey.model.objects import Revision, Task
 from covey.model.quantity import elapsed_text
+from covey.model.services.timeline import Stage, Step, start_steps, stop_steps
 from covey.model.states import TaskState
-from covey.model.timeline import Stage, Step, start_steps, stop_steps
 
 from .history import entries, what_changed
 from .tasks import ServiceName, task_name

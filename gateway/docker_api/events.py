@@ -9,9 +9,9 @@ from msgspec import Struct
 from covey.client.views import ObjectChange, StateChange, StoredObject
 from covey.docker_json.containers import image
 from covey.errors import InvalidArgument
-from covey.model.autoscaling import new_scaling
 from covey.model.names import node_name
 from covey.model.objects import Network, Node, Revision, Service, StoredFile
+from covey.model.services.autoscaling import new_scaling
 from covey.model.states import ServiceModeKind
 from covey.parse.amounts import since_ns
 from covey.v1.containers_pb2 import ContainerEvent

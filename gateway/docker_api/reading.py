@@ -16,7 +16,7 @@ from covey.model.canaries import preview_name
 from covey.model.history import previous_revision
 from covey.model.names import container_id, container_name, node_name, task_name
 from covey.model.objects import Network, Node, Revision, Service, StoredFile, Task
-from covey.model.service_counts import count_tasks
+from covey.model.services.service_counts import count_tasks
 from covey.model.states import FileKind, NodeState, TaskState
 
 from ..read_model import StateTables, TablesView

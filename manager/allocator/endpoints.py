@@ -4,7 +4,6 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.serving import awaits_dump, is_given_up, is_healthy
 from covey.ids import new_id
 from covey.model import predefined
 from covey.model.addressing import addresses_of
@@ -13,6 +12,7 @@ from covey.model.names import listed
 from covey.model.network_options import LAN_DRIVERS
 from covey.model.objects import Endpoint, Network, Revision, Task
 from covey.model.routes import uses_ingress
+from covey.model.services.serving import awaits_dump, is_given_up, is_healthy
 from covey.model.specs import ServiceSpec
 from covey.model.states import EndpointState, HealthState, TaskState
 from manager.store.draft import Draft

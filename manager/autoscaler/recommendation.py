@@ -4,9 +4,9 @@ from collections.abc import Callable, Iterable
 from math import ceil
 from typing import NamedTuple
 
-from covey.model.autoscaling import MEMORY, UsageSample, UsageTarget, targets_of
 from covey.model.objects import Task
 from covey.model.quantity import counted
+from covey.model.services.autoscaling import MEMORY, UsageSample, UsageTarget, targets_of
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
-from covey.model.autoscaling import UsageSample
 from covey.model.objects import Task
+from covey.model.services.autoscaling import UsageSample
 
 SAMPLE_AGE_MS_MAX = 15_000
 

@@ -17,7 +17,6 @@ from covey import limits
 from covey.backups.databases import database_setting
 from covey.backups.dumped_files import ALL_FILES, dumped_files, saved_mounts
 from covey.backups.selection import ChosenBackup
-from covey.derived.slot_key import is_global_place, slot_number
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import SeriesEntry, has_dump, series_name, time_text
@@ -34,6 +33,7 @@ from covey.model.objects import (
     location_id,
 )
 from covey.model.quantity import plural
+from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
 from covey.model.states import NodeState, TaskState
 from manager.store.draft import Draft

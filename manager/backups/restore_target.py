@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from covey.derived.copy_state import OLD, copy_state
 from covey.derived.lost_data import is_scaled_away
-from covey.derived.slot_key import is_global_place, slot_number
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import series_name, slot_name
@@ -22,6 +21,7 @@ from covey.model.objects import (
     Task,
     VolumeLocation,
 )
+from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from manager.scheduler.feasibility import fits_once_stopped

@@ -3,8 +3,8 @@
 import posixpath
 
 from covey.derived.copied_folder import folder_text
-from covey.derived.slot_key import SlotKey
 from covey.model.objects import Storage, Task, VolumeLocation
+from covey.model.services.slot_key import SlotKey
 from covey.model.volume_doubts import copies_to_follow
 from manager.store.view import BY_SERVICE, BY_VOLUME, View
 from manager.volumes.held_files import HeldFiles

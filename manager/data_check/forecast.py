@@ -5,10 +5,10 @@ from functools import cached_property
 from itertools import chain
 from typing import NamedTuple
 
-from covey.derived.slot_key import SlotKey
 from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.missing_data import awaited_data, data_wait_ns
 from covey.model.objects import Node, Revision, Service, Storage, Task
+from covey.model.services.slot_key import SlotKey
 from covey.model.specs import FOREVER_NS, Mount
 from covey.model.states import Availability, NodeState, SilenceState, TaskState
 from covey.model.storage import storage_at

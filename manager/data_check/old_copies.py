@@ -4,9 +4,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from covey.derived.slot_key import SlotKey
 from covey.model.objects import Node, VolumeLocation
 from covey.model.risks import Risk, RiskKind
+from covey.model.services.slot_key import SlotKey
 from covey.model.volumes import depends_on_node, local_mounts, volume_name
 from manager.store.view import BY_VOLUME, View
 from manager.volumes.held_files import SlotHistory

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from covey.derived.replica_copies import common_mounts, replica_copies, written_copies
-from covey.derived.slot_key import SlotKey
 from covey.model.objects import Node, VolumeLocation
 from covey.model.risks import Risk, RiskKind
+from covey.model.services.slot_key import SlotKey
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.volume_sharing import SEPARATE, most_replicas, spreading_rule
 from covey.model.volumes import volume_name

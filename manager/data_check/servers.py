@@ -5,10 +5,10 @@ from typing import NamedTuple
 
 from covey.derived.database_servers import database_server, newest_reports
 from covey.derived.server_programs import database_of_program
-from covey.derived.slot_key import SlotKey
 from covey.derived.stable_revision import current_revision
 from covey.model.objects import Node, Revision, Service, Storage, Task, VolumeLocation
 from covey.model.risks import Risk, RiskKind
+from covey.model.services.slot_key import SlotKey
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import TaskState
 from covey.model.storage import is_on_file_server, may_hold_data, storage_of

@@ -3,10 +3,10 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from covey.derived.slot_key import SlotKey
 from covey.model.objects import Node, Service, VolumeLocation, location_id
 from covey.model.project_data import kept_volumes
 from covey.model.risks import Risk, RiskKind
+from covey.model.services.slot_key import SlotKey
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from covey.model.storage import mount_at, mounted_storage

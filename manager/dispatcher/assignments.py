@@ -10,7 +10,6 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from covey.derived.serving import awaits_dump
 from covey.derived.stable_revision import current_revision
 from covey.model.access import access_of, merged, without_loosening
 from covey.model.assignments import Assignments, AssignmentSet
@@ -31,6 +30,7 @@ from covey.model.objects import (
     TaskStatus,
     Timeline,
 )
+from covey.model.services.serving import awaits_dump
 from covey.model.specs import NodeSpec
 from covey.model.states import EndpointState, PublishMode, SilenceState, TaskState, UpdateOrder
 from manager.allocator.ports import with_numbers

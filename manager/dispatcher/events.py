@@ -13,9 +13,9 @@ from covey.model.assignments import (
     TaskReport,
     VolumeReport,
 )
-from covey.model.autoscaling import UsageSample
 from covey.model.error_limits import RouteAnswers
 from covey.model.objects import ClusterVersion, NodeDescription, NodeHost, NodeTrust
+from covey.model.services.autoscaling import UsageSample
 from covey.model.states import NodeRole, NodeState
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from manager.store.transaction import Commit

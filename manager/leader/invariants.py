@@ -9,11 +9,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
-from covey.derived.slot_key import SlotKey, slot_key
 from covey.model.addressing import addresses_of, number_of
 from covey.model.canaries import revision_ids_in_force
 from covey.model.cluster_images import cluster_image_of
-from covey.model.jobs import extent
 from covey.model.objects import (
     ClusterImage,
     Endpoint,
@@ -30,6 +28,8 @@ from covey.model.objects import (
     location_id,
 )
 from covey.model.routes import route_key
+from covey.model.services.jobs import extent
+from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.specs import PortConfig, files_of
 from covey.model.standbys import standby_id
 from covey.model.states import (

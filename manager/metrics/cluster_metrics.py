@@ -27,7 +27,7 @@ from covey.model.objects import (
     Task,
     VolumeLocation,
 )
-from covey.model.service_counts import count_tasks
+from covey.model.services.service_counts import count_tasks
 from covey.model.states import FileKind, NodeRole, NodeState, TaskState, UpdateState
 from manager.store.kinds import ObjectKind, T
 

@@ -7,8 +7,8 @@ What to know first:
   new task in the same slot.
 * The orchestrator *reconciles* each service that a change affects: it compares its slots with its tasks, and writes the
   difference into a draft of the store, as new tasks and higher desired states. Agents carry it out.
-* A task *serves* if clients can count on it (`covey.derived.serving`). `hand_over` decides by that when an old task may
-  stop for a new one.
+* A task *serves* if clients can count on it (`covey.model.services.serving`). `hand_over` decides by that when an old
+  task may stop for a new one.
 * It never waits, reads a clock or draws its own random numbers. The leader (`manager.leader`) is the only caller:
 
       orchestrator = Orchestrator(store, rng)

@@ -2,8 +2,8 @@
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 
-from covey.model.dependencies import held_for
 from covey.model.objects import Revision, Service
+from covey.model.services.dependencies import held_for
 from covey.model.specs import Dependency, ServiceSpec
 from manager.store.view import BY_NAME, View
 

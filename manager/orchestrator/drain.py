@@ -4,7 +4,7 @@
   While the replacement finds no node, or fails, the old task runs on.
 * If the replacement waits for its data on the drained node, the old task stops last, once the other replicas of the node
   run elsewhere. So its outage is short, and their replacements can still reach it while they start.
-* A member of a clustered service also runs on while another member is missing (`covey.derived.members`).
+* A member of a clustered service also runs on while another member is missing (`covey.model.services.members`).
 * A sidecar gets no replacement: it ends with its owner, and follows that.
 * A task of a job runs to its end if it can.
 * All others stop at once (`eviction`): those of global services, whose slot is the node, and those that do not run yet.
@@ -23,9 +23,9 @@ a node, tasks with local volumes stay, and so do the tasks of jobs and global se
 from collections.abc import Collection, Mapping
 
 from covey import limits
-from covey.derived.members import lacks_other_member
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Service, Task
+from covey.model.services.members import lacks_other_member
 from covey.model.states import Availability, NodeState, TaskState
 from manager.scheduler.sidecars import sidecars_of
 from manager.store.view import BY_NODE, BY_SERVICE, View

@@ -17,9 +17,9 @@ whether those are the same: two names or paths may lead to one directory.
 from collections.abc import Sequence
 
 from covey.derived.database_servers import database_server, writable_mounts
-from covey.derived.serving import is_known_healthy
 from covey.model.objects import Task
 from covey.model.reasons import TaskReason
+from covey.model.services.serving import is_known_healthy
 from covey.model.states import TaskState, UpdateOrder
 from manager.scheduler.feasibility import fits_in_place_of
 

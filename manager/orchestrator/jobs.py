@@ -11,9 +11,9 @@ older iteration are told to stop and count for nothing. In the current iteration
 A slot whose task is still stopping counts as working, so that the job never exceeds its concurrency limit.
 """
 
-from covey.derived.slot_key import SlotKey
-from covey.model.jobs import extent
 from covey.model.objects import Task
+from covey.model.services.jobs import extent
+from covey.model.services.slot_key import SlotKey
 from covey.model.states import RestartCondition, TaskState
 
 from . import restart

@@ -13,11 +13,11 @@ A new task has failed if one of these is true. Each counts once.
 from collections.abc import Mapping
 
 from covey import limits
-from covey.derived.serving import awaits_dump, is_open_to_clients
-from covey.derived.slot_key import SlotKey
 from covey.model.objects import Task
 from covey.model.quantity import deadline_text
 from covey.model.reasons import TaskReason, pending_check
+from covey.model.services.serving import awaits_dump, is_open_to_clients
+from covey.model.services.slot_key import SlotKey
 from covey.model.specs import UpdateConfig
 from covey.model.states import HealthState, RestartCondition, TaskState
 

@@ -6,13 +6,13 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.slot_key import SlotKey
 from covey.ids import new_id
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Meta, MissingData, Node, Revision, Service, Task, TaskStatus
 from covey.model.reasons import with_error
+from covey.model.services.slot_key import SlotKey
+from covey.model.services.timeline import Stage
 from covey.model.states import Availability, NodeState, SilenceState, TaskState
-from covey.model.timeline import Stage
 from manager.store.draft import Draft
 from manager.store.lookup import confines_strictly
 from manager.timeline import with_stage, with_stop

@@ -28,12 +28,12 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.serving import serves
-from covey.derived.slot_key import SlotKey
 from covey.model.conditions import is_ranked_last, is_schedulable
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node, Revision, Service, Task, TaskMove
 from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved, why_task_stays
+from covey.model.services.serving import serves
+from covey.model.services.slot_key import SlotKey
 from covey.model.states import TaskState, UpdateOrder
 from manager.scheduler.scheduler import Scheduler
 from manager.store.draft import Draft

@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.ids import new_id
-from covey.model.autoscaling import with_kept_replicas
 from covey.model.canaries import revision_ids_in_force
 from covey.model.error_limits import watch_after
 from covey.model.history import (
@@ -23,6 +22,7 @@ from covey.model.history import (
     other_tasks,
 )
 from covey.model.objects import Revision, ScheduleState, Service, UpdateStatus
+from covey.model.services.autoscaling import with_kept_replicas
 from covey.model.specs import Schedule, ServiceSpec
 from covey.model.stacks import maker_of, with_maker
 from covey.model.states import UpdateState

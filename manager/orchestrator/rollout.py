@@ -21,9 +21,9 @@ How far a rollout is can be read off the tasks and `Service.update_status`, at a
 
 from collections.abc import Mapping, Sequence
 
-from covey.derived.serving import is_healthy
-from covey.derived.slot_key import SlotKey
 from covey.model.objects import Task
+from covey.model.services.serving import is_healthy
+from covey.model.services.slot_key import SlotKey
 from covey.model.specs import UpdateConfig
 from covey.model.states import TaskState
 from covey.model.volumes import has_members

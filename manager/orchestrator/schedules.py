@@ -12,10 +12,10 @@ it has one (`time_limits`).
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.jobs import time_limit_text
 from covey.model.objects import JobRun, ScheduleState
 from covey.model.reasons import RunReason
-from covey.model.schedules import due_ns, following, past_due, running_run
+from covey.model.services.jobs import time_limit_text
+from covey.model.services.schedules import due_ns, following, past_due, running_run
 from covey.model.specs import Schedule
 from covey.model.states import Overlap, RunState, TaskState
 

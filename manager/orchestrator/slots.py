@@ -6,8 +6,8 @@ A replicated service has numbered slots, one for each replica. A global service'
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from covey.derived.slot_key import SlotKey
 from covey.model.objects import Task
+from covey.model.services.slot_key import SlotKey
 from covey.model.states import SilenceState, TaskState
 
 _REPLACEABLE = SilenceState.REPLACEABLE  # enum lookups are slow

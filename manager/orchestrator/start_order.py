@@ -24,11 +24,11 @@ from collections.abc import Callable, Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.serving import is_healthy, is_preview
-from covey.derived.slot_key import slot_key
 from covey.derived.stable_revision import stable_revision
-from covey.model.jobs import extent
 from covey.model.objects import Node, Revision, Service, Task
+from covey.model.services.jobs import extent
+from covey.model.services.serving import is_healthy, is_preview
+from covey.model.services.slot_key import slot_key
 from covey.model.specs import Dependency
 from covey.model.states import DependencyCondition, HealthState, ServiceModeKind, TaskState
 from manager.store.view import BY_SERVICE

@@ -6,8 +6,8 @@ leader goes on counting: in the `JobRun` of a scheduled job (`schedules`), and i
 
 from msgspec.structs import replace
 
-from covey.model.jobs import time_limit_text
 from covey.model.objects import JobTimer
+from covey.model.services.jobs import time_limit_text
 
 from . import jobs
 from .service_context import ServiceContext

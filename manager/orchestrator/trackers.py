@@ -10,7 +10,7 @@ from collections.abc import Callable, Container
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from covey.derived.slot_key import SlotKey
+from covey.model.services.slot_key import SlotKey
 
 
 @dataclass(slots=True)

@@ -17,11 +17,11 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.serving import is_healthy
 from covey.derived.stable_revision import MergedRevision, current_revision, stable_revision, with_spec
-from covey.model.autoscaling import scales_itself, with_replicas
 from covey.model.canaries import settings_revision_id
 from covey.model.objects import FileContent, Revision, Service, Task, Trial, UpdateStatus, content_id
+from covey.model.services.autoscaling import scales_itself, with_replicas
+from covey.model.services.serving import is_healthy
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.states import UpdateState
 from covey.model.task_changes import needs_new_tasks

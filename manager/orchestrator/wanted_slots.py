@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import chain, count, islice
 
-from covey.derived.slot_key import SlotKey
 from covey.model.conditions import excluding, is_schedulable
 from covey.model.objects import Node, Revision, Service
+from covey.model.services.slot_key import SlotKey
 from covey.model.states import ServiceModeKind, TaskState
 from covey.model.volumes import writes_files
 from manager.volumes.claims import claimed_slots

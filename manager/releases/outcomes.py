@@ -24,8 +24,6 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.derived.releases import UNSUCCESSFUL, changed_services, is_unfit
-from covey.derived.serving import is_healthy
-from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import current_revision
 from covey.model.history import (
     AUTOMATIC,
@@ -39,6 +37,8 @@ from covey.model.history import (
 from covey.model.names import place_name
 from covey.model.objects import Release, ReleasedService, Revision, Service, Task
 from covey.model.quantity import deadline_text
+from covey.model.services.serving import is_healthy
+from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.states import DependencyCondition, ReleaseOutcome, RestartCondition, TaskState, UpdateState
 from manager.orchestrator.holds import describe_failed_task, has_slot_failed
 from manager.orchestrator.plan_context import PlanContext

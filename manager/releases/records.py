@@ -7,9 +7,9 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.releases import UNSUCCESSFUL, changed_services, is_unfit, numbered, undone_by_default
 from covey.derived.stable_revision import current_revision
-from covey.model.dependencies import held_for
 from covey.model.history import AUTOMATIC, deployed_revision, other_tasks, same_image, same_settings
 from covey.model.objects import Release, ReleasedService, Service
+from covey.model.services.dependencies import held_for
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseKind, ReleaseOutcome
 from manager.store.draft import Draft

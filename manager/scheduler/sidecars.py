@@ -7,10 +7,10 @@ its owner's task at once, so that its room is reserved and its image pulled. The
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from covey.derived.serving import is_given_up
 from covey.model.names import place_name
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.one_offs import newest_task
+from covey.model.services.serving import is_given_up
 from covey.model.specs import JoinedTask, ServiceSpec
 from covey.model.states import SilenceState, TaskState
 from manager.store.view import BY_NAME, BY_OWNER, BY_SERVICE, View

@@ -7,7 +7,6 @@ from msgspec.structs import replace
 from covey.derived.copy_state import CopyState, copy_state
 from covey.derived.known_copies import down_at_ns, is_out_of_reach
 from covey.derived.lost_data import data_on, is_restored, is_scaled_away
-from covey.derived.slot_key import slot_number
 from covey.model.constraint import parse_all
 from covey.model.objects import (
     AwaitedBackup,
@@ -21,6 +20,7 @@ from covey.model.objects import (
     location_id,
 )
 from covey.model.reasons import with_error
+from covey.model.services.slot_key import slot_number
 from covey.model.specs import ServiceSpec
 from covey.model.states import DataState, NodeState, SilenceState, TaskState
 from covey.model.volume_doubts import is_gone

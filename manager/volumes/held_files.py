@@ -8,7 +8,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey.derived.database_servers import database_server
-from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.objects import (
     MountedStorage,
@@ -20,6 +19,7 @@ from covey.model.objects import (
     VolumeLocation,
     location_id,
 )
+from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import stack_of
 from covey.model.states import MountKind, ServiceModeKind, TaskState

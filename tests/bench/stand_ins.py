@@ -28,8 +28,8 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.identity import NodeIdentity
 from covey.identity.certificates import new_key
 from covey.model.assignments import Assignments, TaskReport, VolumeReport
-from covey.model.autoscaling import UsageSample
 from covey.model.objects import NodeDescription, NodeNetworking, TaskStatus
+from covey.model.services.autoscaling import UsageSample
 from covey.model.specs import Platform, Resources
 from covey.model.states import Availability, TaskState
 from covey.model.tables import EndpointRow

@@ -7,7 +7,7 @@ from threading import Thread
 import pytest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
-from covey.model.timeline import Stage, Step
+from covey.model.services.timeline import Stage, Step
 from manager.metrics.tracing.exporter import open_traces
 from manager.metrics.tracing.task_traces import Trace
 

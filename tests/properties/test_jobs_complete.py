@@ -4,8 +4,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from covey.model.jobs import extent
 from covey.model.objects import Node, Task
+from covey.model.services.jobs import extent
 from covey.model.specs import RestartPolicy, ServiceMode, ServiceSpec, UpdateConfig
 from covey.model.states import (
     Availability,

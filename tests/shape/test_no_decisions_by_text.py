@@ -16,10 +16,10 @@ from tests.support.syntax import calls, parse, walk
 PRODUCT = re.compile(r"(covey(?!/v1/)|manager|agent|node|gateway|devcluster|cli)/.*\.py")
 ALLOWED = {
     "covey/model/released_texts.py": "",  # what released versions send and have stored
-    "covey/derived/failed_task.py": "task.id",  # finds the id in a message, to show the log of the same task
+    "covey/model/services/failed_task.py": "task.id",  # finds the id in a message, to show the log of the same task
     # The words of other programs:
     "cli/migration/io/swarm_reader.py": "manifest unknown",
-    "covey/model/cron.py": "Bad day-of-month",
+    "covey/model/services/cron.py": "Bad day-of-month",
     "covey/backups/io/restic.py": "_NOT_LOADED",
     "covey/wire/channel.py": "_SENDING_FAILED",
     "covey/wire/status.py": "SendStatusFromServerOperation",

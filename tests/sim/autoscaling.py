@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from agent.session.events import UsageSampled
 from covey import limits
-from covey.model.autoscaling import UsageSample, new_scaling, scales_itself, within_bounds
 from covey.model.objects import Revision
+from covey.model.services.autoscaling import UsageSample, new_scaling, scales_itself, within_bounds
 from covey.model.specs import Autoscale, ServiceSpec
 from covey.model.states import ServiceModeKind
 from manager.store.transaction import Commit

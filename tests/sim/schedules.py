@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from covey.model.objects import JobRun, Service, Task
-from covey.model.schedules import changed_runs, running_run
+from covey.model.services.schedules import changed_runs, running_run
 from covey.model.specs import Schedule, ServiceSpec
 from covey.model.states import Overlap
 from manager.store.tables import Tables

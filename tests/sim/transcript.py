@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from covey.model.canaries import canary_text
 from covey.model.conditions import is_unreachable
 from covey.model.objects import Node, Object, Revision, Service, SpareCopy, Standby, Task, VolumeLocation
-from covey.model.schedules import schedule_text
+from covey.model.services.schedules import schedule_text
 from covey.model.specs import ServiceSpec
 from manager.store.tables import Tables
 from manager.store.transaction import Commit

@@ -7,8 +7,8 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model.autoscaling import with_replicas
 from covey.model.secret_variables import follow_secret_label
+from covey.model.services.autoscaling import with_replicas
 from covey.model.specs import (
     EndpointSpec,
     GenericResource,

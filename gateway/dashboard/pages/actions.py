@@ -19,9 +19,9 @@ from covey.client.views import Plan, ServiceDetail
 from covey.errors import Conflict, InvalidArgument, Refused
 from covey.model.difference import FieldChange
 from covey.model.history import rollback_target
-from covey.model.jobs import extent
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision
+from covey.model.services.jobs import extent
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, ServiceModeKind
 from covey.wording.history import FORCE

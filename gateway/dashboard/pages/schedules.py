@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from covey.client.views import ServiceDetail
 from covey.model.objects import JobRun, ScheduleState
-from covey.model.schedules import schedule_text
+from covey.model.services.schedules import schedule_text
 from covey.model.states import RunState
 from covey.problems.failures import FAILED_STATES
 from covey.wording.runs import runs_rows

@@ -11,7 +11,7 @@ from covey.model.history import rollback_target
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Task
 from covey.model.problem import ClusterProblem
-from covey.model.schedules import last_run
+from covey.model.services.schedules import last_run
 from covey.model.stacks import stack_of
 from covey.model.states import NodeState, TaskState
 from covey.problems.routes import failing

@@ -4,9 +4,9 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from covey import limits
 from covey.client.usage import TaskUsage
-from covey.model.autoscaling import CPU, MEMORY, targets_of
 from covey.model.objects import Task
 from covey.model.quantity import memory_size
+from covey.model.services.autoscaling import CPU, MEMORY, targets_of
 from covey.model.states import TaskState
 from covey.wording.usage import usage_cells
 

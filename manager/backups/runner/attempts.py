@@ -31,9 +31,9 @@ from covey.errors import (
 )
 from covey.io import call_errors
 from covey.model.backups import IMAGES, Backup, SeriesEntry, attempt_limit_ns, series_name, slot_name
-from covey.model.cron import zone_of
 from covey.model.objects import BackupFinding, BackupSeries, Cluster
 from covey.model.quantity import data_size, duration_text
+from covey.model.services.cron import zone_of
 from covey.model.specs import BackupPolicy
 from covey.v1 import backups_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest

@@ -13,7 +13,6 @@ from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup
 from covey.client.volume_restores import not_kept_warnings, set_aside_notes
 from covey.client.volumes import NodeVolume, volume_from
-from covey.derived.serving import is_healthy
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll
 from covey.model.backups import time_text
@@ -21,6 +20,7 @@ from covey.model.missing_data import awaited_data, awaits_lost_data
 from covey.model.names import listed, node_name
 from covey.model.objects import Service, Task, UnfinishedRestore, VolumeLocation, location_id
 from covey.model.quantity import counted, duration_text
+from covey.model.services.serving import is_healthy
 from covey.model.states import TaskState
 from covey.trash.entries import entry_id
 from covey.v1 import backups_pb2 as pb

@@ -12,11 +12,11 @@ from covey.derived.paused_releases import (
     stack_remedy,
     without_remedies,
 )
-from covey.model.dependencies import describe_wait, held_for
-from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.objects import Revision, Service, Task
 from covey.model.quantity import counted
+from covey.model.services.dependencies import describe_wait, held_for
+from covey.model.services.jobs import extent
 from covey.model.states import HealthState, TaskState
 from manager.scheduler.feasibility import Feasibility
 from manager.volumes.data_notes import awaited_notes

@@ -4,15 +4,15 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from covey.derived.serving import is_open_to_clients, serves
-from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import current_revision
-from covey.model.dependencies import describe_wait, held_for, waits_for
-from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, left_data, left_text, waits_for_ever
 from covey.model.names import listed
 from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
 from covey.model.quantity import counted
+from covey.model.services.dependencies import describe_wait, held_for, waits_for
+from covey.model.services.jobs import extent
+from covey.model.services.serving import is_open_to_clients, serves
+from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.specs import ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, TaskState, UpdateOrder
 from covey.model.volume_sharing import SEPARATE

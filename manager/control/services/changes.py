@@ -23,13 +23,13 @@ from covey.errors import (
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.addressing import is_ipv6
-from covey.model.autoscaling import scales_itself, with_kept_replicas
 from covey.model.canaries import until_trial_ends
 from covey.model.history import changes_tasks, rollback_target
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Network, Node, Revision, Service, Task, UpdateStatus
 from covey.model.one_offs import deciding_task, follows_docker, is_over, one_off_state
 from covey.model.routes import uses_ingress
+from covey.model.services.autoscaling import scales_itself, with_kept_replicas
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.stacks import StackMaker, maker_of, stack_of
 from covey.model.states import PublishMode

@@ -6,11 +6,8 @@ Notes say what it does by itself, for `--plan` and `covey service why`. Warnings
 from collections import defaultdict
 
 from covey import limits
-from covey.model.autoscaling import scales_itself, targets_of
 from covey.model.canaries import canaries_text
-from covey.model.cron import local_text
 from covey.model.error_limits import limit_text, watch_text
-from covey.model.jobs import has_timed_out, time_limit_text
 from covey.model.lingering import linger_of
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Revision, ScheduleState, Service, Task
@@ -19,7 +16,10 @@ from covey.model.quantity import duration_text
 from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved, why_task_stays
 from covey.model.released_texts import firewall_problems
 from covey.model.routes import route_settings, route_url, unserved_texts
-from covey.model.schedules import explained_run_text, last_run, running_run, schedule_text
+from covey.model.services.autoscaling import scales_itself, targets_of
+from covey.model.services.cron import local_text
+from covey.model.services.jobs import has_timed_out, time_limit_text
+from covey.model.services.schedules import explained_run_text, last_run, running_run, schedule_text
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, RunState, ServiceModeKind, TaskState, UpdateOrder
 from covey.model.volumes import writes_files

@@ -12,12 +12,12 @@ from covey.derived.known_warnings import known_warnings, warning_digest
 from covey.derived.stable_revision import current_revision
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
 from covey.model import network_options
-from covey.model.autoscaling import scales_itself
 from covey.model.compose_client import project_of
 from covey.model.difference import FieldChange, changes
 from covey.model.file_template import InvalidFile
 from covey.model.names import listed
 from covey.model.objects import FileContent, Network, Service, StoredFile, content_id
+from covey.model.services.autoscaling import scales_itself
 from covey.model.specs import FileReference, NetworkSpec, ServiceSpec
 from covey.model.stacks import NewFile, StackMaker, stack_of
 from covey.model.states import FileKind

@@ -13,8 +13,8 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.model.autoscaling import scales_itself, with_replicas
 from covey.model.objects import Service
+from covey.model.services.autoscaling import scales_itself, with_replicas
 from covey.model.specs import Mount, PortConfig, ServiceSpec
 from covey.option import DeclaredField, Option, fields_of
 from covey.parse.labelled_options import DRAIN_TIME

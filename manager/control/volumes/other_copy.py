@@ -20,10 +20,10 @@ from typing import NamedTuple
 
 from covey.derived.copy_state import INCOMPLETE, CopyState, copy_state
 from covey.derived.known_copies import is_out_of_reach
-from covey.derived.slot_key import is_global_place, slot_number
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
 from covey.model.objects import AwaitedBackup, Node, Service, Task, VolumeClaim, VolumeLocation, location_id
+from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.states import NodeState, TaskState
 from covey.model.volume_doubts import is_gone
 from manager.orchestrator.plan_context import PlanContext

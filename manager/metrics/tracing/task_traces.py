@@ -6,8 +6,8 @@ from msgspec import Struct
 
 from covey.model.names import node_name, place_name
 from covey.model.objects import Endpoint, Node, Revision, Task
+from covey.model.services.timeline import Step, start_steps, stop_steps
 from covey.model.states import EndpointState, TaskState
-from covey.model.timeline import Step, start_steps, stop_steps
 from manager.store.transaction import Change, Commit
 from manager.store.view import BY_TASK, View
 from manager.timeline import with_start_of_traffic

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 
 from agent.session.events import UsageSampled
 from covey import limits
-from covey.model.autoscaling import UsageSample
 from covey.model.objects import Cluster, Node, Task
+from covey.model.services.autoscaling import UsageSample
 from covey.model.specs import UpdateConfig
 from covey.model.states import Availability, NodeState, ServiceModeKind, UpdateOrder
 from manager.store.transaction import Commit

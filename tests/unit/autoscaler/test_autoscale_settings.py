@@ -7,10 +7,10 @@ from cli.spec.apply_options import update_spec
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import DockerMode, service_spec
 from covey.errors import InvalidArgument
-from covey.model.autoscaling import autoscale_text, with_kept_replicas, with_replicas
 from covey.model.difference import FieldChange, changes
 from covey.model.missing_data import data_wait_ns
-from covey.model.replicas import scale_spec
+from covey.model.services.autoscaling import autoscale_text, with_kept_replicas, with_replicas
+from covey.model.services.replicas import scale_spec
 from covey.model.specs import (
     Autoscale,
     ClusterSpec,

@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.autoscaling import UsageSample, requested_version, with_replicas
 from covey.model.objects import Revision, Task
+from covey.model.services.autoscaling import UsageSample, requested_version, with_replicas
 from covey.model.specs import (
     ContainerSpec,
     ResourceRequirements,

@@ -15,7 +15,7 @@ from cli.spec.apply_options import (
 )
 from cli.spec.fields import LISTS, MAPS, SCALARS
 from covey.errors import InvalidArgument, NotFound
-from covey.model.replicas import scale_spec
+from covey.model.services.replicas import scale_spec
 from covey.model.specs import (
     ContainerSpec,
     DnsConfig,

@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from covey.derived.copy_state import CopyState, copy_state
 from covey.derived.objects_by_id import ObjectsById
-from covey.derived.serving import is_healthy, serves
 from covey.derived.stable_revision import stable_revision
 from covey.model.conditions import EFFECT_UNREACHABLE
 from covey.model.objects import (
@@ -21,6 +20,7 @@ from covey.model.objects import (
     VolumeClaim,
     VolumeLocation,
 )
+from covey.model.services.serving import is_healthy, serves
 from covey.model.specs import Canary, ServiceSpec
 from covey.model.states import HealthState, NodeState, SilenceState, TaskState
 from manager.store.draft import Draft

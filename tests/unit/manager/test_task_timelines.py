@@ -4,8 +4,8 @@ from msgspec.structs import replace
 
 from covey.model.assignments import TaskReport
 from covey.model.objects import Cluster, Endpoint, Meta, Task, TaskStatus, Timeline
+from covey.model.services.timeline import Stage
 from covey.model.states import EndpointState, HealthState, TaskState
-from covey.model.timeline import Stage
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Change, Commit

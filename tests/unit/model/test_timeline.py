@@ -3,8 +3,8 @@
 from msgspec.structs import replace
 
 from covey.model.objects import Task, TaskStatus, Timeline
+from covey.model.services.timeline import START_STAGES, Stage, Step, start_steps, stop_steps
 from covey.model.states import HealthState, TaskState
-from covey.model.timeline import START_STAGES, Stage, Step, start_steps, stop_steps
 
 S = TaskState
 _PREPARED = {"planned": 5, "committed": 9, "sent": 30, "image": 8_030, "network": 8_100, "container": 8_200}

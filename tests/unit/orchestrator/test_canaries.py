@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument
-from covey.model.autoscaling import with_replicas
 from covey.model.canaries import canary_text
 from covey.model.objects import ClusterVersion, Network, Revision, Task
+from covey.model.services.autoscaling import with_replicas
 from covey.model.specs import (
     ContainerSpec,
     EndpointSpec,

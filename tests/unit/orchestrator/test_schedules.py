@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from cli.show.job_convergence import assess_schedule
 from covey import limits
 from covey.client.views import Progress, ServiceDetail
-from covey.model.jobs import has_timed_out
 from covey.model.objects import JobRun, Revision, ScheduleState
 from covey.model.reasons import RunReason
-from covey.model.schedules import following
-from covey.model.service_counts import count_tasks
+from covey.model.services.jobs import has_timed_out
+from covey.model.services.schedules import following
+from covey.model.services.service_counts import count_tasks
 from covey.model.specs import (
     ContainerSpec,
     Dependency,

@@ -3,7 +3,7 @@
 import pytest
 
 from covey.model.objects import Node
-from covey.model.service_counts import count_tasks
+from covey.model.services.service_counts import count_tasks
 from covey.model.states import Availability, NodeState, TaskState
 from tests.support.planners.data_cluster import DataCluster
 from tests.support.planners.scenario import FRESH, spec_with

@@ -11,9 +11,9 @@ from covey import limits
 from covey.client.views import Progress, ServiceDetail
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.autoscaling import with_replicas
 from covey.model.history import previous_revision
 from covey.model.objects import ClusterVersion, Network, Revision, Service, StoredFile, Task
+from covey.model.services.autoscaling import with_replicas
 from covey.model.specs import (
     ContainerSpec,
     Dependency,

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.autoscaling import with_replicas
 from covey.model.objects import Cluster, FileContent, Network, Revision, Service
+from covey.model.services.autoscaling import with_replicas
 from covey.model.specs import (
     Autoscale,
     ClusterSpec,

@@ -5,10 +5,10 @@ from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Release, Revision, Service, StoredFile, Task, Timeline
+from covey.model.services.timeline import Stage
 from covey.model.specs import FileReference, Mount, ServiceSpec, StoredFileSpec
 from covey.model.stacks import NAMESPACE_LABEL, NewFile
 from covey.model.states import HealthState, MountKind, TaskState, UpdateState
-from covey.model.timeline import Stage
 from manager.control.stacks.follow_ups import store_follow_up
 from manager.control.stacks.rollback import roll_back_stack
 from manager.releases.stacks import services_of, stored_history

@@ -7,9 +7,9 @@ from cli.show.stack_rollbacks import mixed_releases_text
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, NotFound, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.autoscaling import with_replicas
 from covey.model.objects import Cluster, Release, Service, StoredFile, UpdateStatus
 from covey.model.problem import ProblemSeverity
+from covey.model.services.autoscaling import with_replicas
 from covey.model.specs import EndpointSpec, Mount, Schedule, ServiceMode, ServiceSpec
 from covey.model.states import MountKind, ServiceModeKind, UpdateState
 from covey.wire.codec import from_message

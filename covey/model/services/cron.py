@@ -8,8 +8,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 from cronsim import CronSim, CronSimError
 
 from covey.errors import InvalidArgument
-
-from .specs import Schedule
+from covey.model.specs import Schedule
 
 _SECOND_NS = 1_000_000_000
 _NICKNAMES = {

@@ -14,8 +14,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from .objects import Task
-from .states import HealthState, TaskState
+from covey.model.objects import Task
+from covey.model.states import HealthState, TaskState
 
 
 class Stage(StrEnum):

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from covey.model.objects import Revision, Task
+from covey.model.states import ServiceModeKind, SilenceState, TaskState
+
 from .jobs import extent
-from .objects import Revision, Task
-from .states import ServiceModeKind, SilenceState, TaskState
 
 _REPLACEABLE = SilenceState.REPLACEABLE  # enum lookups are slow
 

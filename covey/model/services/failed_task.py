@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable, Sequence
 
-from covey.model.jobs import has_timed_out
 from covey.model.objects import Service, Task
 from covey.model.reasons import pending_check
+from covey.model.services.jobs import has_timed_out
 from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState, RestartCondition, RunState, TaskState, UpdateState
 

@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from .objects import Part, Revision, Scaling
-from .quantity import cpus_text, duration_text, size_text
-from .specs import Autoscale, ServiceSpec
+from covey.model.objects import Part, Revision, Scaling
+from covey.model.quantity import cpus_text, duration_text, size_text
+from covey.model.specs import Autoscale, ServiceSpec
 
 
 class UsageSample(Part, frozen=True):

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Sequence
 
-from .objects import Service, Task
-from .quantity import duration_text
-from .reasons import with_error
-from .specs import Dependency, ServiceSpec
-from .states import DependencyCondition, TaskState
+from covey.model.objects import Service, Task
+from covey.model.quantity import duration_text
+from covey.model.reasons import with_error
+from covey.model.specs import Dependency, ServiceSpec
+from covey.model.states import DependencyCondition, TaskState
 
 _GOALS = {
     DependencyCondition.SERVICE_STARTED: "to start",

@@ -8,10 +8,9 @@ its tasks have its number.
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-
-from .objects import JobRun, ScheduleState, Service
-from .specs import Schedule
-from .states import Overlap, RunState
+from covey.model.objects import JobRun, ScheduleState, Service
+from covey.model.specs import Schedule
+from covey.model.states import Overlap, RunState
 
 CLOCK_WAS_WRONG_NS = 86_400 * 10**9  # a last run this far in the future was timed by a wrong clock
 

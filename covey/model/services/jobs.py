@@ -1,11 +1,9 @@
 """The size of a job, and its time limit."""
 
-from covey.model.objects import Service
+from covey.model.objects import Service, Task
 from covey.model.quantity import duration_text
 from covey.model.specs import ServiceMode
-
-from .objects import Task
-from .states import TaskState
+from covey.model.states import TaskState
 
 
 def extent(mode: ServiceMode) -> tuple[int, int]:

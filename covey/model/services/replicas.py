@@ -4,10 +4,10 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.model.specs import ServiceSpec
+from covey.model.states import ServiceModeKind
 
 from .autoscaling import autoscale_text, scales_itself, with_replicas
-from .specs import ServiceSpec
-from .states import ServiceModeKind
 
 
 def scale_spec(spec: ServiceSpec, replicas: int) -> ServiceSpec:
