@@ -55,8 +55,8 @@ from covey.io.logs import RepeatFilter
 from covey.io.waiting import aligned_s
 from covey.metrics.family import MetricFamily
 from covey.model.audit import AuditReport, summary
-from covey.model.error_limits import RouteAnswers
 from covey.model.objects import ClusterVersion, Revision
+from covey.model.updates.error_limits import RouteAnswers
 from covey.wire.channel import Channel
 from covey.wire.metadata import relayed_to_leader
 

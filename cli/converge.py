@@ -12,10 +12,10 @@ from covey.client.views import Progress, ServiceDetail
 from covey.derived.limits_hit import completion_warnings, starvation_texts
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait, within
-from covey.model.history import AUTOMATIC
-from covey.model.lingering import rollout_lingering_ns
 from covey.model.services.failed_task import failed_task
 from covey.model.states import HealthState
+from covey.model.updates.history import AUTOMATIC
+from covey.model.updates.lingering import rollout_lingering_ns
 
 from .app import print_warnings
 from .last_output import LastOutput

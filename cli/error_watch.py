@@ -8,12 +8,12 @@ from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.views import Progress, ServiceDetail
 from covey.errors import CoveyError, FailedPrecondition
-from covey.model.error_limits import WatchOutcome, judged_revisions, open_watch, watch_text
-from covey.model.history import AUTOMATIC
 from covey.model.objects import ErrorWatch, Task
 from covey.model.quantity import duration_text
 from covey.model.stacks import stack_of
 from covey.model.states import TaskState
+from covey.model.updates.error_limits import WatchOutcome, judged_revisions, open_watch, watch_text
+from covey.model.updates.history import AUTOMATIC
 
 from .app import print_notes
 from .converge import converge, until_service

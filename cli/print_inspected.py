@@ -15,11 +15,11 @@ from covey.client.views import NetworkDetail, ServiceDetail
 from covey.errors import FailedPrecondition, Unavailable
 from covey.gotemplate import Fields, Template
 from covey.io.architecture import architecture
-from covey.model.history import previous_revision
 from covey.model.names import task_name
 from covey.model.objects import Node, NodeDescription
 from covey.model.specs import Platform
 from covey.model.states import NodeRole
+from covey.model.updates.history import previous_revision
 
 
 def print_inspected(template: Template, found: Iterable[Any]) -> None:

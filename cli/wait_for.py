@@ -11,7 +11,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import Progress, ServiceDetail
 from covey.errors import FailedPrecondition
-from covey.model.lingering import linger_of
+from covey.model.updates.lingering import linger_of
 from covey.wording.tasks import wanted_completions
 
 from .app import INTERRUPTED, SomeFailedError, run

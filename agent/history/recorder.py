@@ -20,8 +20,8 @@ from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.io import call_errors
 from covey.io.logs import RepeatFilter
 from covey.io.thread_lanes import Lane, in_lane
-from covey.model.error_limits import RouteAnswers
 from covey.model.states import RestartCondition, TaskState
+from covey.model.updates.error_limits import RouteAnswers
 from covey.usage_metrics import OOM_KILLS, REQUESTS, RESTARTS, SERVER_ERRORS, STEPS_S, UsageMetric
 from covey.v1.usage_pb2 import ReadUsageHistory, UsageSeries
 

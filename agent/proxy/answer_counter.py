@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable
 
-from covey.model.error_limits import RouteAnswers
+from covey.model.updates.error_limits import RouteAnswers
 from covey.v1.route_traffic_pb2 import RouteTraffic
 
 

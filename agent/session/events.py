@@ -13,7 +13,6 @@ from covey.model.assignments import (
     TaskReport,
     VolumeReport,
 )
-from covey.model.error_limits import RouteAnswers
 from covey.model.objects import (
     AuditSummary,
     ClusterVersion,
@@ -26,6 +25,7 @@ from covey.model.objects import (
 from covey.model.services.autoscaling import UsageSample
 from covey.model.specs import Resources
 from covey.model.tables import NetworkTable, NetworkTableDelta
+from covey.model.updates.error_limits import RouteAnswers
 
 from .messages import (
     AuditAnswer,

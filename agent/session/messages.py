@@ -14,12 +14,12 @@ from covey.model.assignments import (
     VolumeReport,
 )
 from covey.model.audit import AuditReport
-from covey.model.error_limits import RouteAnswers
 from covey.model.host_files import HostFile
 from covey.model.objects import ClusterVersion, NodeDescription, NodeTrust, Part
 from covey.model.services.autoscaling import UsageSample
 from covey.model.states import NodeRole
 from covey.model.tables import NetworkTable, NetworkTableDelta
+from covey.model.updates.error_limits import RouteAnswers
 
 
 class TableVersion(Part, frozen=True):

@@ -7,9 +7,9 @@ from cli.app import print_notes, print_warnings, run
 from cli.compose import Problem
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.derived.known_warnings import known_warnings, warning_digest
 from covey.errors import CoveyError
 from covey.model.stacks import stack_of
+from covey.model.updates.known_warnings import known_warnings, warning_digest
 
 
 class FileWarnings:

@@ -17,10 +17,10 @@ from cli.show.stack_rollbacks import (
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import StackAction, StackRollback
-from covey.derived.releases import numbered
 from covey.errors import NotFound
 from covey.model.objects import Release
 from covey.model.stacks import stack_of
+from covey.model.updates.releases import numbered
 from covey.wording.releases import target_text
 
 from .wait import wait_for_stack

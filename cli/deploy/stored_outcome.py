@@ -10,13 +10,13 @@ from cli.show.release_verdict import ReleaseVerdict, differs, verdict_of
 from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail, StackAction, StackStep
-from covey.derived.releases import changed_services, numbered
 from covey.errors import NotFound
 from covey.io.waiting import Poll
 from covey.model.access import access_of
-from covey.model.history import AUTOMATIC
 from covey.model.objects import Release, ReleasedService
 from covey.model.states import FileKind, ReleaseOutcome
+from covey.model.updates.history import AUTOMATIC
+from covey.model.updates.releases import changed_services, numbered
 from covey.statemachine.backoff import Backoff
 
 _POLL_S, _POLL_S_MAX = 0.05, 0.5

@@ -19,12 +19,12 @@ from covey import limits
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import ServiceDetail, StackAction, StackStep
-from covey.derived.releases import changed_services
 from covey.errors import CoveyError
 from covey.io.waiting import cancel_and_wait
-from covey.model.lingering import rollout_lingering_ns
 from covey.model.objects import ErrorWatch, Release
 from covey.model.states import ReleaseOutcome
+from covey.model.updates.lingering import rollout_lingering_ns
+from covey.model.updates.releases import changed_services
 from covey.wire.metadata import stale_reads
 
 from .stored_outcome import StoredOutcome

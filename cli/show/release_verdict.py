@@ -3,12 +3,12 @@
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-from covey.derived.releases import changed_services, find_release
-from covey.model.history import AUTOMATIC, same_settings
 from covey.model.objects import Release, ReleasedService
 from covey.model.services.autoscaling import scales_itself
 from covey.model.specs import ServiceSpec
 from covey.model.states import ReleaseKind, ReleaseOutcome
+from covey.model.updates.history import AUTOMATIC, same_settings
+from covey.model.updates.releases import changed_services, find_release
 from covey.wording.releases import without_advice
 
 _OPEN, _SUCCEEDED, _FAILED = ReleaseOutcome.IN_PROGRESS, ReleaseOutcome.SUCCEEDED, ReleaseOutcome.FAILED

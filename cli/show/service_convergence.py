@@ -6,8 +6,6 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.client.views import Progress
-from covey.model.canaries import canary_count
-from covey.model.history import AUTOMATIC
 from covey.model.missing_data import counted_state
 from covey.model.objects import Task
 from covey.model.quantity import counted
@@ -15,6 +13,8 @@ from covey.model.reasons import pending_check
 from covey.model.services.failed_task import failed_task, rolled_back_tasks
 from covey.model.services.serving import is_known_healthy
 from covey.model.states import SilenceState, TaskState, UpdateState
+from covey.model.updates.canaries import canary_count
+from covey.model.updates.history import AUTOMATIC
 from covey.wording.down_nodes import may_still_run
 from covey.wording.tasks import is_global
 from covey.wording.text import enum_text, short

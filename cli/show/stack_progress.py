@@ -2,7 +2,7 @@
 
 from rich.text import Text
 
-from covey.derived.paused_releases import without_remedies
+from covey.model.updates.paused_releases import without_remedies
 from covey.wording.text import first_line
 
 from .convergence import Convergence

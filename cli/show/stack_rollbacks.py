@@ -3,13 +3,13 @@
 from collections.abc import Sequence
 
 from covey.client.views import ServiceDetail, StackAction, StackRollback
-from covey.derived.paused_releases import is_kept_for_data, keeping_remedy, stack_remedy
-from covey.derived.releases import changed_services, numbered
-from covey.model.history import AUTOMATIC
 from covey.model.objects import Release
 from covey.model.services.dependencies import run_once
 from covey.model.stacks import StackMaker, maker_of, stack_of
 from covey.model.states import ReleaseKind, ReleaseOutcome
+from covey.model.updates.history import AUTOMATIC
+from covey.model.updates.paused_releases import is_kept_for_data, keeping_remedy, stack_remedy
+from covey.model.updates.releases import changed_services, numbered
 from covey.wording.releases import outcome_text
 
 from .stacks import detail_lines, paused_members

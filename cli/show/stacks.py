@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Mapping, Sequence
 
 from covey.client.views import ServiceDetail, StackAction, StackDeployment, StackStep
-from covey.derived.paused_releases import is_kept_for_data, paused_stack, without_remedies
-from covey.model.history import AUTOMATIC
 from covey.model.services.dependencies import run_once
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import IMAGE_LABEL, StackSpecs, stack_of
+from covey.model.updates.history import AUTOMATIC
+from covey.model.updates.paused_releases import is_kept_for_data, paused_stack, without_remedies
 from covey.wording import tasks
 from covey.wording.plan import changes_text, task_lines
 from covey.wording.text import first_few, table

@@ -11,10 +11,9 @@ from covey.model.specs import ServiceSpec
 from covey.model.standbys import is_complete
 from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_doubts import NodeNames
 from covey.model.volumes import has_members, is_folder
-
-from .stable_revision import stable_revision
 
 
 def is_member(spec: ServiceSpec) -> bool:

@@ -480,7 +480,7 @@ class Hold(Part, frozen=True):
 
 
 class Trial(Part, frozen=True):
-    """An update that waits at its canaries. Read it through `covey.derived.stable_revision`.
+    """An update that waits at its canaries. Read it through `covey.model.updates.stable_revision`.
 
     Other tasks keep the stable revision. Ports, routes and the like are those of `settings_revision_id`, and there are
     `replicas` such tasks; where these are not set, the current revision says. `ready`: all canaries serve, or are
@@ -580,10 +580,10 @@ class ErrorWatch(Part, frozen=True):
     """Watches a service's routes after a `release` of its stack, or with 0 after its own update from `revision_before`.
 
     `revision_ids` are the revisions that this change has made. The leader stores the answers from `before` it, and at the
-    end the `outcome` (`covey.model.error_limits`), its `reason` and what was `counted`. After a failure, `rolled_back`
-    has the ids of services, and `notes` say which were skipped. `earlier_releases` were followed by this one before
-    they had shown that they work, so they are judged with it. So are the updates that made `other_revision_ids`.
-    If the update is a new image of another service of the stack, `revision_before` is 0.
+    end the `outcome` (`covey.model.updates.error_limits`), its `reason` and what was `counted`. After a failure,
+    `rolled_back` has the ids of services, and `notes` say which were skipped. `earlier_releases` were followed by this
+    one before they had shown that they work, so they are judged with it. So are the updates that made
+    `other_revision_ids`. If the update is a new image of another service of the stack, `revision_before` is 0.
     """
 
     release: int = 0
@@ -874,9 +874,10 @@ class Task(Part, frozen=True):
     is the number of previous tasks in the slot that failed in a row soon after they had started.
     `missing_data` is set while it waits for the node of its volume, and if it got another node instead. `silence`
     is set while its node is down and it is still meant to run. A task that `lingers` is to stop, but its node is not
-    told yet (`covey.model.lingering`). The tasks of a scheduled job have the number of their `run`. A `canary` runs
-    beside the task of its slot (`covey.model.canaries`). One with a `move` was made by rebalancing. `awaited_move`: it
-    has no node yet, and had to wait while its volume was moved. The node of its data takes it even if that is paused.
+    told yet (`covey.model.updates.lingering`). The tasks of a scheduled job have the number of their `run`. A `canary`
+    runs beside the task of its slot (`covey.model.updates.canaries`). One with a `move` was made by rebalancing.
+    `awaited_move`: it has no node yet, and had to wait while its volume was moved. The node of its data takes it even if
+    that is paused.
     """
 
     id: str = ""

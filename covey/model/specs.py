@@ -570,7 +570,7 @@ class EndpointSpec(Spec, frozen=True):
 
     A task that will stop gets no new connections. Its open connections may continue for up to `drain_ns`, then
     it is told to stop; 0 means at once. Before that it serves at its own address for `linger_ns`; with None, the
-    service's labels decide (`covey.model.lingering`).
+    service's labels decide (`covey.model.updates.lingering`).
     """
 
     mode: Annotated[EndpointMode, Option(label="endpoint-mode")] = EndpointMode.VIP

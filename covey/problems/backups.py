@@ -10,7 +10,6 @@ from functools import partial
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.stable_revision import stable_revision
 from covey.model.backups import (
     awaits_whole_backup,
     has_dump,
@@ -23,6 +22,7 @@ from covey.model.objects import BackupSeries, Service
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age
 from covey.model.states import TaskState
+from covey.model.updates.stable_revision import stable_revision
 
 from .facts import ProblemFacts
 

@@ -13,7 +13,6 @@ from covey.derived.lost_data import (
     last_standbys_on,
     recover_command,
 )
-from covey.derived.stable_revision import stable_revision
 from covey.model.conditions import LEADER_UNREACHABLE, excluding, in_effect
 from covey.model.names import listed, node_name
 from covey.model.node_troubles import DOWN, trouble_name
@@ -24,6 +23,7 @@ from covey.model.reasons import NodeReason
 from covey.model.refused_nodes import CLONE_REMEDY, LOSS_REMEDIES, clone_cause, nodes_ahead
 from covey.model.released_texts import node_reason
 from covey.model.states import Availability, NodeState
+from covey.model.updates.stable_revision import stable_revision
 from covey.wording.nodes import JOIN_AGAIN, end_reboot_command, expired_causes
 
 from .facts import ProblemFacts, down_key

@@ -4,11 +4,11 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from covey.derived.paused_releases import paused_stack, stack_remedy
 from covey.model.objects import Service
 from covey.model.problem import ClusterProblem, ProblemKind
 from covey.model.services.dependencies import run_once
 from covey.model.stacks import stack_of
+from covey.model.updates.paused_releases import paused_stack, stack_remedy
 
 from .facts import ProblemFacts
 

@@ -10,15 +10,6 @@ from covey import limits
 from covey.derived.copy_advice import better_left
 from covey.derived.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
 from covey.derived.lost_data import is_given_up
-from covey.derived.paused_releases import (
-    failed_rollback_remedy,
-    is_kept_for_data,
-    keeping_remedy,
-    paused_stack,
-    without_remedies,
-)
-from covey.derived.stable_revision import stable_revision
-from covey.model.history import AUTOMATIC
 from covey.model.missing_data import awaited_data, counted_state, left_data, left_text, waiting_summary
 from covey.model.names import container_name, listed, node_name
 from covey.model.objects import MissingData, Node, Revision, Service, Task, VolumeLocation, location_id
@@ -33,6 +24,15 @@ from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.sidecars import left_network_text
 from covey.model.stacks import stack_of
 from covey.model.states import RestartCondition, RunState, TaskState
+from covey.model.updates.history import AUTOMATIC
+from covey.model.updates.paused_releases import (
+    failed_rollback_remedy,
+    is_kept_for_data,
+    keeping_remedy,
+    paused_stack,
+    without_remedies,
+)
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_doubts import NodeNames
 from covey.model.volumes import is_folder
 

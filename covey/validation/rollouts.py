@@ -5,11 +5,11 @@ from enum import IntEnum
 
 from covey import limits
 from covey.model import predefined
-from covey.model.canaries import canary_text
-from covey.model.error_limits import limit_text
 from covey.model.names import is_alias
 from covey.model.specs import ServiceMode, ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, PublishMode, ServiceModeKind, UpdateOrder
+from covey.model.updates.canaries import canary_text
+from covey.model.updates.error_limits import limit_text
 from covey.model.volumes import local_mounts
 from covey.option import fields_of
 

@@ -5,9 +5,9 @@ from dataclasses import dataclass, replace
 
 from covey.client.views import ServiceDetail
 from covey.model.difference import FieldChange, changes
-from covey.model.history import rollback_target
 from covey.model.objects import Revision
 from covey.model.services.autoscaling import scaling_text
+from covey.model.updates.history import rollback_target
 
 from .hidden_values import HiddenValues
 from .plan import changes_text

@@ -4,10 +4,10 @@ import re
 from collections.abc import Iterator, Sequence
 from textwrap import wrap
 
-from covey.derived.releases import changed_services, find_release, is_rolled_out, undone_by_default
-from covey.model.history import AUTOMATIC
 from covey.model.objects import Release, ReleasedService
 from covey.model.states import ReleaseKind, ReleaseOutcome
+from covey.model.updates.history import AUTOMATIC
+from covey.model.updates.releases import changed_services, find_release, is_rolled_out, undone_by_default
 
 from .text import ago, date, enum_text, short, table
 

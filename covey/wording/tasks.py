@@ -6,7 +6,6 @@ from typing import NamedTuple
 from covey.client.views import ServiceDetail
 from covey.derived.limits_hit import limits_hit
 from covey.model.addressing import is_ipv6
-from covey.model.canaries import canaries_text
 from covey.model.missing_data import awaited_data, counted_state, waiting_summary
 from covey.model.names import listed, place_name
 from covey.model.objects import Revision, Task
@@ -15,6 +14,7 @@ from covey.model.services.jobs import extent, has_timed_out, is_outstanding
 from covey.model.services.schedules import last_run, run_text
 from covey.model.specs import PortConfig
 from covey.model.states import HealthState, PublishMode, ServiceModeKind, TaskState, UpdateState
+from covey.model.updates.canaries import canaries_text
 
 from .text import ago, enum_text, first_line, short
 

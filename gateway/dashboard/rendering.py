@@ -5,9 +5,9 @@ from pathlib import Path
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from covey.derived.paused_releases import without_remedies
 from covey.model.names import node_name
 from covey.model.quantity import age, cpus_text, data_size, memory_size, memory_text, plural
+from covey.model.updates.paused_releases import without_remedies
 from covey.wording import tasks, text
 from covey.wording.hidden_values import may_hold_values
 

@@ -6,10 +6,10 @@ from msgspec import Struct
 
 from covey.client.views import ClusterStatus
 from covey.model import predefined
-from covey.model.canaries import revision_ids_in_force
 from covey.model.names import node_name, task_name
 from covey.model.objects import Cluster, Network, Node, NodeDescription, Revision, Service, StoredFile, Task
 from covey.model.states import FileKind
+from covey.model.updates.canaries import revision_ids_in_force
 
 from ..read_model import StateTables
 from .filters import DockerFilters, find, parse_filters

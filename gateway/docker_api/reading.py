@@ -8,16 +8,16 @@ import msgspec
 
 from covey import docker_json
 from covey.client.views import ServiceDetail
-from covey.derived.stable_revision import stable_revision
 from covey.docker_json.networks import with_container_ids
 from covey.errors import NotFound
 from covey.model import predefined
-from covey.model.canaries import preview_name
-from covey.model.history import previous_revision
 from covey.model.names import container_id, container_name, node_name, task_name
 from covey.model.objects import Network, Node, Revision, Service, StoredFile, Task
 from covey.model.services.service_counts import count_tasks
 from covey.model.states import FileKind, NodeState, TaskState
+from covey.model.updates.canaries import preview_name
+from covey.model.updates.history import previous_revision
+from covey.model.updates.stable_revision import stable_revision
 
 from ..read_model import StateTables, TablesView
 from .docker_request import TRUE, DockerRequest

@@ -6,17 +6,17 @@ This only lets people hear of a conflict at once. That no two tasks use an addre
 from collections.abc import Container, Iterator, Sequence
 from ipaddress import IPv4Address, ip_address, ip_network
 
-from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition
 from covey.model import predefined
 from covey.model.addressing import addresses_of, is_ipv6, number_of
-from covey.model.canaries import revision_ids_in_force
 from covey.model.fixed_addresses import AddressKey, fixed_address, fixed_numbers
 from covey.model.names import listed
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Subnet, Task
 from covey.model.one_offs import is_over
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec
 from covey.model.stacks import stack_of
+from covey.model.updates.canaries import revision_ids_in_force
+from covey.model.updates.stable_revision import current_revision
 from covey.validation.errors import invalid
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster, find_network

@@ -6,7 +6,6 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import stable_revision
 from covey.errors import Refused
 from covey.model.addressing import number_of
 from covey.model.fixed_addresses import fixed_numbers
@@ -27,6 +26,7 @@ from covey.model.objects import (
 from covey.model.reasons import TaskReason, with_reason
 from covey.model.specs import ServiceSpec
 from covey.model.states import EndpointMode, HealthState, Protocol, TaskState
+from covey.model.updates.stable_revision import stable_revision
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
 from manager.store.transaction import Change

@@ -12,13 +12,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import ResourceExhausted
 from covey.model.objects import Revision, Service, Task
 from covey.model.one_offs import follows_docker
 from covey.model.reasons import UNTIL_REMOVED
 from covey.model.specs import PortConfig
 from covey.model.states import Protocol, PublishMode
+from covey.model.updates.stable_revision import current_revision, stable_revision
 from manager.store.view import BY_PORT, BY_SERVICE, View
 
 PortNumber = tuple[Protocol, int]

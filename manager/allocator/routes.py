@@ -9,11 +9,11 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 
 from covey import limits
 from covey.errors import AlreadyExists, ResourceExhausted
-from covey.model.canaries import until_trial_ends
 from covey.model.objects import Cluster, Service
 from covey.model.routes import route_key, route_settings
 from covey.model.specs import HttpRoute, PortConfig, RouteSettings, ServiceSpec
 from covey.model.states import Protocol
+from covey.model.updates.canaries import until_trial_ends
 from covey.validation.routes import check_redirects
 from manager.store.draft import Draft
 from manager.store.routes import claimed_routes

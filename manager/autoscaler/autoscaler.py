@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.stable_revision import current_revision, stable_revision
-from covey.model.canaries import preview_name
 from covey.model.objects import Node, Revision, Scaling, Service, Task
 from covey.model.quantity import duration_text
 from covey.model.services.autoscaling import requested_version, scales_itself, with_replicas, within_bounds
 from covey.model.specs import Autoscale
+from covey.model.updates.canaries import preview_name
+from covey.model.updates.stable_revision import current_revision, stable_revision
 from manager.store.draft import Draft
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, View

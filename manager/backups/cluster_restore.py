@@ -5,11 +5,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from covey.backups.dumped_files import saved_mounts
 from covey.derived.objects_by_id import ObjectsById
-from covey.derived.stable_revision import stable_revision
 from covey.model.names import node_name, place_name
 from covey.model.objects import AwaitedBackup, Cluster, Node, Object, Revision, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
+from covey.model.updates.stable_revision import stable_revision
 
 from .sources import mounts_on
 

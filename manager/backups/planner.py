@@ -8,7 +8,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition
 from covey.ids import new_id
 from covey.model.backups import (
@@ -35,6 +34,7 @@ from covey.model.services.schedules import due_ns, following, past_due
 from covey.model.services.serving import is_healthy
 from covey.model.specs import BackupPolicy, ServiceSpec
 from covey.model.states import NodeState
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_doubts import copies_in_doubt
 from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft

@@ -17,7 +17,6 @@ from covey import limits
 from covey.backups.databases import database_setting
 from covey.backups.dumped_files import ALL_FILES, dumped_files, saved_mounts
 from covey.backups.selection import ChosenBackup
-from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import SeriesEntry, has_dump, series_name, time_text
 from covey.model.missing_data import awaits_lost_data
@@ -36,6 +35,7 @@ from covey.model.quantity import plural
 from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
 from covey.model.states import NodeState, TaskState
+from covey.model.updates.stable_revision import stable_revision
 from manager.store.draft import Draft
 from manager.store.lookup import find_node, get_cluster
 from manager.store.view import BY_SLOT, BY_VOLUME, View

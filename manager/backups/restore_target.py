@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from covey.derived.copy_state import OLD, copy_state
 from covey.derived.lost_data import is_scaled_away
-from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import series_name, slot_name
 from covey.model.missing_data import awaited_data, awaits_lost_data
@@ -24,6 +23,7 @@ from covey.model.objects import (
 from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
+from covey.model.updates.stable_revision import stable_revision
 from manager.scheduler.feasibility import fits_once_stopped
 from manager.scheduler.sidecars import owner_service, sidecar_services, sidecars_of
 from manager.scheduler.task_group import read_group

@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 from covey.backups.dumped_files import ALL_FILES, dumped_files, dumped_mounts, saved_mounts
 from covey.derived.database_servers import database_server, writable_mounts
-from covey.derived.stable_revision import stable_revision
 from covey.model.backups import IMAGES, STATE, has_dump, series_name
 from covey.model.names import listed, place_name
 from covey.model.objects import (
@@ -25,6 +24,7 @@ from covey.model.services.serving import is_healthy, serves
 from covey.model.services.slot_key import slot_number
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import MountKind, TaskState
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import volume_name
 from manager.images.catalog import images_in_use

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import Conflict, FailedPrecondition, ResourceExhausted
 from covey.io.waiting import within
-from covey.model.canaries import settings_revision_id
 from covey.model.objects import Cluster, Revision, RouteAuthority, RouteCertificate, Service, StoredFile
 from covey.model.route_certificates import AcmeRegistration, minute_text, problem_text
 from covey.model.states import FileKind
+from covey.model.updates.canaries import settings_revision_id
 from covey.v1 import objects_pb2
 from covey.v1 import route_certificates_pb2 as pb
 from covey.wire.codec import from_message, to_message

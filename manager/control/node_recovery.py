@@ -15,7 +15,6 @@ from covey.derived.copy_advice import joining_move, newer_than_backup, ways_amon
 from covey.derived.known_copies import KnownCopies, down_at_ns, is_out_of_reach
 from covey.derived.lost_data import data_on, is_member, is_restored, loss_of, services_needing, shard_advice
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
-from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
 from covey.model.backups import SeriesEntry, moment_text
 from covey.model.missing_data import REPLACE_MEMBER, awaited_data, left_data
@@ -23,6 +22,7 @@ from covey.model.names import listed
 from covey.model.objects import BackupSeries, LostData, MissingData, Node, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import DataState, NodeRole, NodeState
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SHARED
 from covey.model.volumes import is_folder

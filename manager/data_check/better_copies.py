@@ -5,9 +5,9 @@ from collections.abc import Iterator, Sequence
 from covey.derived.copy_advice import gone_back_words
 from covey.derived.known_copies import CopyKind, KnownCopies, KnownCopy, is_out_of_reach, pinned_copy_id
 from covey.derived.lost_data import services_needing
-from covey.derived.stable_revision import current_revision
 from covey.model.objects import BackupSeries, Node, Service, SpareCopy, VolumeLocation
 from covey.model.risks import Risk, RiskKind
+from covey.model.updates.stable_revision import current_revision
 from covey.model.volumes import depends_on_node, local_mounts, volume_name
 from manager.store.draft import Draft
 from manager.store.view import BY_NODE, BY_VOLUME, View

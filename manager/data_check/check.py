@@ -5,11 +5,11 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from covey.derived.lost_data import data_on
-from covey.derived.stable_revision import current_revision
 from covey.model.objects import MountedStorage, Node, Revision, Service, Task, VolumeLocation, VolumeMove
 from covey.model.risks import Risk
 from covey.model.states import NodeState
 from covey.model.storage import storage_at
+from covey.model.updates.stable_revision import current_revision
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_service
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View

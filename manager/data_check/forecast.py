@@ -5,14 +5,14 @@ from functools import cached_property
 from itertools import chain
 from typing import NamedTuple
 
-from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.missing_data import awaited_data, data_wait_ns
 from covey.model.objects import Node, Revision, Service, Storage, Task
 from covey.model.services.slot_key import SlotKey
 from covey.model.specs import FOREVER_NS, Mount
 from covey.model.states import Availability, NodeState, SilenceState, TaskState
 from covey.model.storage import storage_at
-from covey.model.task_changes import needs_new_tasks
+from covey.model.updates.stable_revision import current_revision, stable_revision
+from covey.model.updates.task_changes import needs_new_tasks
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import most_replicas
 from covey.model.volumes import is_folder, volume_name

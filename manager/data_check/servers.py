@@ -5,13 +5,13 @@ from typing import NamedTuple
 
 from covey.derived.database_servers import database_server, newest_reports
 from covey.derived.server_programs import database_of_program
-from covey.derived.stable_revision import current_revision
 from covey.model.objects import Node, Revision, Service, Storage, Task, VolumeLocation
 from covey.model.risks import Risk, RiskKind
 from covey.model.services.slot_key import SlotKey
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import TaskState
 from covey.model.storage import is_on_file_server, may_hold_data, storage_of
+from covey.model.updates.stable_revision import current_revision
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import SEPARATE, most_replicas
 from covey.model.volumes import has_members, is_common, member_mounts

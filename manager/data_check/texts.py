@@ -11,7 +11,6 @@ from covey.derived.database_servers import OWN_VOLUMES
 from covey.derived.known_copies import UNDER_WAY, KnownCopy
 from covey.derived.lost_data import loss_of
 from covey.derived.replica_copies import left_words
-from covey.derived.stable_revision import stable_revision
 from covey.model.backups import moment_text
 from covey.model.conditions import is_schedulable
 from covey.model.names import listed
@@ -20,6 +19,7 @@ from covey.model.risks import RiskKind
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from covey.model.storage import storage_text
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SHARED, USE_SEPARATE, spreading_rule
 from covey.model.volumes import has_members

@@ -10,12 +10,9 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import current_revision
 from covey.model.access import access_of, merged, without_loosening
 from covey.model.assignments import Assignments, AssignmentSet
-from covey.model.canaries import settings_revision_id
 from covey.model.changes import changes
-from covey.model.lingering import desired_on_node
 from covey.model.missing_data import gave_up_lost_data
 from covey.model.objects import (
     ClusterVersion,
@@ -33,6 +30,9 @@ from covey.model.objects import (
 from covey.model.services.serving import awaits_dump
 from covey.model.specs import NodeSpec
 from covey.model.states import EndpointState, PublishMode, SilenceState, TaskState, UpdateOrder
+from covey.model.updates.canaries import settings_revision_id
+from covey.model.updates.lingering import desired_on_node
+from covey.model.updates.stable_revision import current_revision
 from manager.allocator.ports import with_numbers
 from manager.store.revisions import access_in_force
 from manager.store.view import BY_NODE, BY_SERVICE, BY_TASK, View

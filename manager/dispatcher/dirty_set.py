@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from covey.model import network_options
 from covey.model.access import access_revision_ids
-from covey.model.canaries import revision_ids_in_force, settings_revision_id
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.states import TaskState, UnhealthyAction
+from covey.model.updates.canaries import revision_ids_in_force, settings_revision_id
 from manager.dispatcher.network_table import awaits_health, is_down, is_probed
 from manager.store.revisions import access_in_force
 from manager.store.transaction import Change, Commit

@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
 from covey.model.assignments import KeptVolumes, NamedVolumes, VolumeSources
-from covey.model.canaries import revision_ids_in_force
 from covey.model.objects import Revision, Service, VolumeLocation
 from covey.model.released_texts import OLD_COPY
 from covey.model.states import MountKind
+from covey.model.updates.canaries import revision_ids_in_force
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.events import SendKeptVolumes
 from manager.store.transaction import Commit

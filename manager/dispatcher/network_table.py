@@ -2,13 +2,11 @@
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import stable_revision
 from covey.errors import InvalidArgument
 from covey.ids import SHORT_LENGTH
 from covey.model import network_options
 from covey.model.access import merged
 from covey.model.addressing import is_ipv6
-from covey.model.canaries import preview_name
 from covey.model.expansion import hostname_of
 from covey.model.names import service_dns_name, task_dns_name
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
@@ -27,6 +25,8 @@ from covey.model.states import (
 )
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from covey.model.tunnels import tunnel_address
+from covey.model.updates.canaries import preview_name
+from covey.model.updates.stable_revision import stable_revision
 from manager.store.lookup import find_cluster, is_single_node
 from manager.store.revisions import access_in_force
 from manager.store.view import BY_NETWORK, BY_ROUTED, View

@@ -24,10 +24,10 @@ from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from covey.model.lingering import desired_on_node
 from covey.model.objects import Endpoint, Node, Task
 from covey.model.services.serving import is_given_up
 from covey.model.states import EndpointState, TaskState
+from covey.model.updates.lingering import desired_on_node
 from manager.dispatcher.agent_session import SessionIdOf
 from manager.store.transaction import Commit
 from manager.store.view import BY_NODE, BY_TASK, View

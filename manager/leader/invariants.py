@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
 from covey.model.addressing import addresses_of, number_of
-from covey.model.canaries import revision_ids_in_force
 from covey.model.cluster_images import cluster_image_of
 from covey.model.objects import (
     ClusterImage,
@@ -39,6 +38,7 @@ from covey.model.states import (
     TaskState,
     UpdateOrder,
 )
+from covey.model.updates.canaries import revision_ids_in_force
 from manager.allocator.endpoints import network_ids, wanted_state
 from manager.certificates.authority import find_account
 from manager.orchestrator.eviction import over_capacity

@@ -7,10 +7,8 @@ from typing import Any, cast
 
 from covey import limits
 from covey.derived.objects_by_id import ObjectsById
-from covey.derived.stable_revision import stable_revision
 from covey.metrics.family import MetricFamily, gauge
 from covey.model.backups import overdue_at_ns
-from covey.model.canaries import canary_count
 from covey.model.conditions import DISK_SLOW, in_effect
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name
@@ -29,6 +27,8 @@ from covey.model.objects import (
 )
 from covey.model.services.service_counts import count_tasks
 from covey.model.states import FileKind, NodeRole, NodeState, TaskState, UpdateState
+from covey.model.updates.canaries import canary_count
+from covey.model.updates.stable_revision import stable_revision
 from manager.store.kinds import ObjectKind, T
 
 ObjectsByKind = Mapping[ObjectKind, Mapping[str, Any]]

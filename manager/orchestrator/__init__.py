@@ -22,7 +22,7 @@ The words that its files use:
 |---|---|---|
 | live | of a task: it runs, or is meant to | `slots` |
 | stale | of a task: it has another *restart generation* or round, so a rollout replaces it | `service_context` |
-| current, stable revision | what was last asked for; how the service works | `covey.derived.stable_revision` |
+| current, stable revision | what was last asked for; how the service works | `covey.model.updates.stable_revision` |
 | trial | canaries of the current revision run beside the stable tasks, until a promotion or a rollback | `trials` |
 | abandoned revision | one that was replaced while it was held or failing; rollbacks skip it | `abandoned` |
 | hold | a deploy keeps a service's new revision back, until the services that it depends on have theirs | `holds` |

@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from covey.model.history import other_tasks
 from covey.model.objects import Revision, Service, Task
 from covey.model.services.jobs import has_timed_out
 from covey.model.services.serving import is_healthy
 from covey.model.states import TaskState
+from covey.model.updates.history import other_tasks
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
 

@@ -5,12 +5,12 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition
-from covey.model.history import AUTOMATIC
 from covey.model.objects import Revision, Service
 from covey.model.services.autoscaling import with_kept_replicas
 from covey.model.sidecars import left_network_text
+from covey.model.updates.history import AUTOMATIC
+from covey.model.updates.stable_revision import current_revision
 from manager.allocator.address_claims import claim_addresses
 from manager.allocator.routes import claim_routes
 from manager.store.draft import Draft

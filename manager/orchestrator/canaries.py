@@ -16,8 +16,6 @@ from itertools import count, islice
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import stable_revision
-from covey.model.canaries import canaries_text, canary_count, preview_name
 from covey.model.objects import Service, Task, UpdateStatus
 from covey.model.quantity import counted, duration_text
 from covey.model.reasons import TaskReason, pending_check
@@ -25,6 +23,8 @@ from covey.model.services.serving import is_known_healthy, is_preview
 from covey.model.services.slot_key import SlotKey
 from covey.model.specs import Canary, ServiceSpec
 from covey.model.states import UpdateState
+from covey.model.updates.canaries import canaries_text, canary_count, preview_name
+from covey.model.updates.stable_revision import stable_revision
 
 from . import eviction, restart, rollout, rollout_outcome, trials
 from .service_context import ServiceContext

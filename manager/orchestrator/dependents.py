@@ -12,13 +12,13 @@ from functools import partial
 from msgspec.structs import replace
 
 from covey.derived.database_servers import database_server
-from covey.derived.stable_revision import stable_revision
-from covey.model.error_limits import open_watch
 from covey.model.objects import DataRewind, Dependent, Revision, Service, Task, UpdateStatus
 from covey.model.project_data import anonymous_targets
 from covey.model.services.dependencies import run_once
 from covey.model.services.serving import serves
 from covey.model.states import TaskState, UpdateState
+from covey.model.updates.error_limits import open_watch
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volumes import has_members
 from manager.store.view import BY_DEPENDENCY, BY_SERVICE, View
 

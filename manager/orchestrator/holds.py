@@ -21,7 +21,6 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.stable_revision import current_revision
 from covey.model.names import listed, place_name
 from covey.model.objects import ChangedDependency, Hold, Revision, Service, Task, UpdateStatus
 from covey.model.services.dependencies import held_for, waits_for
@@ -29,7 +28,8 @@ from covey.model.services.jobs import has_timed_out, time_limit_text
 from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.specs import Dependency, ServiceSpec
 from covey.model.states import DependencyCondition, TaskState, UpdateState
-from covey.model.task_changes import needs_new_tasks
+from covey.model.updates.stable_revision import current_revision
+from covey.model.updates.task_changes import needs_new_tasks
 from manager.store.view import BY_SERVICE, View
 
 from .dependency_graph import find_named, find_nearest

@@ -1,4 +1,4 @@
-"""Lingering: a stopped task serves on until proxies that poll have noticed. See `covey.model.lingering`.
+"""Lingering: a stopped task serves on until proxies that poll have noticed. See `covey.model.updates.lingering`.
 
 * A task begins to linger in the transaction that tells it to stop, for whatever reason, if it served until then.
 * It lingers only while it serves, and another task of its service does too. Without that one, a proxy has no other

@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.derived.copy_state import IN_DOUBT, copy_state
-from covey.derived.stable_revision import stable_revision
 from covey.model.conditions import for_planners, is_ranked_last, is_unreachable
 from covey.model.objects import (
     Cluster,
@@ -24,6 +23,7 @@ from covey.model.reasons import TaskReason
 from covey.model.services.autoscaling import new_scaling
 from covey.model.services.slot_key import SlotKey
 from covey.model.states import NodeState, TaskState
+from covey.model.updates.stable_revision import stable_revision
 from manager.allocator.allocator import differ_in_addresses
 from manager.allocator.reservations import ReservationTimers
 from manager.scheduler.sidecars import owner_service, sidecar_services

@@ -11,9 +11,14 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.ids import new_id
-from covey.model.canaries import revision_ids_in_force
-from covey.model.error_limits import watch_after
-from covey.model.history import (
+from covey.model.objects import Revision, ScheduleState, Service, UpdateStatus
+from covey.model.services.autoscaling import with_kept_replicas
+from covey.model.specs import Schedule, ServiceSpec
+from covey.model.stacks import maker_of, with_maker
+from covey.model.states import UpdateState
+from covey.model.updates.canaries import revision_ids_in_force
+from covey.model.updates.error_limits import watch_after
+from covey.model.updates.history import (
     deployed_revision,
     goes_back_to,
     is_skipped,
@@ -21,12 +26,7 @@ from covey.model.history import (
     only_runs_again,
     other_tasks,
 )
-from covey.model.objects import Revision, ScheduleState, Service, UpdateStatus
-from covey.model.services.autoscaling import with_kept_replicas
-from covey.model.specs import Schedule, ServiceSpec
-from covey.model.stacks import maker_of, with_maker
-from covey.model.states import UpdateState
-from covey.model.task_changes import needs_new_tasks
+from covey.model.updates.task_changes import needs_new_tasks
 
 
 def first_revision(service_id: str, spec: ServiceSpec, rng: Random, *, author: str = "") -> Revision:

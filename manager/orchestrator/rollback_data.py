@@ -6,13 +6,13 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.stable_revision import current_revision
 from covey.model.objects import Revision, Service, Task
 from covey.model.risks import Risk, RiskKind
 from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.services.timeline import Stage
 from covey.model.states import HealthState, TaskState
 from covey.model.storage import storage_at
+from covey.model.updates.stable_revision import current_revision
 from manager.data_check.check import find_risks
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster

@@ -6,11 +6,11 @@ The `RolloutTracker` stays until the new status is seen in the store: the plan t
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
-from covey.model.history import rollback_target
 from covey.model.objects import Revision, SkippedRollback, UpdateStatus
 from covey.model.quantity import counted
 from covey.model.specs import UpdateConfig
 from covey.model.states import FailureAction, UpdateState
+from covey.model.updates.history import rollback_target
 from manager.store.view import BY_SERVICE
 
 from . import revisions

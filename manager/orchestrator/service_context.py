@@ -5,15 +5,15 @@ from dataclasses import dataclass, field, replace
 from operator import attrgetter
 
 from covey import limits
-from covey.derived.stable_revision import stable_revision
 from covey.model.constraint import parse_all
-from covey.model.lingering import linger_of
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.platforms import made_for
 from covey.model.services.schedules import last_run, running_run
 from covey.model.services.serving import serves
 from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.states import TaskState
+from covey.model.updates.lingering import linger_of
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volumes import writes_files
 from manager.scheduler.sidecars import sidecars_of
 from manager.store.view import BY_SERVICE

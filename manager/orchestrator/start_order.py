@@ -24,13 +24,13 @@ from collections.abc import Callable, Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.stable_revision import stable_revision
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.services.jobs import extent
 from covey.model.services.serving import is_healthy, is_preview
 from covey.model.services.slot_key import slot_key
 from covey.model.specs import Dependency
 from covey.model.states import DependencyCondition, HealthState, ServiceModeKind, TaskState
+from covey.model.updates.stable_revision import stable_revision
 from manager.store.view import BY_SERVICE
 
 from .dependency_graph import find_cycle, find_named

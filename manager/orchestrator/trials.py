@@ -1,7 +1,7 @@
 """Begins, continues and ends a trial of canaries, by writing to a draft. `canaries` runs the tasks of the trial.
 
 A trial has two *sides*: the stable revision and the candidate. Until the promotion, the service works as its stable
-revision says (`covey.derived.stable_revision`). So an update changes only the candidate, with these exceptions:
+revision says (`covey.model.updates.stable_revision`). So an update changes only the candidate, with these exceptions:
 
 * A scale, or an update to 0 replicas, sets the number of replicas on both sides. That number stays after a promotion or
   a rollback.
@@ -17,14 +17,14 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import MergedRevision, current_revision, stable_revision, with_spec
-from covey.model.canaries import settings_revision_id
 from covey.model.objects import FileContent, Revision, Service, Task, Trial, UpdateStatus, content_id
 from covey.model.services.autoscaling import scales_itself, with_replicas
 from covey.model.services.serving import is_healthy
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.states import UpdateState
-from covey.model.task_changes import needs_new_tasks
+from covey.model.updates.canaries import settings_revision_id
+from covey.model.updates.stable_revision import MergedRevision, current_revision, stable_revision, with_spec
+from covey.model.updates.task_changes import needs_new_tasks
 from covey.validation.trials import check_beside
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View

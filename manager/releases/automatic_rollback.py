@@ -5,14 +5,14 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.releases import numbered
-from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, Refused
-from covey.model.error_limits import judged_revisions
-from covey.model.history import AUTOMATIC
 from covey.model.objects import ErrorWatch, Release, Revision, Service, SkippedRollback, Task
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseKind, ReleaseOutcome, TaskState
+from covey.model.updates.error_limits import judged_revisions
+from covey.model.updates.history import AUTOMATIC
+from covey.model.updates.releases import numbered
+from covey.model.updates.stable_revision import current_revision
 from covey.wording.releases import without_advice
 from manager.allocator.address_claims import claim_addresses
 from manager.allocator.ports import claimed_ports, services_naming

@@ -8,9 +8,9 @@ bursts: after one, the errors of the whole watch count together.
 from math import sqrt
 
 from covey import limits
-from covey.model.error_limits import WatchOutcome
 from covey.model.objects import AnswerCounts
 from covey.model.specs import ErrorLimit
+from covey.model.updates.error_limits import WatchOutcome
 
 from .route_counts import added, since
 

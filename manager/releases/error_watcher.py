@@ -9,14 +9,14 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.releases import is_rolled_out
-from covey.derived.stable_revision import current_revision
-from covey.model.error_limits import WatchOutcome, counts_text, judged_revisions, open_watch
 from covey.model.objects import AnswerCounts, ErrorWatch, Release, Service
 from covey.model.quantity import counted
 from covey.model.specs import ErrorLimit
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseOutcome
+from covey.model.updates.error_limits import WatchOutcome, counts_text, judged_revisions, open_watch
+from covey.model.updates.releases import is_rolled_out
+from covey.model.updates.stable_revision import current_revision
 from manager.store.draft import Draft
 from manager.store.transaction import Change
 from manager.store.view import View

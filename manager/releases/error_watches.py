@@ -4,13 +4,13 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from covey.derived.releases import UNSUCCESSFUL, changed_services
-from covey.derived.stable_revision import current_revision
-from covey.model.error_limits import judged_revisions
-from covey.model.history import carries_on
 from covey.model.objects import ErrorWatch, Release, Revision, Service, Task
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseOutcome
+from covey.model.updates.error_limits import judged_revisions
+from covey.model.updates.history import carries_on
+from covey.model.updates.releases import UNSUCCESSFUL, changed_services
+from covey.model.updates.stable_revision import current_revision
 from manager.orchestrator.slots import is_live
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View

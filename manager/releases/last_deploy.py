@@ -8,11 +8,11 @@ from collections.abc import Collection, Iterable, Sequence
 
 from msgspec.structs import replace
 
-from covey.derived.releases import revision_before
-from covey.derived.stable_revision import current_revision
-from covey.model.history import deployed_revision
 from covey.model.objects import LastDeploy, Release, ReleasedService, Revision, Service
 from covey.model.states import ReleaseKind, ReleaseOutcome
+from covey.model.updates.history import deployed_revision
+from covey.model.updates.releases import revision_before
+from covey.model.updates.stable_revision import current_revision
 from manager.store.draft import Draft
 from manager.store.lookup import history_of
 from manager.store.view import View

@@ -11,11 +11,11 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from covey import limits
-from covey.derived.stable_revision import current_revision
 from covey.model.objects import Service, Task
 from covey.model.reasons import TaskReason
 from covey.model.services.serving import is_open_to_clients, serves
 from covey.model.states import HealthState, TaskState
+from covey.model.updates.stable_revision import current_revision
 from manager.orchestrator.dependency_graph import find_named
 from manager.orchestrator.slots import age_key
 from manager.store.view import BY_SERVICE, View

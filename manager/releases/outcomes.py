@@ -23,9 +23,13 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.releases import UNSUCCESSFUL, changed_services, is_unfit
-from covey.derived.stable_revision import current_revision
-from covey.model.history import (
+from covey.model.names import place_name
+from covey.model.objects import Release, ReleasedService, Revision, Service, Task
+from covey.model.quantity import deadline_text
+from covey.model.services.serving import is_healthy
+from covey.model.services.slot_key import SlotKey, slot_key
+from covey.model.states import DependencyCondition, ReleaseOutcome, RestartCondition, TaskState, UpdateState
+from covey.model.updates.history import (
     AUTOMATIC,
     carries_on,
     is_skipped,
@@ -34,12 +38,8 @@ from covey.model.history import (
     same_image,
     same_settings,
 )
-from covey.model.names import place_name
-from covey.model.objects import Release, ReleasedService, Revision, Service, Task
-from covey.model.quantity import deadline_text
-from covey.model.services.serving import is_healthy
-from covey.model.services.slot_key import SlotKey, slot_key
-from covey.model.states import DependencyCondition, ReleaseOutcome, RestartCondition, TaskState, UpdateState
+from covey.model.updates.releases import UNSUCCESSFUL, changed_services, is_unfit
+from covey.model.updates.stable_revision import current_revision
 from manager.orchestrator.holds import describe_failed_task, has_slot_failed
 from manager.orchestrator.plan_context import PlanContext
 from manager.orchestrator.slots import age_key, is_live

@@ -5,10 +5,10 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.releases import changed_services, is_unfit, numbered
 from covey.model.objects import Release, Revision, Service, Task
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseOutcome
+from covey.model.updates.releases import changed_services, is_unfit, numbered
 from manager.orchestrator.plan_context import PlanContext
 from manager.store.draft import Draft
 from manager.store.transaction import Change

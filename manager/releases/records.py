@@ -5,13 +5,13 @@ from collections.abc import Mapping, Sequence, Set
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.releases import UNSUCCESSFUL, changed_services, is_unfit, numbered, undone_by_default
-from covey.derived.stable_revision import current_revision
-from covey.model.history import AUTOMATIC, deployed_revision, other_tasks, same_image, same_settings
 from covey.model.objects import Release, ReleasedService, Service
 from covey.model.services.dependencies import held_for
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseKind, ReleaseOutcome
+from covey.model.updates.history import AUTOMATIC, deployed_revision, other_tasks, same_image, same_settings
+from covey.model.updates.releases import UNSUCCESSFUL, changed_services, is_unfit, numbered, undone_by_default
+from covey.model.updates.stable_revision import current_revision
 from manager.store.draft import Draft
 from manager.store.lookup import history_of
 from manager.store.view import View

@@ -8,15 +8,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.derived.database_servers import database_server
-from covey.derived.releases import revision_before
-from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition
-from covey.model.history import based_on, last_served, same_image, same_settings
 from covey.model.objects import Release, ReleasedService, Revision, Service, Task
 from covey.model.services.dependencies import run_once
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.stacks import IMAGE_LABEL
 from covey.model.states import ReleaseKind, RestartCondition, TaskState
+from covey.model.updates.history import based_on, last_served, same_image, same_settings
+from covey.model.updates.releases import revision_before
+from covey.model.updates.stable_revision import current_revision
 from manager.orchestrator.protections import with_protections
 from manager.orchestrator.revision_files import with_versions
 from manager.store.lookup import history_of

@@ -5,8 +5,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from covey import limits
-from covey.model.error_limits import RouteAnswers
 from covey.model.objects import AnswerCounts
+from covey.model.updates.error_limits import RouteAnswers
 
 _MARK_MS = 5_000
 _BASELINE_REQUESTS = 100  # with fewer in the usual time, the baseline reaches further back

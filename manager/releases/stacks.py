@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping
 
-from covey.derived.releases import numbered
-from covey.derived.stable_revision import current_revision
 from covey.model.objects import Release, Service
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseKind
+from covey.model.updates.releases import numbered
+from covey.model.updates.stable_revision import current_revision
 from manager.store.view import BY_STACK, View
 
 from .last_deploy import as_releases

@@ -9,7 +9,6 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from covey.derived.database_servers import database_server
-from covey.derived.stable_revision import current_revision
 from covey.model.missing_data import awaited_data, data_wait_ns, waiting_text
 from covey.model.names import node_name
 from covey.model.objects import MissingData, Node, Task
@@ -18,6 +17,7 @@ from covey.model.services.slot_key import SlotKey
 from covey.model.specs import FOREVER_NS
 from covey.model.states import DataState, MountKind, ServiceModeKind, UpdateOrder
 from covey.model.storage import may_hold_data, storage_of
+from covey.model.updates.stable_revision import current_revision
 from covey.model.volume_sharing import SEPARATE
 from covey.model.volumes import claimed_folders, is_folder
 from manager.store.lookup import get_cluster

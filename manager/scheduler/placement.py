@@ -9,9 +9,9 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from covey.derived.stable_revision import current_revision
 from covey.model.objects import Node, Service
 from covey.model.placement_rules import describe_rules
+from covey.model.updates.stable_revision import current_revision
 
 from .filters import FILTERS, UNLIMITED, Filter, ResourceFilter
 from .node_set import START, Cursor, NodeInfo, NodeSet

@@ -1,11 +1,11 @@
 """Finds the replica that another one has to wait for, because both would write to the same files."""
 
 from covey.derived.database_servers import database_server
-from covey.derived.stable_revision import current_revision
 from covey.model.objects import Revision, Task, VolumeLocation
 from covey.model.reasons import TaskReason
 from covey.model.services.serving import is_healthy
 from covey.model.states import ServiceModeKind
+from covey.model.updates.stable_revision import current_revision
 from covey.model.volumes import is_common, is_in_memory, is_shared, mounted_type
 from manager.store.view import BY_SERVICE, BY_VOLUME
 from manager.volumes.sharing import detects_databases, placed

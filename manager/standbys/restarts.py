@@ -7,10 +7,10 @@ until the mark is gone. The first of those makes the subvolume.
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
-from covey.model.error_limits import open_watch
 from covey.model.objects import Node, Service, VolumeLocation, VolumeMove
 from covey.model.standbys import is_restarting
 from covey.model.states import Availability
+from covey.model.updates.error_limits import open_watch
 from manager.control.volumes.move_plan import check_stoppable
 from manager.control.volumes.users import mounting_tasks
 from manager.scheduler.feasibility import fits_once_stopped

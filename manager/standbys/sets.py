@@ -4,13 +4,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from covey import limits
-from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.cluster_images import image_reference
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Service, Task, VolumeLocation, location_id
 from covey.model.specs import ContainerSpec, ServiceSpec
 from covey.model.standbys import covered_mounts, is_complete
 from covey.model.states import NodeState
+from covey.model.updates.stable_revision import current_revision, stable_revision
 from covey.model.volume_doubts import copies_in_doubt
 from covey.model.volumes import volume_name
 from manager.control.volumes.users import BoundSlot, bound_slots

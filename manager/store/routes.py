@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from covey.model.canaries import revision_ids_in_force, settings_revision_id
 from covey.model.objects import Revision, Service
 from covey.model.specs import HttpRoute
+from covey.model.updates.canaries import revision_ids_in_force, settings_revision_id
 
 from .view import BY_ROUTE, BY_ROUTED, View
 

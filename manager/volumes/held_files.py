@@ -8,7 +8,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey.derived.database_servers import database_server
-from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.objects import (
     MountedStorage,
     Node,
@@ -24,6 +23,7 @@ from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import stack_of
 from covey.model.states import MountKind, ServiceModeKind, TaskState
 from covey.model.storage import is_on_file_server, may_hold_data, mounted_storage, storage_of
+from covey.model.updates.stable_revision import current_revision, stable_revision
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volumes import claimed_folders, is_folder, volume_name
 from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View

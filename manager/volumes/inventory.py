@@ -11,11 +11,11 @@ import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import chain
 
-from covey.derived.stable_revision import current_revision
 from covey.model.assignments import ReportedVolume, TrashReport
 from covey.model.objects import Node, Revision, Service, Task, VolumeLocation, location_id
 from covey.model.services.timeline import Stage
 from covey.model.states import NodeState, TaskState
+from covey.model.updates.stable_revision import current_revision
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import claimed_folders, is_folder, local_mounts, volume_name
 from manager.store.draft import Draft

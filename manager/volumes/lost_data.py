@@ -8,8 +8,8 @@ from collections.abc import Collection, Iterable, Sequence
 from msgspec.structs import replace
 
 from covey.derived.lost_data import is_member, is_restored, loss_of
-from covey.derived.stable_revision import stable_revision
 from covey.model.objects import Node, Service, VolumeLocation
+from covey.model.updates.stable_revision import stable_revision
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME
 

@@ -3,12 +3,12 @@
 from collections import Counter
 from collections.abc import Callable, Container, Mapping, Sequence
 
-from covey.derived.stable_revision import stable_revision
 from covey.model.objects import Revision, Service, Task
 from covey.model.reasons import TaskReason
 from covey.model.services.serving import serves
 from covey.model.services.slot_key import SlotKey
 from covey.model.states import TaskState
+from covey.model.updates.stable_revision import stable_revision
 from manager.store.view import BY_SERVICE, View
 
 from .claims import claimed_slots

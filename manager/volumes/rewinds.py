@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from covey.derived.lost_data import is_scaled_away
-from covey.derived.stable_revision import stable_revision
 from covey.model.objects import DataRewind, Node, Revision, Service, Task, VolumeClaim, VolumeLocation
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volumes import local_mounts, volume_name
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_SERVICE, BY_VOLUME, View

@@ -11,12 +11,12 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from covey.derived.database_servers import DatabaseServer, Evidence, database_server
-from covey.derived.stable_revision import current_revision
 from covey.model.constraint import parse_all
 from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
 from covey.model.past_agents import has_detected_databases
 from covey.model.specs import ServiceSpec
 from covey.model.states import ServiceModeKind
+from covey.model.updates.stable_revision import current_revision
 from covey.model.volume_sharing import SEPARATE, SHARED, most_replicas, spreading_rule
 from covey.model.volumes import has_members, is_common, local_mounts, volume_name
 from manager.store.view import BY_SERVICE, BY_VOLUME, View

@@ -7,11 +7,11 @@ service that is created later. One-off tasks may still start, so that users can 
 
 from collections.abc import Iterable, Sequence
 
-from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition
 from covey.model.names import listed
 from covey.model.objects import Node, Service, Task, UnfinishedRestore, VolumeLocation
 from covey.model.specs import ServiceSpec
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volumes import local_mounts, volume_name
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from covey import errors
-from covey.derived.stable_revision import current_revision
 from covey.model.objects import Node, NodeDescription, Service
 from covey.model.specs import (
     ContainerSpec,
@@ -20,6 +19,7 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import NodeRole
+from covey.model.updates.stable_revision import current_revision
 from manager.control import nodes, services
 from manager.store.draft import Draft
 from manager.store.tables import Tables

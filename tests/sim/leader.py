@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from agent.session import messages
 from covey import errors
-from covey.model.error_limits import RouteAnswers
 from covey.model.objects import Node
+from covey.model.updates.error_limits import RouteAnswers
 from covey.statemachine import Tick
 from manager.control.stacks.follow_ups import FollowUps
 from manager.dispatcher import events

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from agent.tasks.lifecycle import Goal
-from covey.model.lingering import linger_of
 from covey.model.objects import Service, Task
 from covey.model.states import HealthState, TaskState
+from covey.model.updates.lingering import linger_of
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from manager.store.view import BY_SERVICE

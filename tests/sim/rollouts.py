@@ -30,7 +30,6 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from covey.model.canaries import preview_name
 from covey.model.conditions import excluding, is_unreachable
 from covey.model.constraint import parse_all
 from covey.model.objects import Endpoint, Node, Revision, Service, Task
@@ -47,6 +46,7 @@ from covey.model.states import (
     UpdateOrder,
 )
 from covey.model.stored_objects import StoredObjects
+from covey.model.updates.canaries import preview_name
 from manager.store.tables import Tables
 from manager.store.transaction import Commit, Transaction
 from manager.store.view import BY_SERVICE, BY_TASK

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from covey.backups import retention
 from covey.errors import FailedPrecondition
 from covey.model.backups import slot_name
-from covey.model.canaries import settings_revision_id
 from covey.model.objects import Cluster
+from covey.model.updates.canaries import settings_revision_id
 from manager.backups import planner, restore_plan
 from manager.orchestrator import trials
 from manager.store.view import View
@@ -57,7 +57,7 @@ def roll_back_to_held_revisions(patch: pytest.MonkeyPatch) -> None:
 
 def publish_the_ports_of_canaries(patch: pytest.MonkeyPatch) -> None:
     """The ports and routes of a candidate count before its promotion."""
-    patch.setattr("covey.model.canaries.settings_revision_id", lambda service: service.revision_id)
+    patch.setattr("covey.model.updates.canaries.settings_revision_id", lambda service: service.revision_id)
 
 
 def roll_back_limits(patch: pytest.MonkeyPatch) -> None:

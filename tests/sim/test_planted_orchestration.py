@@ -11,12 +11,12 @@ from agent.tasks.lifecycle import DrainPhase
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
 from agent.tasks.volume_inspections import VolumeInspections
-from covey.model.lingering import Linger, linger_of
 from covey.model.objects import Revision, Service, Task
 from covey.model.services.jobs import extent
 from covey.model.services.serving import is_healthy
 from covey.model.specs import ServiceMode, UpdateConfig
 from covey.model.states import EndpointState, TaskState, UpdateOrder
+from covey.model.updates.lingering import Linger, linger_of
 from manager.allocator.addresses import AddressPools
 from manager.allocator.pool import Pool
 from manager.control.files import changes

@@ -47,7 +47,7 @@ def overlook_automatic_rollbacks(patch: pytest.MonkeyPatch) -> None:
 
 def undo_good_releases(patch: pytest.MonkeyPatch) -> None:
     """A rollback goes on past releases that have succeeded."""
-    patch.setattr("covey.derived.releases.is_unfit", lambda release: release.number > 1)
+    patch.setattr("covey.model.updates.releases.is_unfit", lambda release: release.number > 1)
 
 
 def trust_whichever_release_runs(patch: pytest.MonkeyPatch) -> None:

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from covey.model.canaries import canary_text
 from covey.model.conditions import is_unreachable
 from covey.model.objects import Node, Object, Revision, Service, SpareCopy, Standby, Task, VolumeLocation
 from covey.model.services.schedules import schedule_text
 from covey.model.specs import ServiceSpec
+from covey.model.updates.canaries import canary_text
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 

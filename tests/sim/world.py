@@ -19,12 +19,12 @@ from random import Random
 import pytest
 
 from covey import errors
-from covey.derived.stable_revision import current_revision
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.assignments import TrashReport
 from covey.model.objects import Cluster, Network, Node, NodeDescription, NodeStatus, Revision, Service
 from covey.model.specs import ClusterSpec, DataWait, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
+from covey.model.updates.stable_revision import current_revision
 from manager.group.roles import quorum
 from manager.group.roles.admission import next_step
 from manager.leader.invariants import validate

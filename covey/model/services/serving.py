@@ -1,11 +1,11 @@
 """Whether a task serves. Planners, dry runs, the list of problems and backups all use this definition."""
 
-from covey.model.canaries import preview_name
 from covey.model.conditions import is_unreachable
-from covey.model.lingering import desired_on_node
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.states import HealthState, NodeState, TaskState
 from covey.model.stored_objects import StoredObjects
+from covey.model.updates.canaries import preview_name
+from covey.model.updates.lingering import desired_on_node
 
 _RUNNING, _GOOD = TaskState.RUNNING, (HealthState.NONE, HealthState.HEALTHY)  # enum lookups are slow
 

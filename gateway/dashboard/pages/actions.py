@@ -18,12 +18,12 @@ from covey.client.cluster import ClusterClient
 from covey.client.views import Plan, ServiceDetail
 from covey.errors import Conflict, InvalidArgument, Refused
 from covey.model.difference import FieldChange
-from covey.model.history import rollback_target
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision
 from covey.model.services.jobs import extent
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, ServiceModeKind
+from covey.model.updates.history import rollback_target
 from covey.wording.history import FORCE
 from covey.wording.plan import describe_node_plan, node_plan_harms, task_lines
 from covey.wording.text import ago, enum_text

@@ -4,10 +4,10 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from covey.derived.stable_revision import stable_revision
 from covey.model.names import node_name, place_name
 from covey.model.objects import Revision, Task
 from covey.model.states import TaskState
+from covey.model.updates.stable_revision import stable_revision
 
 from ...read_model import StateTables, TablesView
 from .states import Tone, task_tone

@@ -3,9 +3,9 @@
 import re
 from collections.abc import Iterable, Sequence
 
-from covey.derived.paused_releases import is_stack_remedy
 from covey.model.names import node_name
 from covey.model.problem import ClusterProblem
+from covey.model.updates.paused_releases import is_stack_remedy
 from covey.problems.facts import ProblemFacts
 
 from ...read_model import StateTables, TablesView

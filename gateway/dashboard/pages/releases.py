@@ -8,11 +8,11 @@ from functools import partial
 from typing import NamedTuple
 
 from covey.client.views import ServiceDetail, StackAction, StackRollback
-from covey.derived.releases import find_release, numbered
 from covey.errors import NotFound, Refused
 from covey.model.difference import FieldChange, changes
 from covey.model.objects import ReleasedService
 from covey.model.stacks import IMAGE_LABEL, stack_of
+from covey.model.updates.releases import find_release, numbered
 from covey.wording.history import FORCE
 from covey.wording.plan import task_lines
 from covey.wording.releases import image_text, shown_services, target_text

@@ -5,15 +5,15 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from covey.client.views import ServiceDetail
-from covey.derived.paused_releases import paused_stack
 from covey.errors import NotFound
-from covey.model.history import rollback_target
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Task
 from covey.model.problem import ClusterProblem
 from covey.model.services.schedules import last_run
 from covey.model.stacks import stack_of
 from covey.model.states import NodeState, TaskState
+from covey.model.updates.history import rollback_target
+from covey.model.updates.paused_releases import paused_stack
 from covey.problems.routes import failing
 from covey.wording import tasks as wording
 

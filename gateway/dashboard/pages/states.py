@@ -8,13 +8,13 @@ from collections.abc import Collection, Container, Iterable
 from typing import Literal, NamedTuple
 
 from covey.client.views import ServiceDetail
-from covey.derived.stable_revision import stable_revision
 from covey.model.names import node_name
 from covey.model.objects import Node, Service, Task
 from covey.model.problem import ProblemKind
 from covey.model.services.schedules import last_run
 from covey.model.services.service_counts import count_tasks
 from covey.model.states import Availability, HealthState, NodeRole, NodeState, RunState, TaskState
+from covey.model.updates.stable_revision import stable_revision
 from covey.problems.facts import ProblemFacts
 from covey.problems.failures import FAILED_STATES
 from covey.problems.routes import failing

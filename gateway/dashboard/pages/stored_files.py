@@ -2,9 +2,9 @@
 
 from collections import defaultdict
 
-from covey.derived.stable_revision import stable_revision
 from covey.model.access import access_revision_ids
 from covey.model.states import FileKind
+from covey.model.updates.stable_revision import stable_revision
 
 from ...read_model import TablesView
 from ..page import Html, Visit

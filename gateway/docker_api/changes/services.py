@@ -21,11 +21,11 @@ from covey.docker_json.parse.services import (
 )
 from covey.errors import FailedPrecondition, NotFound, Refused
 from covey.ids import abbreviates, short_id_text
-from covey.model.history import previous_revision
 from covey.model.names import default_name
 from covey.model.services.autoscaling import requested_version
 from covey.model.specs import ServiceSpec
-from covey.model.task_changes import needs_new_tasks
+from covey.model.updates.history import previous_revision
+from covey.model.updates.task_changes import needs_new_tasks
 
 from ..docker_request import DockerRequest
 from ..errors import Outdated

@@ -6,12 +6,12 @@ This is stricter than the warning of stack files: any folder of the node may hav
 from collections.abc import Iterator, Mapping
 
 from covey.model import predefined
-from covey.model.canaries import revision_ids_in_force
 from covey.model.capability import DEFAULT_NAMES
 from covey.model.node_access import flags_text, needs_of
 from covey.model.objects import Revision, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import MountKind
+from covey.model.updates.canaries import revision_ids_in_force
 from covey.model.volumes import is_shared, mounted_type
 from manager.store.view import BY_NAME, BY_OWNER, BY_SERVICE, BY_VOLUME, View
 

@@ -8,11 +8,11 @@ from typing import Any
 from google.protobuf.field_mask_pb2 import FieldMask
 from google.protobuf.message import Message
 
-from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import Bug, InvalidArgument, NotFound, PermissionDenied
 from covey.model.objects import ClusterImage, Network, Service, StoredFile
 from covey.model.stacks import stack_of
 from covey.model.states import FileKind
+from covey.model.updates.stable_revision import current_revision, stable_revision
 from covey.v1 import cluster_images_pb2 as images
 from covey.v1 import control_pb2 as pb
 from covey.v1 import logs_pb2, node_calls_pb2, route_certificates_pb2

@@ -6,12 +6,12 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import Conflict, InvalidArgument, NotFound, PermissionDenied
 from covey.model.objects import ClusterImage, Revision, Service, Task
 from covey.model.reference import parse
 from covey.model.specs import ServiceMode, ServiceSpec
 from covey.model.stacks import IMAGE_LABEL, stack_of
+from covey.model.updates.stable_revision import current_revision, stable_revision
 from manager.control.diagnostics.explainer import find_target
 from manager.control.services.changes import with_image
 from manager.control.services.details import without_credentials

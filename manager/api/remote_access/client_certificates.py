@@ -8,12 +8,12 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.stable_revision import current_revision
 from covey.errors import AlreadyExists, NotFound, ResourceExhausted
 from covey.model.address import is_server_name
 from covey.model.objects import ClientCertificate, Cluster, Service
 from covey.model.quantity import duration_text
 from covey.model.stacks import stack_of
+from covey.model.updates.stable_revision import current_revision
 from covey.validation.errors import check_name, invalid
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster

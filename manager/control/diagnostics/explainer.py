@@ -5,11 +5,8 @@
 from collections.abc import Sequence
 
 from covey import limits
-from covey.derived.stable_revision import stable_revision
 from covey.errors import InvalidArgument, NotFound
 from covey.model.conditions import MOUNT_MISSING, first_texts, in_effect
-from covey.model.history import other_tasks
-from covey.model.lingering import describe_linger, linger_of
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task
@@ -18,6 +15,9 @@ from covey.model.services.failed_task import failed_task, has_failed
 from covey.model.services.jobs import is_outstanding
 from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.states import TaskState
+from covey.model.updates.history import other_tasks
+from covey.model.updates.lingering import describe_linger, linger_of
+from covey.model.updates.stable_revision import stable_revision
 from covey.v1 import objects_pb2
 from covey.v1.control_pb2 import ExplainServiceResponse, RuledOut, TaskExplanation
 from covey.wire.codec import to_message

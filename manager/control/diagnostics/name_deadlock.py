@@ -6,12 +6,12 @@ services name each other or run the same image, and none of them has passed its 
 
 import re
 
-from covey.derived.stable_revision import current_revision
 from covey.model.objects import Revision, Service, Task
 from covey.model.reasons import pending_check
 from covey.model.services.serving import is_healthy
 from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState
+from covey.model.updates.stable_revision import current_revision
 from manager.store.view import BY_NETWORK, BY_SERVICE, View
 
 _RULE = "the name of a service resolves only to its healthy tasks"

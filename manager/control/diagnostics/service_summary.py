@@ -4,7 +4,13 @@ from collections import Counter
 from collections.abc import Sequence
 
 from covey.derived.limits_hit import limits_hit, oom_remedy
-from covey.derived.paused_releases import (
+from covey.model.missing_data import awaited_data, counted_state
+from covey.model.objects import Revision, Service, Task
+from covey.model.quantity import counted
+from covey.model.services.dependencies import describe_wait, held_for
+from covey.model.services.jobs import extent
+from covey.model.states import HealthState, TaskState
+from covey.model.updates.paused_releases import (
     failed_rollback_remedy,
     is_kept_for_data,
     keeping_remedy,
@@ -12,12 +18,6 @@ from covey.derived.paused_releases import (
     stack_remedy,
     without_remedies,
 )
-from covey.model.missing_data import awaited_data, counted_state
-from covey.model.objects import Revision, Service, Task
-from covey.model.quantity import counted
-from covey.model.services.dependencies import describe_wait, held_for
-from covey.model.services.jobs import extent
-from covey.model.states import HealthState, TaskState
 from manager.scheduler.feasibility import Feasibility
 from manager.volumes.data_notes import awaited_notes
 

@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 
 from covey.derived.limits_hit import limits_hit, oom_text, throttling_text
-from covey.derived.stable_revision import stable_revision
 from covey.model.missing_data import awaited_data
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task
@@ -13,6 +12,7 @@ from covey.model.reasons import TaskReason, pending_check
 from covey.model.services.dependencies import describe_wait
 from covey.model.services.members import lacks_other_member
 from covey.model.states import Availability, HealthState, NodeState, RestartCondition, SilenceState, TaskState
+from covey.model.updates.stable_revision import stable_revision
 from manager.store.view import BY_SERVICE, View
 
 S = TaskState

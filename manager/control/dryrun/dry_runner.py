@@ -10,9 +10,9 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.derived.database_servers import database_server
-from covey.model.lingering import describe_linger, linger_of
 from covey.model.objects import Revision, Service, Task
 from covey.model.specs import ServiceSpec
+from covey.model.updates.lingering import describe_linger, linger_of
 from covey.v1.control_pb2 import PlanStep
 from manager.control.services.notes import lingering_advice, service_notes
 from manager.store.draft import Draft

@@ -4,12 +4,12 @@ from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
 from covey import limits
-from covey.derived.stable_revision import stable_revision
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.quantity import counted, duration_text
 from covey.model.services.members import drain_warning
 from covey.model.states import Availability
+from covey.model.updates.stable_revision import stable_revision
 from covey.v1 import control_pb2 as pb
 from covey.v1 import types_pb2
 from manager.orchestrator.slots import is_live

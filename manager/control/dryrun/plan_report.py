@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import current_revision
 from covey.model.missing_data import awaited_data, left_data, left_text, waits_for_ever
 from covey.model.names import listed
 from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
@@ -15,6 +14,7 @@ from covey.model.services.serving import is_open_to_clients, serves
 from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.specs import ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, TaskState, UpdateOrder
+from covey.model.updates.stable_revision import current_revision
 from covey.model.volume_sharing import SEPARATE
 from covey.model.volumes import local_mounts, volume_name
 from covey.v1.control_pb2 import (

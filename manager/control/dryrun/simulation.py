@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from covey import errors
 from covey.derived.database_servers import newest_reports
-from covey.model.lingering import desired_on_node
 from covey.model.objects import Node, Revision, Service, Task, TaskStatus
 from covey.model.services.dependencies import held_for
 from covey.model.states import DependencyCondition, NodeState, TaskState
+from covey.model.updates.lingering import desired_on_node
 from covey.statemachine import Tick
 from manager.leader.leader import PLANNER_DEBOUNCE_MS, Changed, Leader, PlanCommitted, PlanRefused
 from manager.orchestrator.dependency_graph import find_named

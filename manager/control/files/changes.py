@@ -8,10 +8,8 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.backups.destination import Repository
-from covey.derived.stable_revision import current_revision
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import new_id
-from covey.model.canaries import revision_ids_in_force
 from covey.model.file_template import check_file_template
 from covey.model.names import listed, node_name
 from covey.model.objects import (
@@ -27,6 +25,8 @@ from covey.model.objects import (
 from covey.model.specs import StoredFileSpec, files_of
 from covey.model.stacks import stack_of
 from covey.model.states import FileKind
+from covey.model.updates.canaries import revision_ids_in_force
+from covey.model.updates.stable_revision import current_revision
 from covey.validation.errors import check_labels, invalid
 from manager.backups.destination import is_destination, set_destination
 from manager.certificates.dns_zones import check_dns_change, check_dns_removal

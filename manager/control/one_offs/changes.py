@@ -5,7 +5,6 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import new_id
 from covey.model.objects import Meta, Node, Revision, Service, Task, TaskStatus
@@ -13,6 +12,7 @@ from covey.model.one_offs import check_takes_tasks, newest_task, node_with_files
 from covey.model.past_agents import has_kept_files
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
+from covey.model.updates.stable_revision import current_revision
 from manager.allocator.address_claims import claim_addresses
 from manager.allocator.ports import services_naming
 from manager.control.services.changes import check_ports, get_allowing, get_service, put_service

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 
-from covey.derived.stable_revision import current_revision
 from covey.model import network_options
 from covey.model.access import Access, access_of, admitted_anew
 from covey.model.names import listed, node_name
@@ -10,6 +9,7 @@ from covey.model.objects import Cluster, Network, Node, Service
 from covey.model.routes import route_key, uses_ingress
 from covey.model.specs import ServiceSpec, StoredFileSpec
 from covey.model.states import FileKind, NodeState
+from covey.model.updates.stable_revision import current_revision
 from manager.store.revisions import access_in_force
 from manager.store.route_logins import logins_in_use
 from manager.store.view import BY_NAME, View

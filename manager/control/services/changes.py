@@ -11,7 +11,6 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.derived.container_lifecycle import check_request
-from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import (
     AlreadyExists,
     Conflict,
@@ -23,8 +22,6 @@ from covey.errors import (
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.addressing import is_ipv6
-from covey.model.canaries import until_trial_ends
-from covey.model.history import changes_tasks, rollback_target
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Network, Node, Revision, Service, Task, UpdateStatus
 from covey.model.one_offs import deciding_task, follows_docker, is_over, one_off_state
@@ -33,6 +30,9 @@ from covey.model.services.autoscaling import scales_itself, with_kept_replicas
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.stacks import StackMaker, maker_of, stack_of
 from covey.model.states import PublishMode
+from covey.model.updates.canaries import until_trial_ends
+from covey.model.updates.history import changes_tasks, rollback_target
+from covey.model.updates.stable_revision import current_revision, stable_revision
 from covey.validation.errors import invalid
 from covey.validation.macvlan import check_macvlan_ports
 from covey.validation.networks import check_predefined

@@ -4,13 +4,13 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.services.dependencies import with_wait
 from covey.model.services.service_counts import count_tasks
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, TaskState
+from covey.model.updates.stable_revision import current_revision, stable_revision
 from covey.model.volumes import claimed_folders, local_mounts
 from covey.v1.control_pb2 import ServiceDetail
 from covey.v1.objects_pb2 import Revision as RevisionMessage

@@ -11,13 +11,13 @@ from msgspec.structs import replace
 
 from covey.backups.dumped_files import saved_mounts
 from covey.errors import FailedPrecondition
-from covey.model.history import deployed_revision
 from covey.model.names import listed
 from covey.model.objects import DeployedProtections, Revision, Service
 from covey.model.routes import route_key
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import stack_of
 from covey.model.standbys import covered_mounts
+from covey.model.updates.history import deployed_revision
 from manager.orchestrator.protections import (
     ALLOW_LIST,
     BACKUPS,

@@ -6,9 +6,6 @@ Notes say what it does by itself, for `--plan` and `covey service why`. Warnings
 from collections import defaultdict
 
 from covey import limits
-from covey.model.canaries import canaries_text
-from covey.model.error_limits import limit_text, watch_text
-from covey.model.lingering import linger_of
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Revision, ScheduleState, Service, Task
 from covey.model.placement_rules import describe_rules, full_names
@@ -22,6 +19,9 @@ from covey.model.services.jobs import has_timed_out, time_limit_text
 from covey.model.services.schedules import explained_run_text, last_run, running_run, schedule_text
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, RunState, ServiceModeKind, TaskState, UpdateOrder
+from covey.model.updates.canaries import canaries_text
+from covey.model.updates.error_limits import limit_text, watch_text
+from covey.model.updates.lingering import linger_of
 from covey.model.volumes import writes_files
 from covey.validation.containers import log_doubts
 from manager.orchestrator.dependency_graph import find_cycle, find_named

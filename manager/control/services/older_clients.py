@@ -13,10 +13,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.derived.container_limits import with_limits
-from covey.derived.stable_revision import current_revision
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Network, Service
 from covey.model.specs import FileReference, HttpRoute, NetworkAttachmentSpec, ServiceSpec
+from covey.model.updates.stable_revision import current_revision
 from covey.option import DeclaredField, Option, fields_of
 from manager.store.view import BY_NAME, View
 

@@ -8,13 +8,13 @@ from collections.abc import AsyncIterator
 from random import Random
 
 from covey import limits
-from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import FailedPrecondition, NotFound, Unavailable
 from covey.feature_level import FEATURE_LEVEL
 from covey.io.waiting import give_way
 from covey.model import difference
 from covey.model.objects import Network, Node, Revision, Service, Task
 from covey.model.specs import ServiceSpec
+from covey.model.updates.stable_revision import current_revision, stable_revision
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message

@@ -4,13 +4,13 @@ from collections.abc import Container
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.names import container_id, listed, place_name
 from covey.model.objects import Revision, Task
 from covey.model.sidecars import dns_fault, left_network_text, owner_fault, with_owner
 from covey.model.specs import JoinedTask, ServiceSpec
 from covey.model.states import FailureAction, TaskState
+from covey.model.updates.stable_revision import current_revision
 from manager.scheduler.sidecars import owner_service, owner_tasks, sidecar_services
 from manager.store.draft import Draft
 from manager.store.lookup import find_service

@@ -9,7 +9,6 @@ from collections.abc import Awaitable, Callable
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.stable_revision import current_revision
 from covey.errors import CoveyError, Refused, Unavailable
 from covey.feature_level import FEATURE_LEVEL, needed_by_managers
 from covey.images.registry import ResolvedImage
@@ -18,6 +17,7 @@ from covey.model.address import port_of
 from covey.model.cluster_images import is_pinned_name
 from covey.model.objects import Cluster, Service
 from covey.model.specs import ContainerSpec, RegistryAuth, ServiceSpec
+from covey.model.updates.stable_revision import current_revision
 from covey.v1 import specs_pb2
 from covey.validation import validate
 from covey.version_gate import require

@@ -1,10 +1,10 @@
 """Warnings about the standby of a service that need the store. Pure."""
 
-from covey.derived.stable_revision import current_revision
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Revision, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import covered_mounts, uncovered_mounts
+from covey.model.updates.stable_revision import current_revision
 from manager.store.view import BY_NAME, BY_SERVICE, View
 from manager.volumes.claims import satisfied
 from manager.volumes.sharing import VolumeSharing

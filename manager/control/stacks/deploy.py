@@ -8,8 +8,6 @@ from random import Random
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.derived.known_warnings import known_warnings, warning_digest
-from covey.derived.stable_revision import current_revision
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
 from covey.model import network_options
 from covey.model.compose_client import project_of
@@ -21,7 +19,9 @@ from covey.model.services.autoscaling import scales_itself
 from covey.model.specs import FileReference, NetworkSpec, ServiceSpec
 from covey.model.stacks import NewFile, StackMaker, stack_of
 from covey.model.states import FileKind
-from covey.model.task_changes import needs_new_tasks
+from covey.model.updates.known_warnings import known_warnings, warning_digest
+from covey.model.updates.stable_revision import current_revision
+from covey.model.updates.task_changes import needs_new_tasks
 from covey.v1.control_pb2 import (
     STACK_ACTION_CREATE,
     STACK_ACTION_KEEP,

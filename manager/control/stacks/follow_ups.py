@@ -9,12 +9,12 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.releases import numbered, undone_by_default
-from covey.derived.stable_revision import current_revision
 from covey.errors import Refused
-from covey.model.history import same_settings
 from covey.model.objects import FollowUp, Network, Release, StoredFile
 from covey.model.states import ReleaseOutcome
+from covey.model.updates.history import same_settings
+from covey.model.updates.releases import numbered, undone_by_default
+from covey.model.updates.stable_revision import current_revision
 from covey.v1.control_pb2 import STACK_ACTION_CREATE
 from manager.control.files.changes import remove_file
 from manager.control.networks.changes import remove_network

@@ -1,10 +1,10 @@
-"""Stores which harmless warnings a deploy had, see `covey.derived.known_warnings`. Pure."""
+"""Stores which harmless warnings a deploy had, see `covey.model.updates.known_warnings`. Pure."""
 
 from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from covey.derived.known_warnings import DIGEST_CHARS, KNOWN_WARNINGS_MAX
+from covey.model.updates.known_warnings import DIGEST_CHARS, KNOWN_WARNINGS_MAX
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
 

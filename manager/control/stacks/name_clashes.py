@@ -7,11 +7,11 @@ service, and tasks of a third stack have no such rule.
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 
-from covey.derived.stable_revision import current_revision
 from covey.model.names import listed
 from covey.model.objects import Service
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import stack_of
+from covey.model.updates.stable_revision import current_revision
 from manager.store.view import View
 
 

@@ -8,12 +8,12 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import stable_revision
-from covey.model.history import based_on, deployed_revision, is_skipped
 from covey.model.objects import ChangedDependency, Hold, Service, Task, UpdateStatus
 from covey.model.services.dependencies import held_for, waits_for
 from covey.model.specs import Dependency, ServiceSpec
 from covey.model.states import DependencyCondition, TaskState, UpdateState
+from covey.model.updates.history import based_on, deployed_revision, is_skipped
+from covey.model.updates.stable_revision import stable_revision
 from manager.orchestrator import holds
 from manager.orchestrator.abandoned import mark_abandoned
 from manager.orchestrator.dependency_graph import dependencies_first, find_named, find_nearest

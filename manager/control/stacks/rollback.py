@@ -7,15 +7,15 @@ from random import Random
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.derived.releases import changed_services, find_release, is_unfit, numbered, undone_by_default
-from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, FailedPrecondition, NotFound, Refused
 from covey.model.difference import changes
-from covey.model.history import same_settings
 from covey.model.objects import Network, Release, Revision, Service
 from covey.model.quantity import counted
 from covey.model.specs import ServiceSpec
 from covey.model.states import ReleaseKind, ReleaseOutcome
+from covey.model.updates.history import same_settings
+from covey.model.updates.releases import changed_services, find_release, is_unfit, numbered, undone_by_default
+from covey.model.updates.stable_revision import current_revision
 from covey.v1.control_pb2 import STACK_ACTION_KEEP, STACK_ACTION_UPDATE
 from covey.wording.text import short
 from manager.control.services.change_warnings import rollback_warnings

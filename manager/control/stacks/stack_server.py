@@ -11,13 +11,13 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, CoveyError, FailedPrecondition, Refused
 from covey.feature_level import needed_by_managers
 from covey.images.registry import ResolvedImage
 from covey.model import reference
 from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
 from covey.model.stacks import IMAGE_LABEL, NewFile, StackMaker, marked_service, with_maker
+from covey.model.updates.stable_revision import current_revision
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.validation.networks import check_network

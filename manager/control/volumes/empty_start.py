@@ -6,11 +6,11 @@ from functools import partial
 from msgspec.structs import replace
 
 from covey.derived.lost_data import is_member
-from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition
 from covey.model.missing_data import awaited_data, counted_state, gave_up_lost_data
 from covey.model.objects import Node, Service, Task
 from covey.model.states import DataState, TaskState
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import is_folder, local_mounts, member_mounts
 from manager.control.services.changes import get_service, start_service

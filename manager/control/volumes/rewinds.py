@@ -5,11 +5,11 @@ from functools import cache, partial
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import stable_revision
 from covey.model.missing_data import awaited_data
 from covey.model.objects import DataRewind, Service, VolumeLocation
 from covey.model.rewinds import RewindStatus
 from covey.model.stacks import stack_of
+from covey.model.updates.stable_revision import stable_revision
 from manager.orchestrator.dependents import all_serve, find_dependents, slot_tasks, started_tasks
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft

@@ -6,8 +6,8 @@ from unittest.mock import patch
 import pytest
 
 from agent.proxy.route_watcher import RouteWatcher
-from covey.model.error_limits import RouteAnswers
 from covey.model.objects import RouteFault
+from covey.model.updates.error_limits import RouteAnswers
 from tests.support.routes.proxy_bed import PORT, ProxyBed, route, table_of
 from tests.support.waiting import wait_until
 

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import stable_revision
 from covey.model import one_offs
 from covey.model.objects import Node, Release, Revision, Service
 from covey.model.services.replicas import scale_spec
 from covey.model.specs import ServiceSpec
 from covey.model.states import Availability, ServiceModeKind
+from covey.model.updates.stable_revision import stable_revision
 from covey.validation.validate import check_service
 from manager.control import nodes, services
 from manager.control.files.changes import update_file

@@ -4,10 +4,10 @@ from dataclasses import dataclass
 
 from cli.show import release_verdict
 from cli.show.release_verdict import differs
-from covey.model.error_limits import WatchOutcome
-from covey.model.history import AUTOMATIC
 from covey.model.objects import Release, Revision, Service, Task
 from covey.model.states import HealthState, ReleaseKind, ReleaseOutcome, TaskState, UpdateState
+from covey.model.updates.error_limits import WatchOutcome
+from covey.model.updates.history import AUTOMATIC
 from manager.releases.last_deploy import release_id
 from manager.releases.stacks import stored_history
 from manager.store.transaction import Commit

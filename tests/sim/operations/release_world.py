@@ -9,10 +9,10 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.error_limits import RouteAnswers
 from covey.model.objects import Node
 from covey.model.specs import Canary, Mount, ServiceSpec
 from covey.model.states import MountKind
+from covey.model.updates.error_limits import RouteAnswers
 from manager.store.draft import Draft
 from tests.sim.containers import RunningContainer
 from tests.sim.operations import commands, stack

@@ -6,10 +6,10 @@ from dataclasses import replace as replace_told
 
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import stable_revision
 from covey.model.objects import Revision, Service, StoredFile, Task
 from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState, TaskState
+from covey.model.updates.stable_revision import stable_revision
 from manager.store.view import BY_NAME, BY_SERVICE, View
 from tests.sim.operations.stack import image_of
 

@@ -8,10 +8,10 @@ from msgspec.structs import replace
 
 from covey import errors
 from covey.derived.recovery_plan import RecoveryPlan, RecoverySwitch
-from covey.derived.stable_revision import current_revision
 from covey.model.objects import Node, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import Availability, NodeState
+from covey.model.updates.stable_revision import current_revision
 from covey.model.volume_moves import PlannedMove
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.standbys_pb2 import PromoteStandbys

@@ -15,7 +15,6 @@ from covey import errors
 from covey.feature_level import FEATURE_LEVEL
 from covey.ids import new_id
 from covey.model.assignments import ReportedVolume
-from covey.model.lingering import desired_on_node
 from covey.model.missing_data import gave_up_lost_data
 from covey.model.objects import (
     Cluster,
@@ -32,6 +31,7 @@ from covey.model.past_agents import has_reported_volumes
 from covey.model.reasons import with_reason
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec, Platform, Resources, ServiceSpec
 from covey.model.states import Availability, NodeState, TaskState
+from covey.model.updates.lingering import desired_on_node
 from covey.model.volumes import local_mounts, volume_name
 from covey.statemachine import Tick
 from manager.autoscaler.samples import Samples

@@ -1,7 +1,7 @@
 """What a node reports of its proxy's counters."""
 
 from agent.proxy.answer_counter import AnswerCounter
-from covey.model.error_limits import RouteAnswers
+from covey.model.updates.error_limits import RouteAnswers
 from covey.v1.route_traffic_pb2 import RouteTraffic
 
 

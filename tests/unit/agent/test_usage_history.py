@@ -22,8 +22,8 @@ from agent.tasks.events import AssignmentsReceived, ContainerExited, ProcessesKi
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.io.thread_lanes import LaneExecutor
-from covey.model.error_limits import RouteAnswers
 from covey.model.states import TaskState
+from covey.model.updates.error_limits import RouteAnswers
 from covey.v1.usage_pb2 import ReadUsageHistory, UsageSeries
 from tests.support.agents.task_host import TaskHost, full, task
 

@@ -5,7 +5,6 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.model.objects import Network, Node, Revision, Service, Subnet, Task
 from covey.model.specs import (
@@ -20,6 +19,7 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import NodeRole, ServiceModeKind, TaskState
+from covey.model.updates.stable_revision import current_revision
 from covey.wire.codec import from_message
 from manager.control.networks import create_network, remove_network
 from manager.control.nodes import remove_node, update_node

@@ -5,11 +5,11 @@ from random import Random
 import pytest
 
 from covey import limits
-from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Service
 from covey.model.specs import ContainerSpec, EndpointSpec, ServiceSpec, TaskSpec
+from covey.model.updates.stable_revision import current_revision
 from covey.parse.routes import routes
 from manager.control import services
 from manager.store.draft import Draft

@@ -7,7 +7,6 @@ from typing import TypeVar
 import pytest
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument
 from covey.model.objects import Revision, Service, Task, TaskStatus, UpdateStatus
 from covey.model.specs import (
@@ -20,6 +19,7 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import ServiceModeKind, TaskState, UpdateState
+from covey.model.updates.stable_revision import current_revision
 from covey.v1.control_pb2 import ServiceDetail
 from covey.wire.method import Caller, Role
 from manager.control.services import (

@@ -7,7 +7,7 @@ from covey.derived.database_servers import Evidence, database_server
 from covey.model.objects import MountInspection, Task, TaskStatus
 from covey.model.specs import ContainerSpec, Mount, Placement, ServiceSpec, TaskSpec
 from covey.model.states import MountKind
-from covey.model.task_changes import needs_new_tasks
+from covey.model.updates.task_changes import needs_new_tasks
 
 PGDATA = "/var/lib/postgresql/data"
 

@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from covey.derived.copy_state import CopyState, copy_state
 from covey.derived.objects_by_id import ObjectsById
-from covey.derived.stable_revision import stable_revision
 from covey.model.conditions import EFFECT_UNREACHABLE
 from covey.model.objects import (
     Node,
@@ -23,6 +22,7 @@ from covey.model.objects import (
 from covey.model.services.serving import is_healthy, serves
 from covey.model.specs import Canary, ServiceSpec
 from covey.model.states import HealthState, NodeState, SilenceState, TaskState
+from covey.model.updates.stable_revision import stable_revision
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 

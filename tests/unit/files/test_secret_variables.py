@@ -10,7 +10,6 @@ from cli.show.files import variable_warnings as warnings_of_update
 from cli.spec.apply_options import update_spec
 from covey import docker_json, limits
 from covey.client.views import ServiceDetail
-from covey.derived.stable_revision import current_revision
 from covey.docker_json.containers import DockerFileTarget, DockerSecretReference
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.errors import FailedPrecondition, InvalidArgument
@@ -22,6 +21,7 @@ from covey.model.secret_variables import SECRET_ENV_LABEL
 from covey.model.specs import ContainerSpec, FileReference, LogConfig, ServiceSpec, TaskSpec
 from covey.model.states import TaskState
 from covey.model.template import Facts
+from covey.model.updates.stable_revision import current_revision
 from covey.parse.file_references import file_reference
 from covey.parse.labelled_options import misspelled_labels
 from covey.validation.containers import check_references

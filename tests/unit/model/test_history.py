@@ -1,8 +1,8 @@
 """Tests which revision a rollback restores."""
 
-from covey.model.history import AUTOMATIC, goes_back_to
 from covey.model.objects import Revision
 from covey.model.specs import ContainerSpec, Placement, ServiceMode, ServiceSpec, TaskSpec
+from covey.model.updates.history import AUTOMATIC, goes_back_to
 
 
 def revision(

@@ -13,10 +13,10 @@ from cli.spec.apply_options import update_spec
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.docker_json.services import DockerEndpointSpec, DockerPort, service_spec
 from covey.errors import InvalidArgument
-from covey.model.lingering import Linger, linger_of
 from covey.model.specs import ContainerSpec, EndpointSpec, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import EndpointMode, ServiceModeKind
-from covey.model.task_changes import needs_new_tasks
+from covey.model.updates.lingering import Linger, linger_of
+from covey.model.updates.task_changes import needs_new_tasks
 from tests.support.stacks.stack_files import load, problems, reader
 
 WEB = ServiceSpec(name="web", task=TaskSpec(container=ContainerSpec(image="web:1")))

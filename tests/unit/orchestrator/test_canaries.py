@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument
-from covey.model.canaries import canary_text
 from covey.model.objects import ClusterVersion, Network, Revision, Task
 from covey.model.services.autoscaling import with_replicas
 from covey.model.specs import (
@@ -32,6 +31,7 @@ from covey.model.states import (
     TaskState,
     UpdateState,
 )
+from covey.model.updates.canaries import canary_text
 from covey.parse.canary import canary
 from covey.validation.validate import check_service
 from manager.control.services import changes

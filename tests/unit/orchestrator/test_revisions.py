@@ -4,7 +4,6 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model.history import AUTOMATIC
 from covey.model.objects import Revision, Service, UpdateStatus
 from covey.model.specs import (
     EndpointSpec,
@@ -18,7 +17,8 @@ from covey.model.specs import (
     UpdateConfig,
 )
 from covey.model.states import EndpointMode, PublishMode, ServiceModeKind, UpdateState
-from covey.model.task_changes import needs_new_tasks
+from covey.model.updates.history import AUTOMATIC
+from covey.model.updates.task_changes import needs_new_tasks
 from manager.orchestrator.revisions import (
     adopt,
     begin_rollback,

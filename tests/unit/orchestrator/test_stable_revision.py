@@ -11,7 +11,6 @@ from covey import limits
 from covey.client.views import Progress, ServiceDetail
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.history import previous_revision
 from covey.model.objects import ClusterVersion, Network, Revision, Service, StoredFile, Task
 from covey.model.services.autoscaling import with_replicas
 from covey.model.specs import (
@@ -40,6 +39,7 @@ from covey.model.states import (
     UpdateState,
 )
 from covey.model.tables import NetworkTable
+from covey.model.updates.history import previous_revision
 from covey.parse.canary import canary
 from covey.wire.codec import from_message
 from covey.wording.tasks import ports_and_routes

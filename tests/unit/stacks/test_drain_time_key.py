@@ -9,7 +9,7 @@ from cli.spec.apply_options import update_spec
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import service_spec
 from covey.model.specs import ServiceSpec
-from covey.model.task_changes import needs_new_tasks
+from covey.model.updates.task_changes import needs_new_tasks
 from manager.control.stacks.kept_settings import with_kept_settings
 from tests.support.stacks.stack_files import load, problems, reader
 

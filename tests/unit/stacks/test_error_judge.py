@@ -6,9 +6,9 @@ from random import Random
 import pytest
 
 from covey.errors import InvalidArgument
-from covey.model.error_limits import RouteAnswers, WatchOutcome, limit_text
 from covey.model.objects import AnswerCounts
 from covey.model.specs import ErrorLimit
+from covey.model.updates.error_limits import RouteAnswers, WatchOutcome, limit_text
 from covey.parse.error_limit import error_limit
 from manager.releases.error_judge import ErrorJudge
 from manager.releases.route_counts import RouteCounts, added

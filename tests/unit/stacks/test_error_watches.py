@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.error_limits import RouteAnswers, WatchOutcome
 from covey.model.objects import AnswerCounts, ErrorWatch
 from covey.model.specs import EndpointSpec, ErrorLimit, HttpRoute
 from covey.model.states import TaskState
+from covey.model.updates.error_limits import RouteAnswers, WatchOutcome
 from covey.validation.validate import check_service
 from manager.control.services.changes import promote_service
 from manager.control.stacks.rollback import roll_back_stack

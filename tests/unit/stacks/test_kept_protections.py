@@ -10,7 +10,6 @@ import pytest
 from msgspec.structs import replace
 
 from cli.spec.apply_options import update_spec
-from covey.derived.stable_revision import current_revision
 from covey.docker_json import service_spec
 from covey.docker_json.parse.services import updated_service
 from covey.errors import FailedPrecondition
@@ -18,6 +17,7 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Revision
 from covey.model.specs import ServiceSpec, StoredFileSpec
 from covey.model.stacks import StackSpecs
+from covey.model.updates.stable_revision import current_revision
 from covey.parse.labelled_options import option_like
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2

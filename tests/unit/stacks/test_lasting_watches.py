@@ -6,11 +6,11 @@ from msgspec.structs import replace
 from cli.error_watch import lasting_watches, most_telling
 from cli.show.release_verdict import verdict_of
 from covey.client.views import ServiceDetail
-from covey.model.error_limits import WatchOutcome
 from covey.model.objects import ErrorWatch, Meta, Release, Service, StoredFile, Task, TaskStatus
 from covey.model.specs import FileReference, StoredFileSpec
 from covey.model.stacks import NAMESPACE_LABEL, NewFile
 from covey.model.states import TaskState
+from covey.model.updates.error_limits import WatchOutcome
 from manager.control.files.changes import update_file
 from manager.control.services.changes import stop_service
 from manager.releases.stacks import stored_history

@@ -3,8 +3,8 @@
 import pytest
 
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.error_limits import WatchOutcome
 from covey.model.states import NodeState, TaskState
+from covey.model.updates.error_limits import WatchOutcome
 from manager.control.services.changes import update_service
 from manager.releases.records import record_image_changes
 from manager.releases.stacks import stored_history

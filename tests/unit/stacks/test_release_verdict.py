@@ -4,9 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from cli.show.release_verdict import verdict_of
-from covey.model.history import AUTOMATIC
 from covey.model.objects import Release, ReleasedService
 from covey.model.states import ReleaseKind, ReleaseOutcome
+from covey.model.updates.history import AUTOMATIC
 from covey.wording.releases import history_json, history_table
 
 

@@ -9,8 +9,6 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.releases import numbered
-from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, FailedPrecondition, NotFound
 from covey.model.objects import (
     Cluster,
@@ -26,6 +24,8 @@ from covey.model.objects import (
 )
 from covey.model.reasons import TaskReason
 from covey.model.states import ReleaseKind, TaskState, UpdateState
+from covey.model.updates.releases import numbered
+from covey.model.updates.stable_revision import current_revision
 from covey.wording.releases import history_table, outcome_text, target_text
 from manager.control.services import changes
 from manager.control.stacks.rollback import RolledBackStack, listed_history, roll_back_stack

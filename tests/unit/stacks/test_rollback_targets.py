@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 import pytest
 
-from covey.model.history import previous_revision, rollback_target
 from covey.model.objects import Revision
+from covey.model.updates.history import previous_revision, rollback_target
 from manager.control.services import changes
 from manager.store.view import BY_SERVICE
 from tests.support.planners.scenario import World

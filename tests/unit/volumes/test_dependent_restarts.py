@@ -5,7 +5,6 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from covey.model.history import rollback_target
 from covey.model.objects import DataRewind, Dependent, Revision
 from covey.model.rewinds import RewindStatus
 from covey.model.specs import Dependency, Mount
@@ -18,6 +17,7 @@ from covey.model.states import (
     TaskState,
     UpdateState,
 )
+from covey.model.updates.history import rollback_target
 from covey.wording.rewinds import left_alone_text, mere_neighbours, plan_lines, restarting_text
 from manager.control.services.changes import start_service
 from manager.control.volumes.empty_start import start_empty

@@ -5,12 +5,12 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from covey.derived.stable_revision import stable_revision
 from covey.model.missing_data import data_wait_ns
 from covey.model.objects import KINDS, Endpoint, Node, Task, VolumeLocation
 from covey.model.project_data import kept_volume_name, with_kept_volumes
 from covey.model.specs import FOREVER_NS, ClusterSpec, DataWait, ServiceSpec
 from covey.model.states import Availability, NodeState, TaskState, UpdateState
+from covey.model.updates.stable_revision import stable_revision
 from manager.control.dryrun.node_plan import plan_node_update
 from manager.control.nodes import update_node
 from manager.control.services.volume_notes import volume_warnings

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Mapping, Sequence
 
 from covey.errors import NotFound
-from covey.model.history import AUTOMATIC, based_on
 from covey.model.objects import Release, ReleasedService, Revision
 from covey.model.states import ReleaseKind, ReleaseOutcome
+from covey.model.updates.history import AUTOMATIC, based_on
 
 UNSUCCESSFUL = (ReleaseOutcome.FAILED, ReleaseOutcome.ABANDONED)
 

@@ -7,10 +7,11 @@ from enum import StrEnum
 
 from msgspec.structs import replace
 
+from covey.model.objects import AnswerCounts, ErrorWatch, Part, Revision, Service
+from covey.model.quantity import counted, duration_text
+from covey.model.specs import ErrorLimit
+
 from .history import AUTOMATIC, carries_on
-from .objects import AnswerCounts, ErrorWatch, Part, Revision, Service
-from .quantity import counted, duration_text
-from .specs import ErrorLimit
 
 
 class WatchOutcome(StrEnum):

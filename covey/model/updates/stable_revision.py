@@ -9,10 +9,10 @@ from functools import partial
 from msgspec.structs import astuple, replace
 
 from covey.errors import Bug
-from covey.model import canaries
 from covey.model.objects import Revision, Service
 from covey.model.specs import ServiceSpec
 from covey.model.stored_objects import StoredObjects
+from covey.model.updates import canaries
 
 
 class MergedRevision(Revision, frozen=True):

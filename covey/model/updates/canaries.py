@@ -1,22 +1,24 @@
 """Canaries as people read them, and what a trial keeps in force. Pure.
 
 While `Service.trial` is set, the current revision is a *candidate*. A few of its tasks, the *canaries*, run beside those
-of the stable revision (`covey.derived.stable_revision`). A *preview* is a canary that gets none of the service's traffic.
+of the stable revision (`covey.model.updates.stable_revision`). A *preview* is a canary that gets none of the service's
+traffic.
 """
 
 from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from .objects import Revision, Service, Task
-from .quantity import counted, duration_text
-from .specs import Canary, ServiceSpec
+from covey.model.objects import Revision, Service, Task
+from covey.model.quantity import counted, duration_text
+from covey.model.specs import Canary, ServiceSpec
 
 
 def stable_revision(service: Service, revision_by_id: Callable[[str], Revision]) -> Revision:
     """Return the revision that serves. During a trial it is merged from several, so never store it.
 
-    Covey's own code uses `covey.derived.stable_revision`, which explains the merge, and whose result cannot be stored.
+    Covey's own code uses `covey.model.updates.stable_revision`, which explains the merge, and whose result cannot be
+    stored.
     """
     current, trial = revision_by_id(service.revision_id), service.trial
     if trial is None:

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from covey.model.objects import Revision, Service, Trial
 from covey.model.services.autoscaling import with_replicas
 from covey.model.specs import ServiceMode, ServiceSpec
-from covey.model.task_changes import needs_new_tasks
+from covey.model.updates.task_changes import needs_new_tasks
 
 AUTOMATIC: Final = "covey"
 """The author of an automatic rollback."""
