@@ -16,8 +16,8 @@ from covey.client.manager_connection import open_manager
 from covey.errors import FailedPrecondition
 from covey.io.architecture import architecture
 from covey.io.linux import is_linux
-from covey.model import constraint
 from covey.model.objects import Node
+from covey.model.placement import constraint
 
 from .app import print_notes, run
 

@@ -5,8 +5,8 @@ import re
 from dataclasses import asdict, dataclass
 
 from covey.errors import Corrupt, InvalidArgument, NotFound
-from covey.model.generic import offered
 from covey.model.node_access import check_allowed
+from covey.model.placement.generic import offered
 from covey.model.quantity import size_bytes, size_text
 
 from .fabric import default_publish, port_range

@@ -16,7 +16,7 @@ from agent.images.images import ImageConfig, LocalImage
 from agent.runtime.capabilities import ALL_CAPABILITIES, resolve_capabilities
 from agent.runtime.runtime import HOST_NETNS, Container
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model import generic, node_access, predefined
+from covey.model import node_access, predefined
 from covey.model.log_drivers import with_node_default
 from covey.model.log_limits import log_limits
 from covey.model.log_origin import LogOrigin, described
@@ -24,8 +24,9 @@ from covey.model.missing_data import gave_up_lost_data
 from covey.model.names import container_id, container_name, task_name
 from covey.model.objects import Revision, Task
 from covey.model.one_offs import anonymous_volume_name, follows_docker
+from covey.model.placement import generic
+from covey.model.placement.sidecars import OWNERS_PROCESSES
 from covey.model.secret_variables import variables_of
-from covey.model.sidecars import OWNERS_PROCESSES
 from covey.model.signals import signal_number
 from covey.model.specs import FORWARDING_DRIVERS, ContainerSpec, Device, LogConfig, Mount
 from covey.model.states import MountKind

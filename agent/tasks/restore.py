@@ -8,7 +8,7 @@ from agent.runtime.runtime import ContainerState, ObservedContainer
 from covey import limits
 from covey.errors import CoveyError
 from covey.model.objects import Revision, Task, TaskStatus
-from covey.model.sidecars import manages_network
+from covey.model.placement.sidecars import manages_network
 from covey.model.states import HealthState, TaskState
 
 from .assignment_cache import AssignmentCache

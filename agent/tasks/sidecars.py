@@ -1,4 +1,4 @@
-"""What sidecars and their owners on this node wait for, and when a sidecar ends (`covey.model.sidecars`). Pure.
+"""What sidecars and their owners on this node wait for, and when a sidecar ends (`covey.model.placement.sidecars`). Pure.
 
 A sidecar is created in the namespace of its owner's running container, and starts once that is healthy. An owner that is
 to stop is drained first, since the connections to its ports may be the sidecar's. Then the sidecar stops, and then the

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from covey.errors import InvalidArgument
-from covey.model import constraint
+from covey.model.placement import constraint
 from covey.parse import amounts, placement
 
 from .items import (

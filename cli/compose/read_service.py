@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 from covey.model import predefined
-from covey.model.sidecars import CONTAINER
+from covey.model.placement.sidecars import CONTAINER
 from covey.parse import addresses, container
 from covey.parse.labelled_options import (
     ALLOW_FROM,

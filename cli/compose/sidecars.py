@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from covey.model.sidecars import CONTAINER, dns_fault, owner_fault, sidecar_fault
+from covey.model.placement.sidecars import CONTAINER, dns_fault, owner_fault, sidecar_fault
 from covey.model.specs import ServiceSpec
 
 from .problems import Problems

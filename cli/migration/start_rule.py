@@ -10,9 +10,9 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from covey.model import constraint
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
+from covey.model.placement import constraint
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import Availability, MountKind, RestartCondition, ServiceModeKind
 from covey.validation.host_names import slot_host_name

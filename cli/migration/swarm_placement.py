@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from posixpath import normpath
 
 from covey.errors import InvalidArgument
-from covey.model import constraint
 from covey.model.objects import Node, NodeDescription
+from covey.model.placement import constraint
 from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole
 from covey.model.volumes import is_shared, mounted_type

@@ -5,8 +5,8 @@ from typing import Any
 
 import msgspec
 
-from covey.model import generic
 from covey.model.difference import describe_file
+from covey.model.placement import generic
 from covey.model.quantity import size_text, wait_text
 from covey.model.routes import route_text
 from covey.model.specs import FileReference, GenericResource, HttpRoute

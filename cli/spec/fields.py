@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from covey.errors import Bug
-from covey.model import constraint
+from covey.model.placement import constraint
 from covey.model.routes import route_key
 from covey.model.specs import FileReference, ServiceSpec
 from covey.option import fields_of, leaves

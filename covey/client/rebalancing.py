@@ -1,4 +1,4 @@
-"""Moves tasks to better nodes (`covey.model.rebalancing`)."""
+"""Moves tasks to better nodes (`covey.model.placement.rebalancing`)."""
 
 from covey.model.objects import RebalanceRun
 from covey.v1 import control_pb2 as pb

@@ -6,7 +6,7 @@ from covey.client.node_containers import ContainerHealth, ContainerStage, NodeCo
 from covey.derived.container_limits import memory_and_swap
 from covey.model import names, predefined
 from covey.model.one_offs import follows_docker
-from covey.model.sidecars import CONTAINER
+from covey.model.placement.sidecars import CONTAINER
 from covey.model.specs import ContainerSpec, ServiceSpec
 from covey.model.states import HealthState, RestartCondition
 from covey.model.swarm_labels import swarm_labels

@@ -2,7 +2,7 @@
 
 import platform
 
-from covey.model import constraint
+from covey.model.placement import constraint
 
 
 def architecture() -> str:

@@ -267,7 +267,7 @@ def _whole() -> dict[type, Callable[[Any], str]]:
     """Return the structs that have one text, not one for each field."""
     # Here, because every command imports this module for `FieldChange`, and few compare specs.
     from .backups import policy_text
-    from .placement_rules import rules_text
+    from .placement.placement_rules import rules_text
     from .services.schedules import schedule_text
     from .updates.canaries import canary_text
     from .updates.error_limits import limit_text

@@ -903,7 +903,7 @@ class Task(Part, frozen=True):
     files_left_on: Annotated[str, Option(since=5)] = ""
     """Of a one-off task that has moved: the name of the node that has the files of its last run."""
     owner_id: Annotated[str, Option(since=5)] = ""
-    """Of a sidecar that has a node: the task in whose network it runs (`covey.model.sidecars`)."""
+    """Of a sidecar that has a node: the task in whose network it runs (`covey.model.placement.sidecars`)."""
     unloaded: Annotated[bool, Option(since=6)] = False
     """Only in assignments: its slot awaits a dump. Its network is closed, and its checks pause once it is healthy."""
     unchecked: Annotated[bool, Option(since=6)] = False

@@ -7,8 +7,8 @@ from typing import Any
 import msgspec
 
 from covey import limits
-from covey.model.constraint import architecture
 from covey.model.objects import Node
+from covey.model.placement.constraint import architecture
 from covey.model.specs import Platform
 
 _WORD = re.compile(r"[A-Za-z0-9_.-]{1,32}")

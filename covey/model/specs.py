@@ -451,7 +451,7 @@ class TaskSpec(Spec, frozen=True):
         int, Option(label="force", in_stack_files=False, bounds=not_negative("it counts forced updates"))
     ] = 0
     network_of: Annotated[str, Option(since=5)] = ""
-    """The service in whose network the task runs; of a one-off task, the container (`covey.model.sidecars`)."""
+    """The service in whose network the task runs; of a one-off task, the container (`covey.model.placement.sidecars`)."""
     unhealthy_action: Annotated[UnhealthyAction, Option(since=6)] = UnhealthyAction.STOP
 
 

@@ -5,8 +5,8 @@ from posixpath import normpath
 
 from covey.errors import InvalidArgument
 from covey.model.node_access import HOST, is_cdi_name
+from covey.model.placement.sidecars import CONTAINER
 from covey.model.quantity import size_bytes
-from covey.model.sidecars import CONTAINER
 from covey.model.specs import Device, DeviceRate
 
 # Paths below /dev/disk/by-path have colons, so a colon only separates before a slash, or before the permissions.

@@ -3,7 +3,7 @@
 import re
 
 from covey.errors import InvalidArgument
-from covey.model import constraint as constraints
+from covey.model.placement import constraint as constraints
 from covey.model.specs import GenericResource, PlacementRules, SpreadPreference
 
 from .pairs import pairs

@@ -13,6 +13,7 @@ from covey.derived.lost_data import is_given_up
 from covey.model.missing_data import awaited_data, counted_state, left_data, left_text, waiting_summary
 from covey.model.names import container_name, listed, node_name
 from covey.model.objects import MissingData, Node, Revision, Service, Task, VolumeLocation, location_id
+from covey.model.placement.sidecars import left_network_text
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import counted, duration_text
 from covey.model.reasons import TaskReason
@@ -21,7 +22,6 @@ from covey.model.services.dependencies import run_once
 from covey.model.services.schedules import explained_run_text
 from covey.model.services.serving import serves
 from covey.model.services.slot_key import SlotKey, slot_key
-from covey.model.sidecars import left_network_text
 from covey.model.stacks import stack_of
 from covey.model.states import RestartCondition, RunState, TaskState
 from covey.model.updates.history import AUTOMATIC

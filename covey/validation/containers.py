@@ -13,8 +13,8 @@ from covey.model.capability import CAPABILITIES
 from covey.model.log_drivers import check_log, is_set
 from covey.model.log_limits import ATTRIBUTE_OPTIONS, other_file_options
 from covey.model.node_access import HOST, is_cdi_name, is_plain_path
+from covey.model.placement.sidecars import OWNERS_PROCESSES
 from covey.model.seccomp import parse_profile
-from covey.model.sidecars import OWNERS_PROCESSES
 from covey.model.signals import signal_number
 from covey.model.specs import (
     ContainerSpec,

@@ -4,9 +4,9 @@ import re
 from ipaddress import ip_network
 
 from covey import limits
-from covey.model import constraint
-from covey.model.constraint import Constraint
-from covey.model.placement_rules import full_names, rules_text
+from covey.model.placement import constraint
+from covey.model.placement.constraint import Constraint
+from covey.model.placement.placement_rules import full_names, rules_text
 from covey.model.specs import Placement, PlacementRules, ServiceSpec
 from covey.model.states import ServiceModeKind
 from covey.model.volume_sharing import EXCLUSIVE, SEPARATE, SHARED

@@ -6,9 +6,9 @@ import msgspec
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model import generic
 from covey.model.names import name_fault, one_off_name_fault
-from covey.model.sidecars import CONTAINER, OWNERS_PROCESSES, sidecar_fault
+from covey.model.placement import generic
+from covey.model.placement.sidecars import CONTAINER, OWNERS_PROCESSES, sidecar_fault
 from covey.model.specs import (
     EndpointSpec,
     GenericResource,

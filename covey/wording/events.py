@@ -10,7 +10,7 @@ from covey.derived.limits_hit import limits_hit
 from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import node_name
 from covey.model.objects import MissingData, Network, Node, Revision, Service, StoredFile, Task
-from covey.model.rebalancing import ended_move
+from covey.model.placement.rebalancing import ended_move
 from covey.model.services.autoscaling import new_scaling
 from covey.model.services.schedules import changed_runs
 from covey.wording.text import date, enum_text

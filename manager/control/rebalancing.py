@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.model.objects import Cluster, RebalanceRun, Task
-from covey.model.rebalancing import ended_move, move_text
+from covey.model.placement.rebalancing import ended_move, move_text
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster, name_of_service
 from manager.store.tables import Tables

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from covey.metrics.timings import Timings
 from covey.model.objects import Task
-from covey.model.rebalancing import ended_move
+from covey.model.placement.rebalancing import ended_move
 from covey.model.states import TaskState
 from manager.store.transaction import Commit
 

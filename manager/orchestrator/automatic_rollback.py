@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
 from covey.model.objects import Revision, Service
+from covey.model.placement.sidecars import left_network_text
 from covey.model.services.autoscaling import with_kept_replicas
-from covey.model.sidecars import left_network_text
 from covey.model.updates.history import AUTOMATIC
 from covey.model.updates.stable_revision import current_revision
 from manager.allocator.address_claims import claim_addresses

@@ -16,9 +16,9 @@ from collections.abc import Iterable
 
 from covey.model import network_options, node_access
 from covey.model.conditions import excluding
-from covey.model.constraint import parse_all
 from covey.model.names import node_name
 from covey.model.objects import Endpoint, Network, Node, Revision, Task
+from covey.model.placement.constraint import parse_all
 from covey.model.platforms import made_for
 from covey.model.quantity import mebibytes_text
 from covey.model.specs import GenericResource, Resources

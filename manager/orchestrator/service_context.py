@@ -5,8 +5,8 @@ from dataclasses import dataclass, field, replace
 from operator import attrgetter
 
 from covey import limits
-from covey.model.constraint import parse_all
 from covey.model.objects import Node, Revision, Service, Task
+from covey.model.placement.constraint import parse_all
 from covey.model.platforms import made_for
 from covey.model.services.schedules import last_run, running_run
 from covey.model.services.serving import serves

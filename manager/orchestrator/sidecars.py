@@ -1,4 +1,4 @@
-"""What the orchestrator does for sidecars and their owners (`covey.model.sidecars`).
+"""What the orchestrator does for sidecars and their owners (`covey.model.placement.sidecars`).
 
 It is little. The agent ends a sidecar with its owner, in the right order and also without managers. The sidecar's slot is
 then filled like one whose task has lost its node, and the scheduler binds the new task to the owner's next one.

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey.model.objects import Revision, Service, Task
 from covey.model.one_offs import follows_docker
-from covey.model.placement_rules import full_names
+from covey.model.placement.placement_rules import full_names
 from covey.model.quantity import mebibytes_text, memory_text
 from covey.model.specs import GenericResource
 from covey.model.states import Protocol, PublishMode, TaskState

@@ -10,7 +10,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from covey.model.objects import Node, Service
-from covey.model.placement_rules import describe_rules
+from covey.model.placement.placement_rules import describe_rules
 from covey.model.updates.stable_revision import current_revision
 
 from .filters import FILTERS, UNLIMITED, Filter, ResourceFilter

@@ -1,4 +1,4 @@
-"""Finds the sidecars of a service, and the task that a sidecar joins (`covey.model.sidecars`).
+"""Finds the sidecars of a service, and the task that a sidecar joins (`covey.model.placement.sidecars`).
 
 The owner is placed for both: `TaskGroup` has the demands and the data of its sidecars. A sidecar then gets the node of
 its owner's task at once, so that its room is reserved and its image pulled. The agent starts it when the owner is up.

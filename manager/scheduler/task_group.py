@@ -5,12 +5,12 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from covey.model.conditions import is_unreachable
-from covey.model.constraint import Constraint, parse_all
 from covey.model.names import listed, place_name
 from covey.model.objects import Network, Node, Revision, Service, Task
 from covey.model.one_offs import node_with_files, on_node
 from covey.model.past_agents import has_kept_files
-from covey.model.placement_rules import full_names
+from covey.model.placement.constraint import Constraint, parse_all
+from covey.model.placement.placement_rules import full_names
 from covey.model.specs import Placement, ServiceSpec
 from covey.model.states import Availability, NodeState, PublishMode, TaskState
 from manager.store.lookup import name_of_node

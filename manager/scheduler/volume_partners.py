@@ -9,8 +9,8 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
-from covey.model.constraint import parse_all
 from covey.model.objects import Node, Revision, Service, VolumeLocation
+from covey.model.placement.constraint import parse_all
 from covey.model.services.jobs import extent
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import stack_of

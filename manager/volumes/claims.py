@@ -7,7 +7,6 @@ from msgspec.structs import replace
 from covey.derived.copy_state import CopyState, copy_state
 from covey.derived.known_copies import down_at_ns, is_out_of_reach
 from covey.derived.lost_data import data_on, is_restored, is_scaled_away
-from covey.model.constraint import parse_all
 from covey.model.objects import (
     AwaitedBackup,
     MissingData,
@@ -19,6 +18,7 @@ from covey.model.objects import (
     VolumeLocation,
     location_id,
 )
+from covey.model.placement.constraint import parse_all
 from covey.model.reasons import with_error
 from covey.model.services.slot_key import slot_number
 from covey.model.specs import ServiceSpec

@@ -7,7 +7,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey.derived.copy_state import has_local_data
-from covey.model.constraint import parse_all
 from covey.model.missing_data import data_wait_ns
 from covey.model.names import node_name
 from covey.model.objects import (
@@ -22,6 +21,7 @@ from covey.model.objects import (
     VolumeLocation,
     location_id,
 )
+from covey.model.placement.constraint import parse_all
 from covey.model.specs import FOREVER_NS, Mount
 from covey.model.states import DataState, NodeState, TaskState
 from covey.model.storage import mounted_storage

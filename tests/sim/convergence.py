@@ -4,9 +4,9 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from covey.model.constraint import parse_all
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Revision, Service, Task
+from covey.model.placement.constraint import parse_all
 from covey.model.reasons import TaskReason
 from covey.model.services.serving import is_healthy
 from covey.model.specs import FOREVER_NS

@@ -31,8 +31,8 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from covey.model.conditions import excluding, is_unreachable
-from covey.model.constraint import parse_all
 from covey.model.objects import Endpoint, Node, Revision, Service, Task
+from covey.model.placement.constraint import parse_all
 from covey.model.reasons import TaskReason
 from covey.model.specs import UpdateConfig
 from covey.model.states import (

@@ -35,7 +35,7 @@ from covey.model.access import access_of, without_loosening
 from covey.model.names import default_name
 from covey.model.node_access import flags_text, needs_of
 from covey.model.one_offs import NOT_RUN, generated_name, like
-from covey.model.sidecars import CONTAINER, with_named_owner, with_owner
+from covey.model.placement.sidecars import CONTAINER, with_named_owner, with_owner
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec
 from covey.parse import addresses, container, mounts
 from covey.parse.labelled_options import ALLOW_FROM

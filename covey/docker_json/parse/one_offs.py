@@ -13,7 +13,7 @@ from covey.model import predefined
 from covey.model.expansion import variable_fault
 from covey.model.fixed_addresses import fixed_address
 from covey.model.one_offs import as_one_off
-from covey.model.sidecars import CONTAINER, with_named_owner
+from covey.model.placement.sidecars import CONTAINER, with_named_owner
 from covey.model.specs import (
     ContainerSpec,
     Device,

@@ -23,8 +23,8 @@ from covey.model.compose_client import project_of
 from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, follows_docker, generated_name, on_node
+from covey.model.placement.sidecars import with_owner
 from covey.model.reference import parse
-from covey.model.sidecars import with_owner
 from covey.model.specs import ServiceSpec
 from covey.v1.images_pb2 import Image
 

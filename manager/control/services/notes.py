@@ -8,9 +8,9 @@ from collections import defaultdict
 from covey import limits
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Revision, ScheduleState, Service, Task
-from covey.model.placement_rules import describe_rules, full_names
+from covey.model.placement.placement_rules import describe_rules, full_names
+from covey.model.placement.rebalancing import is_rebalanced, move_text, why_never_moved, why_task_stays
 from covey.model.quantity import duration_text
-from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved, why_task_stays
 from covey.model.released_texts import firewall_problems
 from covey.model.routes import route_settings, route_url, unserved_texts
 from covey.model.services.autoscaling import scales_itself, targets_of

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.names import container_id, listed, place_name
 from covey.model.objects import Revision, Task
-from covey.model.sidecars import dns_fault, left_network_text, owner_fault, with_owner
+from covey.model.placement.sidecars import dns_fault, left_network_text, owner_fault, with_owner
 from covey.model.specs import JoinedTask, ServiceSpec
 from covey.model.states import FailureAction, TaskState
 from covey.model.updates.stable_revision import current_revision

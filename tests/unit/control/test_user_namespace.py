@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 from covey.model import predefined
-from covey.model.sidecars import owner_fault
+from covey.model.placement.sidecars import owner_fault
 from covey.model.specs import ContainerSpec, Device, Mount, NetworkAttachmentSpec, ServiceSpec, TaskSpec
 from covey.model.states import MountKind
 from covey.validation.containers import check_container

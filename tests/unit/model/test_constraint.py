@@ -1,8 +1,8 @@
 import pytest
 
 from covey.errors import InvalidArgument
-from covey.model.constraint import parse, parse_all
 from covey.model.objects import Node, NodeDescription, NodeStatus
+from covey.model.placement.constraint import parse, parse_all
 from covey.model.specs import NodeSpec, Platform
 from covey.model.states import NodeRole
 

@@ -4,7 +4,7 @@ import pytest
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model import generic
+from covey.model.placement import generic
 from covey.model.specs import GenericResource
 
 A, B, SSD = GenericResource("gpu", "a", 1), GenericResource("gpu", "b", 1), GenericResource("ssd", count=3)

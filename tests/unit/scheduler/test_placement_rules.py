@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model.placement_rules import rules_text
+from covey.model.placement.placement_rules import rules_text
 from covey.model.specs import (
     ContainerSpec,
     Placement,

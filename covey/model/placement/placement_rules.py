@@ -1,7 +1,7 @@
 """The rules of `--place` as people read them, and which services they name. Pure."""
 
-from .specs import PlacementRules, ServiceSpec
-from .stacks import NAMESPACE_LABEL
+from covey.model.specs import PlacementRules, ServiceSpec
+from covey.model.stacks import NAMESPACE_LABEL
 
 
 def full_names(spec: ServiceSpec, name: str) -> tuple[str, ...]:

@@ -9,10 +9,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-
-from . import predefined
-from .specs import ContainerSpec, DnsConfig, NetworkAttachmentSpec, ServiceSpec
-from .states import ServiceModeKind, UpdateOrder
+from covey.model import predefined
+from covey.model.specs import ContainerSpec, DnsConfig, NetworkAttachmentSpec, ServiceSpec
+from covey.model.states import ServiceModeKind, UpdateOrder
 
 CONTAINER: Final = "container:"
 """What stands before the owner in `--network` and `--pid`."""

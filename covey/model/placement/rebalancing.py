@@ -3,9 +3,9 @@
 A move is a new task in the slot of an old one, bound to a better node. The new task has the `Task.move`.
 """
 
-from .objects import Task, TaskMove
-from .specs import ServiceSpec
-from .states import MountKind, ServiceModeKind, UpdateOrder
+from covey.model.objects import Task, TaskMove
+from covey.model.specs import ServiceSpec
+from covey.model.states import MountKind, ServiceModeKind, UpdateOrder
 
 
 def is_rebalanced(spec: ServiceSpec) -> bool:
