@@ -9,9 +9,9 @@ from functools import partial
 from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.views import Progress, ServiceDetail
-from covey.derived.limits_hit import completion_warnings, starvation_texts
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait, within
+from covey.model.containers.limits_hit import completion_warnings, starvation_texts
 from covey.model.services.failed_task import failed_task
 from covey.model.states import HealthState
 from covey.model.updates.history import AUTOMATIC

@@ -11,7 +11,7 @@ from covey import limits
 from covey.client.node_calls import NodeCall
 from covey.errors import Interrupted
 from covey.io.waiting import cancel_and_wait, within
-from covey.model.signals import signal_number
+from covey.model.containers.signals import signal_number
 from covey.v1.exec_pb2 import Exited
 
 from . import terminal

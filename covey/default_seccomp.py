@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from covey.errors import Unavailable
-from covey.model.seccomp import SeccompCondition, SeccompProfile, SeccompRule
+from covey.model.containers.seccomp import SeccompCondition, SeccompProfile, SeccompRule
 
 PROFILE = Path("/usr/share/containers/seccomp.json")
 

@@ -5,7 +5,7 @@ import re
 from dataclasses import asdict, dataclass
 
 from covey.errors import Corrupt, InvalidArgument, NotFound
-from covey.model.node_access import check_allowed
+from covey.model.containers.node_access import check_allowed
 from covey.model.placement.generic import offered
 from covey.model.quantity import size_bytes, size_text
 

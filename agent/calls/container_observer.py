@@ -8,13 +8,13 @@ from agent.tasks.lifecycle import ActionKind, ContainerPhase
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
 from covey.model.cluster_images import image_reference
+from covey.model.containers.signals import signal_number
+from covey.model.containers.swarm_labels import swarm_labels
 from covey.model.names import container_id, container_name
 from covey.model.objects import Revision
 from covey.model.one_offs import follows_docker
 from covey.model.predefined import BRIDGE, NETWORKS, NONE
-from covey.model.signals import signal_number
 from covey.model.states import HealthState
-from covey.model.swarm_labels import swarm_labels
 
 from .node_events import NodeEvents
 

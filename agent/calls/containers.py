@@ -17,14 +17,14 @@ from agent.tasks.one_offs import is_restarting, runs_by_owner
 from agent.tasks.restore import grace_period_ms
 from agent.tasks.task_record import TaskRecord
 from covey import limits
-from covey.derived.container_lifecycle import check_request
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
 from covey.io.waiting import Poll, within
+from covey.model.containers.container_lifecycle import check_request
+from covey.model.containers.signals import signal_number
 from covey.model.objects import Network, Task
 from covey.model.one_offs import OneOffState
 from covey.model.predefined import BRIDGE
-from covey.model.signals import signal_number
 from covey.model.specs import NetworkSpec
 from covey.v1 import objects_pb2
 from covey.v1.containers_pb2 import ContainerDetails, ContainerList, ContainerPhase, LogLines

@@ -6,7 +6,7 @@ Names are those of capabilities(7), in upper or lower case, with or without `CAP
 from collections.abc import Iterable
 
 from covey.errors import InvalidArgument
-from covey.model.capability import CAPABILITIES, DEFAULT_NAMES
+from covey.model.containers.capability import CAPABILITIES, DEFAULT_NAMES
 
 DEFAULT_CAPABILITIES = tuple("CAP_" + name for name in DEFAULT_NAMES)
 ALL_CAPABILITIES = tuple(sorted("CAP_" + name for name in CAPABILITIES))

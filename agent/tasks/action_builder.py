@@ -10,9 +10,9 @@ from agent.dns.feed import Resolver
 from agent.health.check import check_of, with_early_checks
 from agent.network.networks import Sandbox
 from covey.model.cluster_images import image_reference
+from covey.model.containers.signals import signal_number
 from covey.model.one_offs import follows_docker
 from covey.model.placement.sidecars import manages_network
-from covey.model.signals import signal_number
 from covey.model.stacks import stack_of
 from covey.model.states import HealthState, TaskState, UnhealthyAction
 

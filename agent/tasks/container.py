@@ -16,7 +16,10 @@ from agent.images.images import ImageConfig, LocalImage
 from agent.runtime.capabilities import ALL_CAPABILITIES, resolve_capabilities
 from agent.runtime.runtime import HOST_NETNS, Container
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model import node_access, predefined
+from covey.model import predefined
+from covey.model.containers import node_access
+from covey.model.containers.signals import signal_number
+from covey.model.containers.swarm_labels import swarm_labels
 from covey.model.log_drivers import with_node_default
 from covey.model.log_limits import log_limits
 from covey.model.log_origin import LogOrigin, described
@@ -27,10 +30,8 @@ from covey.model.one_offs import anonymous_volume_name, follows_docker
 from covey.model.placement import generic
 from covey.model.placement.sidecars import OWNERS_PROCESSES
 from covey.model.secret_variables import variables_of
-from covey.model.signals import signal_number
 from covey.model.specs import FORWARDING_DRIVERS, ContainerSpec, Device, LogConfig, Mount
 from covey.model.states import MountKind
-from covey.model.swarm_labels import swarm_labels
 from covey.model.volumes import ANONYMOUS_LABEL
 
 from .container_files import NodeFacts, around_node_hosts, hostname_of, hosts_file, static_resolv_conf

@@ -36,7 +36,7 @@ from covey.io.files import sync_directory, write_atomic
 from covey.io.host_mounts import HostMounts, NotMounted, file_system_of, mounted_types
 from covey.io.syscalls import file_identity, swap_paths
 from covey.model.assignments import ReportedVolume, VolumeReport
-from covey.model.compose_client import OWNER_LABEL, owned_volume_text
+from covey.model.containers.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.specs import Mount
 from covey.model.stacks import stack_of
 from covey.model.volumes import (

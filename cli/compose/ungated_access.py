@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from posixpath import normpath
 
 from covey.model import predefined
-from covey.model.capability import DEFAULT_NAMES
+from covey.model.containers.capability import DEFAULT_NAMES
 from covey.model.specs import ContainerSpec, Mount, ServiceSpec
 from covey.model.stacks import HOST_NETWORK
 from covey.model.states import MountKind

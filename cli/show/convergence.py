@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from covey import limits
 from covey.client.views import Progress, ServiceDetail
 from covey.derived.database_servers import database_server
-from covey.derived.limits_hit import forced_stop_texts
 from covey.errors import FailedPrecondition
+from covey.model.containers.limits_hit import forced_stop_texts
 from covey.model.missing_data import awaited_data, waiting_summary, waits_for_ever
 from covey.model.objects import Task
 from covey.model.reasons import TaskReason

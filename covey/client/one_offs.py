@@ -18,10 +18,10 @@ from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from typing import NamedTuple
 
 from covey import limits
-from covey.derived.container_lifecycle import ContainerRequest, check_request
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Refused, Unavailable
 from covey.ids import abbreviates
 from covey.io.waiting import Poll
+from covey.model.containers.container_lifecycle import ContainerRequest, check_request
 from covey.model.objects import Task
 from covey.model.one_offs import (
     NOT_RUN,

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Sequence
 
 from covey.errors import FailedPrecondition
-from covey.model.compose_client import OWNER_LABEL, owned_volume_text
+from covey.model.containers.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.names import node_name
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import stack_of

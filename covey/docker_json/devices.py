@@ -1,6 +1,6 @@
 """Devices and limits on disks, as the `HostConfig` of a container has them."""
 
-from covey.model.node_access import is_cdi_name
+from covey.model.containers.node_access import is_cdi_name
 from covey.model.specs import ContainerSpec, DeviceRate
 
 from .common import DockerPart, always

@@ -3,13 +3,13 @@
 from msgspec.structs import replace
 
 from covey.client.node_containers import ContainerHealth, ContainerStage, NodeContainer
-from covey.derived.container_limits import memory_and_swap
 from covey.model import names, predefined
+from covey.model.containers.container_limits import memory_and_swap
+from covey.model.containers.swarm_labels import swarm_labels
 from covey.model.one_offs import follows_docker
 from covey.model.placement.sidecars import CONTAINER
 from covey.model.specs import ContainerSpec, ServiceSpec
 from covey.model.states import HealthState, RestartCondition
-from covey.model.swarm_labels import swarm_labels
 from covey.parse.exposed_ports import single_ports
 
 from .as_sent import config_as_sent, host_config_as_sent

@@ -339,8 +339,9 @@ class NodeDescription(Part, frozen=True):
     """What an agent reports about its node. `data_address` is the source address of its VXLAN packets.
 
     `boot_id` changes when the host boots: then all its containers have ended. `allowed` is the access to the node
-    that tasks may have (`covey.model.node_access`). `takes_snapshots`: its volumes are on Btrfs, and btrfs-progs is
-    installed. `no_room_to_rewrite` names a volume with a standby that is larger than the free space of its disk.
+    that tasks may have (`covey.model.containers.node_access`). `takes_snapshots`: its volumes are on Btrfs, and
+    btrfs-progs is installed. `no_room_to_rewrite` names a volume with a standby that is larger than the free space of its
+    disk.
     """
 
     hostname: str = ""

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from . import node_access
+from .containers import node_access
 from .specs import NetworkSpec, ServiceSpec, StoredFileSpec
 from .states import FileKind
 

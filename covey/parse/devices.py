@@ -4,7 +4,7 @@ import re
 from posixpath import normpath
 
 from covey.errors import InvalidArgument
-from covey.model.node_access import HOST, is_cdi_name
+from covey.model.containers.node_access import HOST, is_cdi_name
 from covey.model.placement.sidecars import CONTAINER
 from covey.model.quantity import size_bytes
 from covey.model.specs import Device, DeviceRate

@@ -8,7 +8,7 @@ import msgspec
 
 from covey.errors import InvalidArgument
 from covey.io.text_files import decode_text
-from covey.model.seccomp import parse_profile
+from covey.model.containers.seccomp import parse_profile
 
 from .pairs import flag
 

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.derived.copy_advice import better_left
-from covey.derived.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
 from covey.derived.lost_data import is_given_up
+from covey.model.containers.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
 from covey.model.missing_data import awaited_data, counted_state, left_data, left_text, waiting_summary
 from covey.model.names import container_name, listed, node_name
 from covey.model.objects import MissingData, Node, Revision, Service, Task, VolumeLocation, location_id

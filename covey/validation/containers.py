@@ -9,13 +9,13 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model import expansion, reference, secret_variables
 from covey.model.address import HOST_GATEWAY
-from covey.model.capability import CAPABILITIES
+from covey.model.containers.capability import CAPABILITIES
+from covey.model.containers.node_access import HOST, is_cdi_name, is_plain_path
+from covey.model.containers.seccomp import parse_profile
+from covey.model.containers.signals import signal_number
 from covey.model.log_drivers import check_log, is_set
 from covey.model.log_limits import ATTRIBUTE_OPTIONS, other_file_options
-from covey.model.node_access import HOST, is_cdi_name, is_plain_path
 from covey.model.placement.sidecars import OWNERS_PROCESSES
-from covey.model.seccomp import parse_profile
-from covey.model.signals import signal_number
 from covey.model.specs import (
     ContainerSpec,
     Device,

@@ -1,13 +1,13 @@
 """Checks what is special about the spec of a one-off task."""
 
-from covey.derived.container_limits import (
+from covey.errors import InvalidArgument
+from covey.model.containers.container_limits import (
     CPU_SHARES_MAX,
     CPU_SHARES_MIN,
     UNLIMITED_SWAP,
     cpu_mask,
     memory_and_swap,
 )
-from covey.errors import InvalidArgument
 from covey.model.one_offs import mode_for, starts_once
 from covey.model.specs import ServiceSpec
 

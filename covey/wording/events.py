@@ -6,7 +6,7 @@ from typing import Any
 from msgspec import Struct
 
 from covey.client.views import ObjectChange, StateChange, StoredObject
-from covey.derived.limits_hit import limits_hit
+from covey.model.containers.limits_hit import limits_hit
 from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import node_name
 from covey.model.objects import MissingData, Network, Node, Revision, Service, StoredFile, Task

@@ -14,8 +14,9 @@ A paused node keeps what it has.
 from collections import Counter
 from collections.abc import Iterable
 
-from covey.model import network_options, node_access
+from covey.model import network_options
 from covey.model.conditions import excluding
+from covey.model.containers import node_access
 from covey.model.names import node_name
 from covey.model.objects import Endpoint, Network, Node, Revision, Task
 from covey.model.placement.constraint import parse_all

@@ -12,8 +12,8 @@ import numpy as np
 
 from covey import limits
 from covey.feature_level import BASELINE, needed_by_agents, newest
-from covey.model import node_access
 from covey.model.conditions import DEVICE_UNUSABLE, excluding
+from covey.model.containers import node_access
 from covey.model.names import listed, node_name
 from covey.model.network_options import LAN_DRIVERS, encrypted, parent
 from covey.model.objects import Node

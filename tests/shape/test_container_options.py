@@ -21,7 +21,7 @@ from covey.docker_json.parse import decode
 from covey.docker_json.parse.one_offs import DockerContainerCreate, one_off_spec
 from covey.docker_json.parse.services import new_service
 from covey.model import specs as model
-from covey.model.node_access import needs_of
+from covey.model.containers.node_access import needs_of
 from covey.model.objects import Revision, Task
 from covey.model.states import HealthState, MountKind, PullPolicy
 from covey.option import DeclaredField, fields_of, leaves

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from agent.runtime.runtime import Container
 from covey.errors import InvalidArgument
-from covey.model.node_access import is_cdi_name
+from covey.model.containers.node_access import is_cdi_name
 from covey.model.specs import ContainerSpec, Device
 
 from .cdi import WRITE_AGAIN, CdiEdits, CdiMount, CdiNode, find_edits

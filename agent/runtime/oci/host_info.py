@@ -10,7 +10,7 @@ from msgspec import Struct
 from covey.errors import Unavailable
 from covey.io.architecture import architecture
 from covey.io.process import stat_after_name
-from covey.model.capability import BY_NUMBER, CAPABILITIES
+from covey.model.containers.capability import BY_NUMBER, CAPABILITIES
 
 from .cgroups import LIMITS, CgroupHierarchy, CgroupLayout, hierarchies, layout, settable_limits
 

@@ -25,7 +25,7 @@ from covey import limits
 from covey.errors import AlreadyExists, InvalidArgument, Unavailable
 from covey.io.unix_socket import is_served
 from covey.io.user_namespaces import FIRST_ID
-from covey.model.seccomp import parse_profile
+from covey.model.containers.seccomp import parse_profile
 from covey.model.specs import Mount, TmpfsOptions
 from covey.model.states import MountKind
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from functools import cache, lru_cache
 
 from covey.default_seccomp import default_profile
-from covey.model.seccomp import SeccompCondition, SeccompProfile, SeccompRule
+from covey.model.containers.seccomp import SeccompCondition, SeccompProfile, SeccompRule
 
 _SCMP_NAMES = {
     "amd64": "SCMP_ARCH_X86_64",

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from agent.runtime.runtime import HOST_NETNS, Container
 from covey import limits
-from covey.derived.container_limits import cpu_mask, memory_and_swap
 from covey.errors import InvalidArgument
-from covey.model.node_access import HOST
+from covey.model.containers.container_limits import cpu_mask, memory_and_swap
+from covey.model.containers.node_access import HOST
 from covey.model.specs import Resources, Ulimit
 
 from .cgroups import CgroupLayout

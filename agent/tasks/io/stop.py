@@ -13,8 +13,8 @@ from agent.tasks.io.database import Database
 from agent.tasks.restore import grace_period_ms
 from covey import limits
 from covey.errors import CoveyError
+from covey.model.containers.signals import signal_number
 from covey.model.objects import TaskStatus
-from covey.model.signals import signal_number
 from covey.model.states import TaskState
 
 log = logging.getLogger(__name__)

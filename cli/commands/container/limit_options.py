@@ -3,8 +3,8 @@
 import click
 
 from cli.options import BoundedInt, ParsedType
-from covey.derived.container_limits import CPU_SHARES_MAX, CPU_SHARES_MIN, UNLIMITED_SWAP, cpu_mask
 from covey.errors import InvalidArgument
+from covey.model.containers.container_limits import CPU_SHARES_MAX, CPU_SHARES_MIN, UNLIMITED_SWAP, cpu_mask
 from covey.model.quantity import size_bytes
 
 LIMITS = ("cpu_shares", "cpuset_cpus", "memory_swap")

@@ -8,7 +8,7 @@ import click
 from cli.options import BoundedInt, ParsedType, example
 from covey.client.host import Host
 from covey.client.one_off_changes import OneOffChanges
-from covey.derived.container_limits import with_limits
+from covey.model.containers.container_limits import with_limits
 from covey.model.objects import Revision
 from covey.model.one_offs import with_restart
 from covey.model.quantity import size_bytes

@@ -25,8 +25,8 @@ from cli.undo import preview_removal, undo_note
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.one_offs import IsService, OneOffs, OneOffTask
-from covey.derived.container_lifecycle import allows
 from covey.errors import FailedPrecondition
+from covey.model.containers.container_lifecycle import allows
 from covey.model.names import node_name
 from covey.model.one_offs import OneOffState
 

@@ -4,7 +4,7 @@ import msgspec
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.seccomp import parse_profile
+from covey.model.containers.seccomp import parse_profile
 from covey.model.specs import (
     ContainerSpec,
     DnsConfig,

@@ -7,8 +7,8 @@ from msgspec import field
 from msgspec.structs import replace
 
 from covey.client.node_containers import NodeContainer
-from covey.derived.container_limits import with_limits
 from covey.errors import InvalidArgument
+from covey.model.containers.container_limits import with_limits
 from covey.model.objects import Revision
 from covey.model.one_offs import with_restart
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec

@@ -7,9 +7,9 @@ from msgspec import field
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.container_limits import with_limits
 from covey.errors import InvalidArgument
 from covey.model import predefined
+from covey.model.containers.container_limits import with_limits
 from covey.model.expansion import variable_fault
 from covey.model.fixed_addresses import fixed_address
 from covey.model.one_offs import as_one_off

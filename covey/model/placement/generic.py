@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.node_access import is_cdi_name
+from covey.model.containers.node_access import is_cdi_name
 from covey.model.specs import GenericResource
 
 _KIND = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?")

@@ -23,11 +23,11 @@ from covey.client.node_containers import (
     node_containers,
 )
 from covey.client.one_offs import OneOffs
-from covey.derived.container_lifecycle import allows, check_request
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.model.containers.container_lifecycle import allows, check_request
+from covey.model.containers.signals import signal_number
 from covey.model.one_offs import OneOffState, check_takes_tasks
 from covey.model.routes import uses_ingress
-from covey.model.signals import signal_number
 from covey.parse.amounts import since_ns
 from covey.v1.containers_pb2 import (
     ContainerDetails,

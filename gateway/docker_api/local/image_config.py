@@ -12,8 +12,8 @@ from covey.builds.dockerfile import BuildStep, declared, expand, read_steps
 from covey.docker_json.containers import DockerContainerConfig
 from covey.docker_json.parse import decode
 from covey.errors import InvalidArgument
+from covey.model.containers.signals import signal_number
 from covey.model.quantity import duration_ns
-from covey.model.signals import signal_number
 
 JsonObject = dict[str, Any]
 

@@ -19,7 +19,7 @@ from covey.docker_json.parse.one_off_wording import image_defaults, one_off_word
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import AlreadyExists, InvalidArgument, NotFound
 from covey.model.cluster_images import as_tags, has_repo_digest, is_pinned_name
-from covey.model.compose_client import project_of
+from covey.model.containers.compose_client import project_of
 from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, follows_docker, generated_name, on_node

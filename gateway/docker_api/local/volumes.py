@@ -15,7 +15,7 @@ from covey.client.volume_removal import VolumeRemoval, prune_on_host, remove_on_
 from covey.client.volumes import NodeVolume, volume_from
 from covey.docker_json.parse.decode import decode
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
-from covey.model.compose_client import OWNER_LABEL, project_of
+from covey.model.containers.compose_client import OWNER_LABEL, project_of
 from covey.v1.containers_pb2 import ContainerDetails
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes

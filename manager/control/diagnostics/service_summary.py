@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from covey.derived.limits_hit import limits_hit, oom_remedy
+from covey.model.containers.limits_hit import limits_hit, oom_remedy
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.objects import Revision, Service, Task
 from covey.model.quantity import counted

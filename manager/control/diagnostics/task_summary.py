@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 
-from covey.derived.limits_hit import limits_hit, oom_text, throttling_text
+from covey.model.containers.limits_hit import limits_hit, oom_text, throttling_text
 from covey.model.missing_data import awaited_data
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task

@@ -1,4 +1,4 @@
-"""The control API for one-off tasks (`covey.model.one_offs`). Their states: `covey.derived.container_lifecycle`.
+"""The control API for one-off tasks (`covey.model.one_offs`). Their states: `covey.model.containers.container_lifecycle`.
 
 * `changes`: creates and starts their tasks. No other code does, unless there is a restart policy.
 * `host_ports`: refuses a start while a port of the node is taken.

@@ -10,7 +10,6 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.container_lifecycle import check_request
 from covey.errors import (
     AlreadyExists,
     Conflict,
@@ -22,6 +21,7 @@ from covey.errors import (
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.addressing import is_ipv6
+from covey.model.containers.container_lifecycle import check_request
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Network, Node, Revision, Service, Task, UpdateStatus
 from covey.model.one_offs import deciding_task, follows_docker, is_over, one_off_state

@@ -12,8 +12,8 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.derived.container_limits import with_limits
 from covey.feature_level import FEATURE_LEVEL
+from covey.model.containers.container_limits import with_limits
 from covey.model.objects import Network, Service
 from covey.model.specs import FileReference, HttpRoute, NetworkAttachmentSpec, ServiceSpec
 from covey.model.updates.stable_revision import current_revision

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
 from covey.model import network_options
-from covey.model.compose_client import project_of
+from covey.model.containers.compose_client import project_of
 from covey.model.difference import FieldChange, changes
 from covey.model.file_template import InvalidFile
 from covey.model.names import listed

@@ -6,7 +6,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
-from covey.model.compose_client import hand_over_text, project_of
+from covey.model.containers.compose_client import hand_over_text, project_of
 from covey.model.objects import Network, Service, StoredFile
 from covey.model.one_offs import follows_docker
 from covey.model.stacks import StackMaker, maker_of, other_maker_text, stack_of, with_maker

@@ -9,8 +9,8 @@ import pytest
 from agent.session.messages import Withdrawn
 from agent.tasks.lifecycle import ActionKind
 from covey import limits
-from covey.derived.limits_hit import forced_stop_texts
 from covey.errors import Unavailable
+from covey.model.containers.limits_hit import forced_stop_texts
 from covey.model.objects import ClusterVersion, Revision, Task, TaskStatus
 from covey.model.specs import EndpointSpec, HealthCheck, PortConfig, ServiceSpec
 from covey.model.states import HealthState, PublishMode, TaskState

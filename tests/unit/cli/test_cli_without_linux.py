@@ -12,7 +12,7 @@ from cli.app import run_command
 from cli.terminal import write_output
 from covey.builds.builder import find_builder
 from covey.errors import FailedPrecondition
-from covey.model.signals import signal_number
+from covey.model.containers.signals import signal_number
 from tests.support.commands.without_linux import without_linux
 from tests.support.repository import ROOT
 from tests.support.waiting import TIMEOUT_S

@@ -9,8 +9,8 @@ import pytest
 from cli.last_output import LastOutput
 from covey import limits
 from covey.client.cluster import ClusterClient
-from covey.derived.limits_hit import starvation_texts
 from covey.errors import PermissionDenied
+from covey.model.containers.limits_hit import starvation_texts
 from covey.model.objects import LimitsHit, Task, TaskStatus
 from covey.model.states import TaskState
 from covey.v1.logs_pb2 import LOG_STREAM_STDERR, LogRecord, ReadLogsResponse

@@ -10,7 +10,7 @@ from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honour
 from covey.docker_json.parse.services import new_service
 from covey.docker_json.services import DockerServiceSpec
 from covey.errors import InvalidArgument
-from covey.model.seccomp import parse_profile
+from covey.model.containers.seccomp import parse_profile
 from covey.model.specs import ContainerSpec, FileReference
 from covey.validation.containers import check_references
 from gateway.docker_api.filters import parse_filters

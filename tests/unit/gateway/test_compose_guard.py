@@ -4,7 +4,7 @@ import pytest
 
 from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition
-from covey.model.compose_client import PROJECT_LABEL
+from covey.model.containers.compose_client import PROJECT_LABEL
 from covey.model.objects import Network, Revision, Service
 from covey.model.specs import ContainerSpec, Mount, NetworkAttachmentSpec, NetworkSpec, ServiceSpec, TaskSpec
 from covey.model.stacks import NAMESPACE_LABEL

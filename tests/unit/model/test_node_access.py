@@ -4,7 +4,7 @@ import pytest
 
 from cli.spec.apply_options import update_spec
 from covey.errors import InvalidArgument
-from covey.model.node_access import not_allowed
+from covey.model.containers.node_access import not_allowed
 from covey.model.placement import generic
 from covey.model.specs import ContainerSpec, Device, DeviceRate, ServiceSpec, TaskSpec
 from covey.parse.devices import bytes_rate, device, operations_rate

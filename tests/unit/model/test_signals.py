@@ -1,7 +1,7 @@
 import pytest
 
 from covey.errors import InvalidArgument
-from covey.model.signals import signal_number
+from covey.model.containers.signals import signal_number
 
 
 @pytest.mark.parametrize(

@@ -7,9 +7,9 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.container_limits import with_limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
+from covey.model.containers.container_limits import with_limits
 from covey.model.objects import Endpoint, Service, Task
 from covey.model.one_offs import as_one_off, connected, deciding_task, disconnected, on_node, with_restart
 from covey.model.specs import (

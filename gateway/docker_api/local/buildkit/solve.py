@@ -12,7 +12,7 @@ import msgspec
 
 from covey.errors import FailedPrecondition
 from covey.io.waiting import cancel_and_wait
-from covey.model.compose_client import PROJECT_LABEL
+from covey.model.containers.compose_client import PROJECT_LABEL
 from gateway.v1.buildkit_pb2 import Order, Recipe
 
 from ....builds.job import (

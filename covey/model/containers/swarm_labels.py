@@ -1,8 +1,8 @@
 """The labels by which programs for Docker Swarm find out to which service a container belongs."""
 
-from .names import task_name
-from .objects import Task
-from .specs import ServiceSpec
+from covey.model.names import task_name
+from covey.model.objects import Task
+from covey.model.specs import ServiceSpec
 
 
 def swarm_labels(spec: ServiceSpec, task: Task) -> dict[str, str]:
