@@ -8,11 +8,12 @@ from msgspec.structs import replace
 
 from agent.network.networks import Attachment, Sandbox
 from covey.errors import Unavailable
-from covey.model import expansion, predefined, template
+from covey.model import predefined
 from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.objects import Endpoint, Network, Node, Revision, Task
 from covey.model.specs import RegistryAuth
 from covey.model.states import PublishMode
+from covey.model.templates import expansion, template
 
 from .events import SaveRow
 

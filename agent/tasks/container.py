@@ -29,9 +29,9 @@ from covey.model.objects import Revision, Task
 from covey.model.one_offs import anonymous_volume_name, follows_docker
 from covey.model.placement import generic
 from covey.model.placement.sidecars import OWNERS_PROCESSES
-from covey.model.secret_variables import variables_of
 from covey.model.specs import FORWARDING_DRIVERS, ContainerSpec, Device, LogConfig, Mount
 from covey.model.states import MountKind
+from covey.model.templates.secret_variables import variables_of
 from covey.model.volumes import ANONYMOUS_LABEL
 
 from .container_files import NodeFacts, around_node_hosts, hostname_of, hosts_file, static_resolv_conf

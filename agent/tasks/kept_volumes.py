@@ -7,10 +7,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model import template
 from covey.model.assignments import KeptVolumes, NamedVolumes, VolumeSources
 from covey.model.objects import Node, Task
 from covey.model.specs import ServiceSpec
+from covey.model.templates import template
 
 _SLOT = "\0"  # stands for any slot's number
 _NO_NAME = "/"  # for a task's id and name: no other task will need such a volume

@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator, Sequence
 from msgspec import Struct
 
 from agent.runtime.runtime import ContainerFile, SecretVariable
-from covey.model.file_template import fill_file_template
-from covey.model.secret_variables import check_values, variables_of
 from covey.model.specs import ContainerSpec, FileReference, file_target
-from covey.model.template import Facts
+from covey.model.templates.file_template import fill_file_template
+from covey.model.templates.secret_variables import check_values, variables_of
+from covey.model.templates.template import Facts
 
 
 class WantedFile(Struct, frozen=True, gc=False):

@@ -12,12 +12,12 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.model import network_options, predefined
-from covey.model.expansion import check_container
 from covey.model.log_drivers import check_log
 from covey.model.names import is_alias, name_fault
 from covey.model.routes import route_key
 from covey.model.specs import LogConfig, NetworkSpec, PortConfig, ServiceSpec
 from covey.model.states import Protocol, PublishMode
+from covey.model.templates.expansion import check_container
 from covey.model.volumes import options_fault
 from covey.parse import build_options
 from covey.parse.labelled_options import ROUTE, LabelledOption, misspelled_labels

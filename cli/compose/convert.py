@@ -15,7 +15,6 @@ from covey.io.text_files import decode_text
 from covey.model import predefined
 from covey.model import specs as model
 from covey.model.names import name_fault
-from covey.model.secret_variables import SECRET_ENV_LABEL, follow_secret_label
 from covey.model.stacks import IMAGE_LABEL, NAMESPACE_LABEL, NewFile, StackSpecs
 from covey.model.states import (
     DependencyCondition,
@@ -28,6 +27,7 @@ from covey.model.states import (
     ServiceModeKind,
     UpdateOrder,
 )
+from covey.model.templates.secret_variables import SECRET_ENV_LABEL, follow_secret_label
 from covey.parse import amounts, security
 from covey.parse.labelled_options import ALLOW_FROM, BACKUP_OPTIONS, DRAIN_TIME, ROUTE_LOGIN, STANDBY
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.model.credentials import names_credential
+from covey.model.templates.credentials import names_credential
 from covey.parse.labelled_options import LABELLED_OPTIONS, PROTECTING_OPTIONS, ROUTE_LOGIN
 
 from .layers import Layer, Layers

@@ -5,8 +5,8 @@ import re
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model import template
 from covey.model.specs import ServiceSpec
+from covey.model.templates import template
 
 from .problems import Problems
 

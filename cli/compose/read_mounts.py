@@ -4,8 +4,8 @@ import re
 
 from covey.errors import InvalidArgument
 from covey.model.quantity import size_bytes
-from covey.model.secret_variables import name_fault
 from covey.model.specs import PortConfig
+from covey.model.templates.secret_variables import name_fault
 from covey.parse import ports
 
 from .items import Reader, StackItem, fields, mode, needless, part, size, text, texts, truth, word

@@ -14,7 +14,7 @@ from msgspec.structs import asdict, replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.credentials import names_credential
+from covey.model.templates.credentials import names_credential
 
 from .problems import LimitExceeded, Path, Problems
 from .tree import YamlNode

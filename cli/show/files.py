@@ -5,10 +5,10 @@ from dataclasses import dataclass
 
 from covey.client.views import ServiceDetail
 from covey.model.objects import StoredFile
-from covey.model.secret_variables import line_end_warning, variables_of
 from covey.model.specs import FileReference, StoredFileSpec, files_of
 from covey.model.stacks import stack_of
 from covey.model.states import FileKind
+from covey.model.templates.secret_variables import line_end_warning, variables_of
 from covey.wording import text
 from covey.wording.text import enum_text
 

@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument, NotFound
 from covey.model.cluster_images import is_pinned_name
-from covey.model.secret_variables import follow_secret_label
 from covey.model.specs import DnsConfig, HealthCheck, LogConfig, NodeSpec, PortConfig, ServiceSpec
 from covey.model.states import PublishMode, ServiceModeKind
+from covey.model.templates.secret_variables import follow_secret_label
 from covey.parse.labelled_options import LABELLED_OPTIONS, ROUTE, follow_labels
 
 from .fields import CAPABILITIES, LISTS, MAPS, PORTS, SCALARS, ListField

@@ -6,9 +6,9 @@ from msgspec import field
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.secret_variables import docker_target, variables_of
 from covey.model.specs import ContainerSpec, FileReference, HealthCheck, Mount, TmpfsOptions, file_target
 from covey.model.states import MountKind
+from covey.model.templates.secret_variables import docker_target, variables_of
 
 from .common import DockerDriver, DockerPart, always
 from .container_networks import DockerPortBinding

@@ -13,10 +13,10 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from .expansion import mounted_at
 from .specs import Mount, ServiceSpec
 from .stacks import NAMESPACE_LABEL, StackMaker, maker_of, stack_of, with_maker
 from .states import MountKind
+from .templates.expansion import mounted_at
 from .volumes import ANONYMOUS_LABEL
 
 GENERATION_LABEL = "covey.stack.anonymous-volumes"

@@ -236,7 +236,7 @@ class FileReference(Spec, frozen=True):
     `file` is its id (the control API also accepts names), and `version` the version that the tasks get; 0 means the
     newest one when the service is created or updated. `name` is that of the secret or config. A relative `target` is
     below `/run/secrets` for a secret, and below `/` for a config; empty means `name`. A variable has no file, and
-    its `target` is only the name that Docker's clients see (`covey.model.secret_variables`).
+    its `target` is only the name that Docker's clients see (`covey.model.templates.secret_variables`).
     """
 
     file: str = ""

@@ -108,7 +108,8 @@ def volume_name(mount: Mount, spec: ServiceSpec, task: Task, node: Node) -> str:
     """Return the name that the volume of a mount has for a task on a node."""
     if "{{" not in mount.source:
         return mount.source
-    from . import template  # here, because every command imports this module, and few mounts have templates
+    # Here, because every command imports this module, and few mounts have templates.
+    from .templates import template
 
     return template.expand("mount source", mount.source, template.facts_of(spec, task, node))
 
@@ -138,7 +139,7 @@ def _uses(mount: Mount, *prefixes: str) -> bool:
     """Tell whether the source of a mount has a template for a field or label that begins like one of these."""
     if "{{" not in mount.source:
         return False
-    from . import template  # as in `volume_name`
+    from .templates import template  # as in `volume_name`
 
     parts = (each for each in template.parts("mount source", mount.source) if not isinstance(each, str))
     return any(

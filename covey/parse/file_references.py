@@ -8,8 +8,8 @@ import re
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model.secret_variables import name_fault
 from covey.model.specs import FileReference
+from covey.model.templates.secret_variables import name_fault
 
 from .pairs import pairs
 

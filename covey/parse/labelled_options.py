@@ -15,9 +15,9 @@ from covey import limits
 from covey.backups.databases import database_setting
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns
-from covey.model.secret_variables import SECRET_ENV_LABEL
 from covey.model.specs import HttpRoute, PlacementRules, Schedule, ServiceSpec
 from covey.model.states import UnhealthyAction
+from covey.model.templates.secret_variables import SECRET_ENV_LABEL
 from covey.model.volume_sharing import volume_sharing
 
 from .access import allow_list, login_name

@@ -7,7 +7,7 @@ from ipaddress import ip_address
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model import expansion, reference, secret_variables
+from covey.model import reference
 from covey.model.address import HOST_GATEWAY
 from covey.model.containers.capability import CAPABILITIES
 from covey.model.containers.node_access import HOST, is_cdi_name, is_plain_path
@@ -28,6 +28,7 @@ from covey.model.specs import (
     file_target,
 )
 from covey.model.states import MountKind
+from covey.model.templates import expansion, secret_variables
 from covey.model.volumes import options_fault
 from covey.option import checking
 from covey.patterns import searcher

@@ -12,9 +12,9 @@ from urllib.parse import quote
 
 from msgspec.structs import replace
 
-from covey.model.credentials import names_credential
 from covey.model.difference import HIDDEN, FieldChange
 from covey.model.specs import ServiceSpec
+from covey.model.templates.credentials import names_credential
 
 _FREE_TEXTS = ("entrypoint", "args", "health-cmd", "backup-command", "label", "container-label", "log-opt")
 _EMPTY = '""'

@@ -3,11 +3,11 @@
 from typing import NamedTuple
 
 from covey.errors import InvalidArgument
-from covey.model.file_template import InvalidFile
 from covey.model.objects import FileContent, KeyedCertificate, StoredFile, content_id
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
 from covey.model.specs import StoredFileSpec
 from covey.model.states import FileKind
+from covey.model.templates.file_template import InvalidFile
 from manager.store.view import View
 
 from .pem import NamedCertificate, check_valid_now, read_keyed_certificate

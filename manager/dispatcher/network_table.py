@@ -7,7 +7,6 @@ from covey.ids import SHORT_LENGTH
 from covey.model import network_options
 from covey.model.access import merged
 from covey.model.addressing import is_ipv6
-from covey.model.expansion import hostname_of
 from covey.model.names import service_dns_name, task_dns_name
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.one_offs import follows_docker
@@ -24,6 +23,7 @@ from covey.model.states import (
     UnhealthyAction,
 )
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
+from covey.model.templates.expansion import hostname_of
 from covey.model.tunnels import tunnel_address
 from covey.model.updates.canaries import preview_name
 from covey.model.updates.stable_revision import stable_revision

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model import predefined
 from covey.model.objects import Cluster, FileContent, Network, Revision, StoredFile, content_id
-from covey.model.secret_variables import check_values, variables_of
 from covey.model.specs import ContainerSpec, FileReference, ServiceSpec, files_of
+from covey.model.templates.secret_variables import check_values, variables_of
 from covey.model.updates.history import rotated_secrets
 from manager.certificates.dns_zones import is_dns_secret
 from manager.store.draft import Draft

@@ -8,8 +8,8 @@ from msgspec import Struct
 from covey import gotemplate
 from covey.errors import InvalidArgument
 from covey.gotemplate.functions import FUNCTIONS
-from covey.model import template
-from covey.model.file_template import fill_file_template
+from covey.model.templates import template
+from covey.model.templates.file_template import fill_file_template
 from tests.fuzz.campaign import fuzz
 from tests.fuzz.target import Target, as_text
 

@@ -11,11 +11,11 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model import expansion, template
 from covey.model.objects import Node, NodeDescription, Task
 from covey.model.placement import generic
 from covey.model.specs import NodeSpec, Platform, PortConfig, ServiceSpec
 from covey.model.states import PublishMode, UpdateOrder
+from covey.model.templates import expansion, template
 from covey.validation import validate
 from manager.control.feasible import check_feasible
 from manager.store.tables import Tables

@@ -6,8 +6,8 @@ from hypothesis import event, given
 from hypothesis import strategies as st
 
 from covey.errors import InvalidArgument
-from covey.model import template
-from covey.model.template import FIELDS, LABELS, Facts
+from covey.model.templates import template
+from covey.model.templates.template import FIELDS, LABELS, Facts
 
 FACTS = Facts(
     service_name="web",

@@ -16,7 +16,7 @@ _FOR_OTHER_COMMANDS = {
     "covey.io.logs",
     "covey.images.registry",
     "covey.model.backups",
-    "covey.model.template",
+    "covey.model.templates.template",
     "cronsim",
     "cryptography",
     "devcluster.commands",

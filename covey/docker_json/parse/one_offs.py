@@ -10,7 +10,6 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model import predefined
 from covey.model.containers.container_limits import with_limits
-from covey.model.expansion import variable_fault
 from covey.model.fixed_addresses import fixed_address
 from covey.model.one_offs import as_one_off
 from covey.model.placement.sidecars import CONTAINER, with_named_owner
@@ -30,7 +29,8 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import MountKind
-from covey.model.template import escaped
+from covey.model.templates.expansion import variable_fault
+from covey.model.templates.template import escaped
 from covey.parse import addresses, mounts, ports
 from covey.parse.container import restart_policy
 from covey.parse.devices import device_of, namespace_mode

@@ -7,7 +7,6 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model.secret_variables import follow_secret_label
 from covey.model.services.autoscaling import with_replicas
 from covey.model.specs import (
     EndpointSpec,
@@ -34,6 +33,7 @@ from covey.model.states import (
     ServiceModeKind,
     UpdateOrder,
 )
+from covey.model.templates.secret_variables import follow_secret_label
 from covey.parse.labelled_options import follow_labels
 
 from ..common import DockerGenericResource

@@ -10,7 +10,6 @@ from covey import limits
 from covey.backups.destination import Repository
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import new_id
-from covey.model.file_template import check_file_template
 from covey.model.names import listed, node_name
 from covey.model.objects import (
     FileContent,
@@ -25,6 +24,7 @@ from covey.model.objects import (
 from covey.model.specs import StoredFileSpec, files_of
 from covey.model.stacks import stack_of
 from covey.model.states import FileKind
+from covey.model.templates.file_template import check_file_template
 from covey.model.updates.canaries import revision_ids_in_force
 from covey.model.updates.stable_revision import current_revision
 from covey.validation.errors import check_labels, invalid

@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument, NotFound, PermissionDenied, Refused
 from covey.model.objects import FileContent, Revision, StoredFile, Task, content_id
-from covey.model.secret_variables import line_end_warning, variables_of
 from covey.model.specs import ContainerSpec, FileReference, ServiceSpec, files_of
 from covey.model.states import FileKind, TaskState
+from covey.model.templates.secret_variables import line_end_warning, variables_of
 from covey.validation.containers import check_references
 from manager.orchestrator.revision_files import (
     check_variables,

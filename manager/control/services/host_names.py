@@ -2,10 +2,10 @@
 
 from msgspec.structs import replace
 
-from covey.model.expansion import hostname_of
 from covey.model.objects import Node, Revision, Task
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
+from covey.model.templates.expansion import hostname_of
 from covey.model.updates.task_changes import needs_new_tasks
 from covey.validation.host_names import needs_host_name, slot_host_name
 from manager.store.view import BY_SERVICE, View

@@ -12,13 +12,13 @@ from covey.errors import AlreadyExists, FailedPrecondition, Refused
 from covey.model import network_options
 from covey.model.containers.compose_client import project_of
 from covey.model.difference import FieldChange, changes
-from covey.model.file_template import InvalidFile
 from covey.model.names import listed
 from covey.model.objects import FileContent, Network, Service, StoredFile, content_id
 from covey.model.services.autoscaling import scales_itself
 from covey.model.specs import FileReference, NetworkSpec, ServiceSpec
 from covey.model.stacks import NewFile, StackMaker, stack_of
 from covey.model.states import FileKind
+from covey.model.templates.file_template import InvalidFile
 from covey.model.updates.known_warnings import known_warnings, warning_digest
 from covey.model.updates.stable_revision import current_revision
 from covey.model.updates.task_changes import needs_new_tasks

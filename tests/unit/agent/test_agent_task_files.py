@@ -19,7 +19,7 @@ from covey.errors import InvalidArgument
 from covey.model.objects import Node
 from covey.model.specs import ContainerSpec, FileReference
 from covey.model.states import TaskState
-from covey.model.template import Facts
+from covey.model.templates.template import Facts
 from tests.support.agents.task_host import FATAL, TaskHost, full, revision, task
 
 S = TaskState

@@ -14,7 +14,7 @@ from cli.compose import (
     load_project,
     load_stack,
 )
-from covey.model.credentials import names_credential
+from covey.model.templates.credentials import names_credential
 from tests.support.stacks.stack_files import FOLDER, load, problems, reader
 
 

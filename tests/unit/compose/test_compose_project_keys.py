@@ -6,9 +6,9 @@ import pytest
 
 from cli.compose import LoadedStack, ProjectOptions, convert, find_project, load_project, write_stack
 from covey.errors import InvalidArgument
-from covey.model import template
 from covey.model.specs import Autoscale, NetworkAttachmentSpec, ServiceSpec
 from covey.model.stacks import StackSpecs
+from covey.model.templates import template
 from tests.support.stacks.stack_files import FOLDER, load, problems, reader, refusals
 
 

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from covey.model.expansion import hostname_of
 from covey.model.objects import Node
 from covey.model.specs import ContainerSpec, Mount, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import MountKind
+from covey.model.templates.expansion import hostname_of
 from covey.validation.validate import doubts_about
 from tests.support.planners.planner_cluster import PlannerCluster
 from tests.support.planners.requests import request

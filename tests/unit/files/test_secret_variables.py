@@ -17,10 +17,10 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.model.difference import flat
 from covey.model.objects import Node
 from covey.model.one_offs import like
-from covey.model.secret_variables import SECRET_ENV_LABEL
 from covey.model.specs import ContainerSpec, FileReference, LogConfig, ServiceSpec, TaskSpec
 from covey.model.states import TaskState
-from covey.model.template import Facts
+from covey.model.templates.secret_variables import SECRET_ENV_LABEL
+from covey.model.templates.template import Facts
 from covey.model.updates.stable_revision import current_revision
 from covey.parse.file_references import file_reference
 from covey.parse.labelled_options import misspelled_labels

@@ -4,11 +4,11 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model import expansion
 from covey.model.objects import Node, Task
 from covey.model.specs import ContainerSpec, Mount, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import MountKind, ServiceModeKind
-from covey.model.template import Facts
+from covey.model.templates import expansion
+from covey.model.templates.template import Facts
 
 FACTS = Facts(
     service_name="web", task_slot="3", task_id="t" * 25, node_labels={"root": "/srv", "up": "../etc"}

@@ -3,8 +3,8 @@
 import pytest
 
 from covey.errors import InvalidArgument
-from covey.model.file_template import check_file_template, fill_file_template
-from covey.model.template import Facts
+from covey.model.templates.file_template import check_file_template, fill_file_template
+from covey.model.templates.template import Facts
 
 VALUES = {("secret", "db"): b"\xff\x00", ("config", "other"): b"{{.Task.Slot}}", ("env", "A"): b"b=c"}
 

@@ -3,11 +3,11 @@
 import pytest
 
 from covey.errors import InvalidArgument
-from covey.model import template
 from covey.model.objects import Node, NodeDescription, Task
 from covey.model.specs import NodeSpec, Platform, ServiceMode, ServiceSpec
 from covey.model.states import ServiceModeKind
-from covey.model.template import Facts
+from covey.model.templates import template
+from covey.model.templates.template import Facts
 
 FACTS = Facts(
     service_id="s1",

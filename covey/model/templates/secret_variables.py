@@ -12,8 +12,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-
-from .specs import ContainerSpec, FileReference, ServiceSpec
+from covey.model.specs import ContainerSpec, FileReference, ServiceSpec
 
 SECRET_ENV_LABEL: Final = "covey.secret-env"  # noqa: S105  no password
 

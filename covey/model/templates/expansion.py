@@ -13,13 +13,13 @@ from functools import partial
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model import template
 from covey.model.names import container_id
 from covey.model.objects import Node, NodeDescription, Task
 from covey.model.services.jobs import extent
 from covey.model.specs import ContainerSpec, Mount, Platform, ServiceSpec
 from covey.model.states import MountKind
-from covey.model.template import Facts, Label
+from covey.model.templates import template
+from covey.model.templates.template import Facts, Label
 from covey.option import checking
 
 HOSTNAME_CHARS_MAX = 64  # the kernel's limit

@@ -3,7 +3,7 @@
 The syntax is the part of Go's `text/template` that Docker Swarm users need: the fields in `FIELDS`, labels
 (`.Service.Labels.NAME` or `index .Service.Labels "any.name"`), string literals (for a literal `{{`), comments,
 and trimming of spaces with `{{- ` and ` -}}`. Functions, pipes, variables and conditions are only in secrets and
-configs (`covey.model.file_template`). A missing label is an empty text, as in Go.
+configs (`covey.model.templates.file_template`). A missing label is an empty text, as in Go.
 
     template = { text | "{{" [ "- " ] [ value | comment ] [ " -" ] "}}" }
     value    = field | labels "." NAME | "index" labels string | string
@@ -22,10 +22,10 @@ from msgspec import Struct
 from covey.errors import InvalidArgument
 from covey.gotemplate.syntax import GoTemplateFault
 from covey.gotemplate.tokens import LexerFault, LexerFaultKind, Token, tokens, unquote
-from covey.model.credentials import names_credential
 from covey.model.names import place_name, task_name
 from covey.model.objects import Node, Task
 from covey.model.specs import ServiceSpec
+from covey.model.templates.credentials import names_credential
 
 
 class Facts(Struct, frozen=True):
