@@ -21,7 +21,7 @@ from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.one_offs import is_restarting, is_updating
 from agent.tasks.task_record import TaskRecord
 from covey.errors import InvalidArgument, Unavailable
-from covey.model.log_origin import LogOrigin
+from covey.model.logs.log_origin import LogOrigin
 from covey.model.objects import Revision
 from covey.model.one_offs import anonymous_volume_name, exit_code_of
 from covey.model.specs import HealthCheck, Mount

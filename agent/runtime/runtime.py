@@ -13,8 +13,8 @@ from agent.audit_result import AuditResult
 from agent.volumes.node_trash import Disposal, NodeTrash
 from agent.volumes.node_volumes import NodeVolumes, VolumeUser
 from covey.errors import InvalidArgument
-from covey.model.log_limits import LogLimits
-from covey.model.log_origin import LogOrigin
+from covey.model.logs.log_limits import LogLimits
+from covey.model.logs.log_origin import LogOrigin
 from covey.model.specs import ContainerSpec, Device, Resources
 
 from .capabilities import DEFAULT_CAPABILITIES

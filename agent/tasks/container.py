@@ -20,9 +20,9 @@ from covey.model import predefined
 from covey.model.containers import node_access
 from covey.model.containers.signals import signal_number
 from covey.model.containers.swarm_labels import swarm_labels
-from covey.model.log_drivers import with_node_default
-from covey.model.log_limits import log_limits
-from covey.model.log_origin import LogOrigin, described
+from covey.model.logs.log_drivers import with_node_default
+from covey.model.logs.log_limits import log_limits
+from covey.model.logs.log_origin import LogOrigin, described
 from covey.model.missing_data import gave_up_lost_data
 from covey.model.names import container_id, container_name, task_name
 from covey.model.objects import Revision, Task

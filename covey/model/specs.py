@@ -257,7 +257,7 @@ def file_target(noun: str, reference: FileReference) -> str:
 
 
 FORWARDING_DRIVERS = ("journald", "syslog", "fluentd", "gelf")
-"""The log drivers that also send the output to a collector (`covey.model.log_drivers`)."""
+"""The log drivers that also send the output to a collector (`covey.model.logs.log_drivers`)."""
 
 
 class LogConfig(Spec, frozen=True):

@@ -11,8 +11,8 @@ from covey import docker_json
 from covey.client.node_containers import NodeContainer
 from covey.client.views import LogLine, LogOptions
 from covey.errors import InvalidArgument
-from covey.model.log_drivers import with_node_default
-from covey.model.log_origin import LogOrigin, described
+from covey.model.logs.log_drivers import with_node_default
+from covey.model.logs.log_origin import LogOrigin, described
 from covey.model.node_config import NodeConfig
 from covey.model.specs import LogConfig
 

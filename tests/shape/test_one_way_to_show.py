@@ -16,7 +16,7 @@ UNITS_IN_A_PATTERN = re.compile(r"\[b?kmg|\bms\|s\b", re.IGNORECASE)
 EXCEPTIONS = {
     "agent/volumes/io/volume_files.py": "the process that packs volumes does not import the model",
     "covey/docker_json/node_containers.py": "Docker's API has the words of Docker",
-    "covey/model/log_drivers.py": "it checks options that have no effect; older agents refuse any other form",
+    "covey/model/logs/log_drivers.py": "it checks options that have no effect; older agents refuse any other form",
 }
 _KINDS = (
     ast.FunctionDef,

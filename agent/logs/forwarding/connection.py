@@ -19,7 +19,7 @@ from typing import Any, Protocol, cast
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.io.waiting import Poll
-from covey.model.log_drivers import CollectorAddress, is_set
+from covey.model.logs.log_drivers import CollectorAddress, is_set
 from covey.model.specs import LogConfig
 from covey.statemachine.backoff import Backoff
 

@@ -16,8 +16,8 @@ import msgspec
 
 from agent.logs.lines import OutputLine
 from covey import limits
-from covey.model.log_drivers import SYSLOG_FACILITIES, CollectorAddress, is_set
-from covey.model.log_origin import LogOrigin
+from covey.model.logs.log_drivers import SYSLOG_FACILITIES, CollectorAddress, is_set
+from covey.model.logs.log_origin import LogOrigin
 from covey.wording.text import date
 
 _INFO, _ERROR = 6, 3  # severities of RFC 5424

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
-from covey.model.log_origin import LogOrigin
+from covey.model.logs.log_origin import LogOrigin
 
 _PAGE_BYTES = 4096
 

@@ -19,7 +19,7 @@ from agent.tasks.io.database import Database
 from agent.tasks.io.stop import stop_everything
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.log_drivers import collector_address
+from covey.model.logs.log_drivers import collector_address
 from tests.fakes.fake_networks import FakeNetworks
 from tests.fakes.fake_runtime import FakeRuntime
 from tests.support.agents.container_log import ContainerLog

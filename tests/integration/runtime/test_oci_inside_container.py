@@ -15,7 +15,7 @@ from agent.mounts import LAYERS_MAX
 from agent.open_in_root import read_in_root
 from agent.runtime.runtime import Exit
 from covey.errors import InvalidArgument, Unavailable
-from covey.model.log_limits import LogLimits
+from covey.model.logs.log_limits import LogLimits
 from covey.model.specs import Mount, Resources, TmpfsOptions, Ulimit
 from covey.model.states import MountKind
 from devcluster.images.oci_layout import directory, symlink, text

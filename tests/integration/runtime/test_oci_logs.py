@@ -12,7 +12,7 @@ from agent.runtime.oci.host_info import process_start
 from agent.runtime.runtime import Exit
 from agent.session.messages import LogSelection
 from covey import limits
-from covey.model.log_limits import LogLimits, log_limits
+from covey.model.logs.log_limits import LogLimits, log_limits
 from covey.model.specs import LogConfig, Mount
 from covey.model.states import MountKind
 from tests.support.agents.container_bed import ContainerBed

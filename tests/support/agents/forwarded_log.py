@@ -6,8 +6,8 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from agent.logs.forwarding.forwarder import LogForwarder
-from covey.model.log_drivers import check_log
-from covey.model.log_origin import LogOrigin, described
+from covey.model.logs.log_drivers import check_log
+from covey.model.logs.log_origin import LogOrigin, described
 from covey.model.specs import LogConfig
 
 TASK = "abcdefghijklmnopqrstuvwxy"

@@ -10,7 +10,7 @@ import msgspec
 
 from agent.logs.forwarding.formats import LogEncoder, Messages
 from agent.logs.lines import OutputLine
-from covey.model.log_drivers import collector_address
+from covey.model.logs.log_drivers import collector_address
 from tests.support.agents.forwarded_log import TASK, origin
 
 AT_NS = 1_700_000_000_123_456_789

@@ -6,7 +6,7 @@ import warnings
 import pytest
 
 from covey.errors import InvalidArgument
-from covey.model.log_drivers import check_log, collector_address, with_node_default
+from covey.model.logs.log_drivers import check_log, collector_address, with_node_default
 from covey.model.specs import LogConfig
 from covey.validation.containers import log_doubts, log_file_doubts
 from tests.support.agents.forwarded_log import TASK, origin

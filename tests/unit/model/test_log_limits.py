@@ -3,7 +3,7 @@
 import pytest
 
 from covey.errors import InvalidArgument
-from covey.model.log_limits import LogLimits, log_limits
+from covey.model.logs.log_limits import LogLimits, log_limits
 from covey.model.specs import LogConfig
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.log_limits import log_limits
+from covey.model.logs.log_limits import log_limits
 from covey.model.names import name_fault
 from covey.model.specs import LogConfig, ServiceSpec, TaskSpec
 from covey.parse import addresses

@@ -9,13 +9,13 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.model.address import is_server_name, join_host_port
+from covey.model.quantity import size_bytes
+from covey.model.specs import FORWARDING_DRIVERS, LogConfig
 from covey.patterns import searcher
 
-from .address import is_server_name, join_host_port
 from .log_limits import LIMIT_OPTIONS, log_limits
 from .log_origin import check_tag
-from .quantity import size_bytes
-from .specs import FORWARDING_DRIVERS, LogConfig
 
 SYSLOG_FACILITIES = {
     **dict(

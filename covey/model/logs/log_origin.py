@@ -9,9 +9,8 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.gotemplate import Fields, parse
+from covey.model.specs import LogConfig
 from covey.patterns import searcher
-
-from .specs import LogConfig
 
 _DEFAULT_TAG = "{{.ID}}"
 

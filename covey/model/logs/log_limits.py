@@ -5,9 +5,8 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-
-from .quantity import size_bytes, size_text
-from .specs import FORWARDING_DRIVERS, LogConfig
+from covey.model.quantity import size_bytes, size_text
+from covey.model.specs import FORWARDING_DRIVERS, LogConfig
 
 DRIVERS = ("json-file", "local", "none", *FORWARDING_DRIVERS)
 """Nodes store logs in the same way with all but `none`. The names are Docker's."""
