@@ -8,7 +8,7 @@ from pathlib import Path
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model import reference
+from covey.model.images import reference
 from covey.model.specs import RegistryAuth
 from covey.parse.registry_login import find_login, helper_answer, login_files
 

@@ -19,8 +19,8 @@ from covey.images import registry
 from covey.io.clock import now_ms
 from covey.metrics.family import MetricFamily
 from covey.metrics.page_server import serving_metrics
-from covey.model import reference
 from covey.model.address import join_host_port
+from covey.model.images import reference
 from covey.model.node_config import NodeConfig
 from covey.model.objects import Cluster, Node
 from covey.model.specs import RegistryAuth

@@ -10,8 +10,8 @@ from agent.images.blobs import BlobStore
 from agent.images.pushes import push
 from covey import limits
 from covey.errors import Unavailable
-from covey.model.reference import parse
-from covey.model.registries import RegistrySettings
+from covey.model.images.reference import parse
+from covey.model.images.registries import RegistrySettings
 from covey.model.specs import RegistryAuth
 from covey.v1.images_pb2 import BlobList
 from covey.v1.node_calls_pb2 import NodeCallResponse

@@ -29,8 +29,8 @@ from covey import limits
 from covey.errors import FailedPrecondition, NotFound
 from covey.io import call_errors
 from covey.io.process import require_program, run
+from covey.model.images.reference import parse
 from covey.model.names import listed
-from covey.model.reference import parse
 from covey.model.specs import RegistryAuth
 from covey.v1.images_pb2 import BlobList, DiskUsage, Image, ImageList, PullProgress
 from covey.v1.node_calls_pb2 import NodeCallResponse

@@ -18,7 +18,7 @@ from agent.tasks.io.start_holds import StartHolds
 from agent.tasks.kept_volumes import VolumesToKeep
 from agent.tasks.node_tasks import NodeTasks
 from agent.volumes.standbys import Standbys
-from covey.model.registries import DEFAULTS, RegistrySettings
+from covey.model.images.registries import DEFAULTS, RegistrySettings
 
 from .node_events import NodeEvents
 

@@ -23,7 +23,7 @@ from covey.errors import Corrupt, FailedPrecondition, InvalidArgument, NotFound,
 from covey.io.cleanup import clean_up, temporary_directory
 from covey.io.files import free_bytes, make_private_directory, sync_directory
 from covey.io.own_thread import run_to_end
-from covey.model.reference import is_digest
+from covey.model.images.reference import is_digest
 
 _FREE_SOME = "see `covey system df`, and free space with `covey image rm IMAGE` or `covey system prune -a`"
 

@@ -25,8 +25,8 @@ from covey.errors import (
 )
 from covey.io.own_thread import run_to_end
 from covey.io.waiting import cancel_and_wait
+from covey.model.images.reference import parse
 from covey.model.objects import ClusterImage
-from covey.model.reference import parse
 from covey.v1 import cluster_images_pb2 as pb
 from covey.wire.channel import Channel
 from covey.wire.codec import from_message

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 
 from .images import ImageLayer, PresentImage, StoreContents
 

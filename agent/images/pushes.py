@@ -16,8 +16,8 @@ from covey.images.archives.documents import Manifest
 from covey.images.registry import skopeo, skopeo_error, skopeo_options, timeout_error
 from covey.io.process import ProcessResult, ProcessTimeout, run
 from covey.io.waiting import cancel_and_wait
-from covey.model.reference import Reference
-from covey.model.registries import RegistrySettings
+from covey.model.images.reference import Reference
+from covey.model.images.registries import RegistrySettings
 from covey.model.specs import RegistryAuth
 from covey.v1.images_pb2 import PushProgress
 

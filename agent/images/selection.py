@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from covey.errors import InvalidArgument, NotFound
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 
 from .images import PresentImage
 

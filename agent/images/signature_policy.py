@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from covey.model.reference import Reference
+from covey.model.images.reference import Reference
 
 Requirement = dict[str, Any]
 

@@ -5,8 +5,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from covey.model import reference
 from covey.model import specs as model
+from covey.model.images import reference
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import MountKind, PullPolicy
 from covey.parse.devices import device

@@ -22,8 +22,8 @@ from covey.builds.builder_process import Build
 from covey.builds.cluster_transfers import cluster_images
 from covey.client.host import Host
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.model import reference
 from covey.model.cluster_images import is_pinned_name
+from covey.model.images import reference
 from covey.model.names import listed
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackSpecs

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cli.compose import DeployScope, LoadedStack, convert, load_stack, read_file
 from cli.find_registry_login import find_registry_login
 from covey.client.host import Host
-from covey.model import reference
+from covey.model.images import reference
 from covey.model.names import name_fault
 from covey.model.stacks import StackSpecs
 

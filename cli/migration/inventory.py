@@ -7,7 +7,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model import reference
+from covey.model.images import reference
 from covey.model.names import listed
 from covey.model.templates import template
 

@@ -12,7 +12,7 @@ from covey.images.archives.reading import ArchivedImage, SourcedLayer, assemble_
 from covey.images.archives.writing import archive_stream
 from covey.images.node_names import familiar_name, repo_digests
 from covey.model.cluster_images import ClusterImage, ImageHolder, ListedImage, find_image, image_name
-from covey.model.reference import DOCKER_HUB, parse
+from covey.model.images.reference import DOCKER_HUB, parse
 from covey.model.specs import RegistryAuth
 from covey.v1 import specs_pb2
 from covey.v1.images_pb2 import Image, PushImage, PushProgress

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from covey.errors import InvalidArgument, NotFound
 from covey.images.node_names import repo_digests
 from covey.model.cluster_images import ClusterImage, ListedImage, find_image
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 from covey.v1.images_pb2 import Image
 
 

@@ -13,10 +13,10 @@ from covey.images.archives.spool import ArchiveSource, open_contents
 from covey.io.own_thread import run_to_end
 from covey.io.waiting import cancel_and_wait
 from covey.model.cluster_images import image_name
+from covey.model.images.platforms import made_for
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.placement.constraint import architecture
-from covey.model.platforms import made_for
 from covey.v1.images_pb2 import Blob
 from covey.wire.channel import Channel
 

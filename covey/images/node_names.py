@@ -1,6 +1,6 @@
 """The names of an image as a node lists it."""
 
-from covey.model.reference import DOCKER_HUB
+from covey.model.images.reference import DOCKER_HUB
 from covey.v1.images_pb2 import Image
 
 

@@ -33,9 +33,9 @@ from covey.errors import (
 from covey.io.cleanup import temporary_directory
 from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
 from covey.io.syscalls import memfd_create
-from covey.model import platforms
-from covey.model.reference import Reference
-from covey.model.registries import DEFAULTS, RegistrySettings
+from covey.model.images import platforms
+from covey.model.images.reference import Reference
+from covey.model.images.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import OAUTH_USER, Platform, RegistryAuth
 
 T = TypeVar("T")

@@ -7,9 +7,9 @@ from msgspec import Struct
 
 from covey.errors import InvalidArgument, NotFound
 
+from .images.reference import parse, split_registry
 from .objects import ClusterImage as ClusterImage
 from .objects import ImageBlob as ImageBlob
-from .reference import parse, split_registry
 from .specs import ContainerSpec, ServiceSpec
 
 _ID = re.compile(r"(?:sha256:)?([0-9a-f]{1,64})")

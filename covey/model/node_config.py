@@ -7,7 +7,7 @@ import msgspec
 from covey import limits
 from covey.errors import Corrupt
 from covey.model.address import is_loopback, join_host_port
-from covey.model.registries import RegistrySettings, parse_ca_files, parse_mirrors
+from covey.model.images.registries import RegistrySettings, parse_ca_files, parse_mirrors
 from covey.model.specs import GenericResource, LogConfig
 from covey.model.states import NodeRole
 

@@ -3,7 +3,7 @@
 import re
 
 from covey.errors import InvalidArgument
-from covey.model import reference
+from covey.model.images import reference
 
 _PLATFORM = re.compile(r"linux/[a-z0-9_]+(/[a-z0-9.]+)?")
 

@@ -3,7 +3,7 @@
 import re
 
 from covey.errors import InvalidArgument
-from covey.model import reference
+from covey.model.images import reference
 from covey.model.specs import RestartPolicy, Ulimit
 from covey.model.states import RestartCondition
 

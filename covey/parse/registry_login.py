@@ -10,7 +10,7 @@ from msgspec import Struct, field
 
 from covey.errors import InvalidArgument
 from covey.io.text_files import decode_text
-from covey.model import reference
+from covey.model.images import reference
 from covey.model.specs import OAUTH_USER, RegistryAuth
 
 _HUB_SERVER = "https://index.docker.io/v1/"  # what Docker calls its own registry towards credential helpers

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from covey import limits
 from covey.derived.copy_advice import ways_back
 from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
-from covey.model.image_copies import available_holders, copies_needed, shortage_words
+from covey.model.images.image_copies import available_holders, copies_needed, shortage_words
 from covey.model.names import node_name
 from covey.model.objects import Node, VolumeLocation
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity

@@ -7,12 +7,12 @@ from ipaddress import ip_address
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model import reference
 from covey.model.address import HOST_GATEWAY
 from covey.model.containers.capability import CAPABILITIES
 from covey.model.containers.node_access import HOST, is_cdi_name, is_plain_path
 from covey.model.containers.seccomp import parse_profile
 from covey.model.containers.signals import signal_number
+from covey.model.images import reference
 from covey.model.logs.log_drivers import check_log, is_set
 from covey.model.logs.log_limits import ATTRIBUTE_OPTIONS, other_file_options
 from covey.model.placement.sidecars import OWNERS_PROCESSES

@@ -26,7 +26,7 @@ from covey.client.node_calls import call_agent
 from covey.default_seccomp import default_profile
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.io.architecture import architecture
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 from covey.model.specs import RegistryAuth
 from covey.v1 import specs_pb2
 from covey.v1.images_pb2 import Image, ListImages, PullImage

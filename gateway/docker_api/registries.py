@@ -17,9 +17,9 @@ from covey.docker_json.parse import decode
 from covey.docker_json.parse.registry import DockerAuth, registry_auth
 from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.images import registry
-from covey.model import reference
 from covey.model.cluster_images import ClusterImage, image_name, is_pinned_name
-from covey.model.registries import RegistrySettings
+from covey.model.images import reference
+from covey.model.images.registries import RegistrySettings
 
 from .membership import why_no_manager
 

@@ -27,8 +27,8 @@ from covey.errors import (
 )
 from covey.ids import new_id
 from covey.io.waiting import cancel_and_wait
+from covey.model.images.reference import parse
 from covey.model.objects import Node, Task
-from covey.model.reference import parse
 from covey.model.states import NodeState
 from covey.v1 import specs_pb2
 from covey.v1.dispatcher_pb2 import ManagerMessage

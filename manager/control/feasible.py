@@ -1,9 +1,9 @@
 """Checks whether a service can run on the nodes that exist."""
 
 from covey.errors import FailedPrecondition
+from covey.model.images.platforms import made_for
 from covey.model.objects import Node
 from covey.model.placement import constraint
-from covey.model.platforms import made_for
 from covey.model.quantity import counted
 from covey.model.specs import Placement, ServiceSpec
 from covey.model.states import PublishMode, ServiceModeKind, UpdateOrder

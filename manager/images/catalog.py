@@ -3,10 +3,10 @@
 from collections.abc import Container, Iterator, Sequence
 
 from covey.model.cluster_images import ImageHolder, ListedImage, find_image, is_pinned_name
-from covey.model.image_copies import available_holders, copies_needed, holders_of, shortage
+from covey.model.images.image_copies import available_holders, copies_needed, holders_of, shortage
+from covey.model.images.reference import parse
 from covey.model.names import node_name
 from covey.model.objects import ClusterImage, Node, Revision, Task
-from covey.model.reference import parse
 from covey.model.states import NodeState
 from manager.store.view import BY_IMAGE, BY_NODE, View
 

@@ -8,10 +8,10 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
 from covey.model.cluster_images import RemovedNames, cluster_image_of, has_repo_digest, image_name
+from covey.model.images.platforms import made_for
+from covey.model.images.reference import is_digest, parse
 from covey.model.names import listed
 from covey.model.objects import ClusterImage, Meta, Node
-from covey.model.platforms import made_for
-from covey.model.reference import is_digest, parse
 from covey.model.specs import ServiceSpec
 from manager.store.draft import Draft
 from manager.store.view import BY_IMAGE, View

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.image_copies import available_holders, is_available
+from covey.model.images.image_copies import available_holders, is_available
 from covey.model.objects import ClusterImage, Node
 from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft

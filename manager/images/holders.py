@@ -3,7 +3,7 @@
 from collections.abc import Container, Iterable
 
 from covey import limits
-from covey.model.image_copies import is_available
+from covey.model.images.image_copies import is_available
 from covey.model.objects import ClusterImage, Node
 from covey.model.states import Availability, NodeRole, NodeState
 from manager.store.view import BY_NODE, View

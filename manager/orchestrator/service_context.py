@@ -5,9 +5,9 @@ from dataclasses import dataclass, field, replace
 from operator import attrgetter
 
 from covey import limits
+from covey.model.images.platforms import made_for
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.placement.constraint import parse_all
-from covey.model.platforms import made_for
 from covey.model.services.schedules import last_run, running_run
 from covey.model.services.serving import serves
 from covey.model.services.slot_key import SlotKey, slot_key

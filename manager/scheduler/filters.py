@@ -14,11 +14,11 @@ from covey import limits
 from covey.feature_level import BASELINE, needed_by_agents, newest
 from covey.model.conditions import DEVICE_UNUSABLE, excluding
 from covey.model.containers import node_access
+from covey.model.images.platforms import made_for
 from covey.model.names import listed, node_name
 from covey.model.network_options import LAN_DRIVERS, encrypted, parent
 from covey.model.objects import Node
 from covey.model.placement.constraint import Constraint
-from covey.model.platforms import made_for
 from covey.model.quantity import memory_text
 from covey.model.specs import Platform
 from covey.model.states import Availability, NodeState

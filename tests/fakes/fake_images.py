@@ -14,7 +14,7 @@ from agent.images.images import (
     StoreContents,
 )
 from covey.errors import NotFound, Unavailable
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 from covey.model.specs import RegistryAuth
 
 

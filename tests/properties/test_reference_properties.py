@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from agent.runtime.oci.users import resolve_user
 from covey.errors import InvalidArgument
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 
 WORD = st.from_regex(r"[a-z0-9]{1,8}([._-][a-z0-9]{1,8}){0,3}", fullmatch=True)
 HOST = st.from_regex(r"[a-z0-9]{1,20}", fullmatch=True)

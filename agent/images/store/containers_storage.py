@@ -11,7 +11,7 @@ from msgspec.json import Decoder
 
 from agent.images.images import ImageConfig, ImageHealthcheck, ImageLayer, PresentImage, StoreContents
 from covey.errors import Corrupt
-from covey.model.reference import Reference
+from covey.model.images.reference import Reference
 
 FROM_CLUSTER = "covey-from-cluster"
 """The name of a data item that only images from the cluster have."""

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 from covey import limits
 from covey.errors import CoveyError, Unavailable
+from covey.model.images.reference import Reference
 from covey.model.quantity import age
-from covey.model.reference import Reference
 from covey.statemachine.backoff import doubled
 
 _FORGET_MS = 6 * 3_600_000  # the period of Docker Hub's allowance

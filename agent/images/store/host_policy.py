@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from agent.images.signature_policy import OPEN_POLICY, Requirement, key_files, policy_for, requirements_of
 from covey.errors import FailedPrecondition
-from covey.model.reference import Reference
+from covey.model.images.reference import Reference
 
 _USUAL_FILES = ("~/.config/containers/policy.json", "/etc/containers/policy.json")  # where skopeo looks
 

@@ -44,9 +44,9 @@ from covey.io.own_thread import run_to_end
 from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
 from covey.io.reserved_room import keep_ballast
 from covey.io.waiting import cancel_and_wait
+from covey.model.images.reference import Reference, parse
+from covey.model.images.registries import DEFAULTS, RegistrySettings
 from covey.model.quantity import data_size
-from covey.model.reference import Reference, parse
-from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import RegistryAuth
 
 from .containers_storage import (

@@ -36,8 +36,8 @@ from covey.errors import InvalidArgument, NotFound
 from covey.gotemplate import Template
 from covey.model import names as words
 from covey.model.cluster_images import ClusterImage, ListedImage, find_image, has_repo_digest
+from covey.model.images.reference import parse
 from covey.model.quantity import duration_ns
-from covey.model.reference import parse
 from covey.v1.images_pb2 import Image, ListImages, PullImage, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
 

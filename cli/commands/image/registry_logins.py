@@ -15,8 +15,8 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.errors import InvalidArgument
 from covey.io.text_files import decode_text
+from covey.model.images.registries import registry_name
 from covey.model.objects import RegistryLogin
-from covey.model.registries import registry_name
 from covey.model.specs import RegistryAuth
 from covey.wording import text
 

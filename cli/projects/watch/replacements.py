@@ -14,7 +14,7 @@ from covey.client.cluster_images import ClusterImages
 from covey.client.retry import retry_on_conflict
 from covey.errors import CoveyError, NotFound
 from covey.io.waiting import Broadcast, within
-from covey.model import reference
+from covey.model.images import reference
 from covey.model.states import PullPolicy
 from covey.wire.channel import Channel
 

@@ -8,7 +8,7 @@ import msgspec
 from msgspec import Struct
 
 from covey.errors import InvalidArgument
-from covey.model import reference
+from covey.model.images import reference
 from covey.model.specs import OAUTH_USER, RegistryAuth
 
 from .decode import decode

@@ -21,7 +21,7 @@ from covey.archives.compression import Decompression, is_compressed
 from covey.archives.entry import BLOCK_BYTES
 from covey.errors import InvalidArgument, NotFound
 from covey.model.cluster_images import ClusterImage, ImageBlob, image_name
-from covey.model.reference import is_digest
+from covey.model.images.reference import is_digest
 from covey.model.specs import Platform
 
 from . import documents

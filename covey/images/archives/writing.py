@@ -10,7 +10,7 @@ from covey.archives.entry import ArchivedKind, ArchiveEntry, padding
 from covey.archives.tar_headers import END, header
 from covey.errors import Corrupt
 from covey.model.cluster_images import ClusterImage, ImageBlob
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 
 from . import documents
 from .documents import Descriptor, Manifest, SavedImage, blob_file

@@ -33,7 +33,7 @@ from covey.errors import (
 )
 from covey.io.waiting import cancel_and_wait
 from covey.model.cluster_images import ListedImage, is_pinned_name
-from covey.model.reference import Reference, parse
+from covey.model.images.reference import Reference, parse
 from covey.v1.images_pb2 import ImageList, ListImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.channel import Channel

@@ -9,7 +9,7 @@ from covey.client.node_containers import ContainerStage, NodeContainer
 from covey.docker_json import container_id, container_labels, container_name, container_state
 from covey.docker_json.container_networks import bindings, endpoints
 from covey.errors import InvalidArgument, NotFound
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 
 from ..docker_request import TRUE
 from ..filters import DockerFilters, check_values, contains, labelled, one_of

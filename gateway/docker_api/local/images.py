@@ -30,8 +30,8 @@ from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFou
 from covey.images.node_names import familiar_name
 from covey.io.architecture import architecture
 from covey.model.cluster_images import ClusterImage, ListedImage, as_tags, find_image, has_repo_digest
+from covey.model.images.reference import Reference, parse
 from covey.model.quantity import duration_ns
-from covey.model.reference import Reference, parse
 from covey.v1 import specs_pb2
 from covey.v1.images_pb2 import Image, PullImage, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest

@@ -20,11 +20,11 @@ from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honour
 from covey.errors import AlreadyExists, InvalidArgument, NotFound
 from covey.model.cluster_images import as_tags, has_repo_digest, is_pinned_name
 from covey.model.containers.compose_client import project_of
+from covey.model.images.reference import parse
 from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, follows_docker, generated_name, on_node
 from covey.model.placement.sidecars import with_owner
-from covey.model.reference import parse
 from covey.model.specs import ServiceSpec
 from covey.v1.images_pb2 import Image
 

@@ -7,8 +7,8 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from covey.errors import Conflict, InvalidArgument, NotFound, PermissionDenied
+from covey.model.images.reference import parse
 from covey.model.objects import ClusterImage, Revision, Service, Task
-from covey.model.reference import parse
 from covey.model.specs import ServiceMode, ServiceSpec
 from covey.model.stacks import IMAGE_LABEL, stack_of
 from covey.model.updates.stable_revision import current_revision, stable_revision

@@ -10,7 +10,7 @@ from typing import Any
 
 from covey.images.registry import PlatformsByDigest, ResolvedImage
 from covey.io.waiting import within
-from covey.model.reference import Reference
+from covey.model.images.reference import Reference
 from covey.model.specs import RegistryAuth
 
 IMAGE_LOOKUP_JOINED_S = 0.1  # how long a lookup waits for one of the same image; more requests share it then

@@ -7,8 +7,8 @@ import time
 from collections.abc import Awaitable, Callable
 
 from covey.errors import PermissionDenied
+from covey.model.images.registries import registry_name
 from covey.model.objects import RegistryLogin
-from covey.model.registries import registry_name
 from covey.model.specs import RegistryAuth
 from covey.v1 import control_pb2 as pb
 from covey.v1 import dispatcher_pb2, specs_pb2

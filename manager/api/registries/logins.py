@@ -4,8 +4,8 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument, NotFound, PermissionDenied, ResourceExhausted
+from covey.model.images.reference import parse
 from covey.model.objects import Cluster, RegistryLogin, Revision, Task
-from covey.model.reference import parse
 from covey.model.specs import RegistryAuth
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster

@@ -19,8 +19,8 @@ import aiohttp
 import msgspec
 
 from covey.images.registry import is_insecure, proxy_for
-from covey.model.reference import DOCKER_HUB, Reference
-from covey.model.registries import RegistrySettings
+from covey.model.images.reference import DOCKER_HUB, Reference
+from covey.model.images.registries import RegistrySettings
 from covey.model.specs import OAUTH_USER, RegistryAuth
 
 IMAGE_DIGEST_TIMEOUT_S = 2.0  # then skopeo asks

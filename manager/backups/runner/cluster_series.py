@@ -18,7 +18,7 @@ from covey.backups.io.restic import Restic
 from covey.errors import FailedPrecondition
 from covey.images.archives.writing import archive_stream
 from covey.model.backups import IMAGES_FILE, STATE, STATE_FILE, SeriesEntry
-from covey.model.image_copies import available_holders
+from covey.model.images.image_copies import available_holders
 from covey.model.names import listed
 from covey.model.objects import BackupSource
 from covey.v1 import backups_pb2 as pb

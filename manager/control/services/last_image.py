@@ -1,7 +1,7 @@
 """Finds out what an image's tag stood for last, for when its registry does not answer."""
 
 from covey.images.registry import ResolvedImage
-from covey.model import reference
+from covey.model.images import reference
 from covey.model.objects import Node, Revision, Task
 from covey.model.states import NodeState, TaskState
 from manager.store.view import BY_SERVICE, View

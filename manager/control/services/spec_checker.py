@@ -12,9 +12,9 @@ from covey import limits
 from covey.errors import CoveyError, Refused, Unavailable
 from covey.feature_level import FEATURE_LEVEL, needed_by_managers
 from covey.images.registry import ResolvedImage
-from covey.model import reference
 from covey.model.address import port_of
 from covey.model.cluster_images import is_pinned_name
+from covey.model.images import reference
 from covey.model.objects import Cluster, Service
 from covey.model.specs import ContainerSpec, RegistryAuth, ServiceSpec
 from covey.model.updates.stable_revision import current_revision

@@ -14,7 +14,7 @@ from covey import limits
 from covey.errors import Conflict, CoveyError, FailedPrecondition, Refused
 from covey.feature_level import needed_by_managers
 from covey.images.registry import ResolvedImage
-from covey.model import reference
+from covey.model.images import reference
 from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
 from covey.model.stacks import IMAGE_LABEL, NewFile, StackMaker, marked_service, with_maker
 from covey.model.updates.stable_revision import current_revision

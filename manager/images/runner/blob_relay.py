@@ -10,7 +10,7 @@ from random import Random
 
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument, NotFound, PermissionDenied, Unavailable
-from covey.model.image_copies import available_holders, shortage
+from covey.model.images.image_copies import available_holders, shortage
 from covey.model.objects import ClusterImage, ImageBlob
 from covey.v1 import cluster_images_pb2 as pb
 from covey.v1.images_pb2 import ReadBlob

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import Unavailable
 from covey.images import registry
-from covey.model import reference
+from covey.model.images import reference
+from covey.model.images.registries import RegistrySettings
 from covey.model.objects import ClusterImage
-from covey.model.registries import RegistrySettings
 from covey.model.specs import ServiceSpec
 from manager.api.registries.logins import find_login
 from manager.images.catalog import image_with_digest

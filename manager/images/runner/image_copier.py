@@ -13,7 +13,7 @@ from covey.errors import FailedPrecondition, NotLeader, Refused, Unavailable
 from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.io.waiting import Broadcast, aligned_s, within
-from covey.model.image_copies import available_holders, is_available
+from covey.model.images.image_copies import available_holders, is_available
 from covey.model.objects import ClusterImage, Node
 from covey.v1.images_pb2 import Blob, HoldImage
 from covey.v1.node_calls_pb2 import NodeCallRequest

@@ -14,9 +14,9 @@ from covey import limits
 from covey.client.host import Host
 from covey.images.registry import ResolvedImage
 from covey.io.waiting import cancel_and_wait, poll_until
+from covey.model.images.reference import Reference
 from covey.model.node_config import NodeConfig
 from covey.model.objects import Network
-from covey.model.reference import Reference
 from covey.model.specs import NetworkSpec, RegistryAuth
 from covey.v1 import control_pb2 as pb
 from covey.wire import server as wire

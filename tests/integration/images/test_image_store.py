@@ -14,7 +14,7 @@ from agent.images.store.skopeo_images import SkopeoImages
 from covey.errors import InvalidArgument, NotFound, PermissionDenied, Unavailable
 from covey.images.registry import resolve
 from covey.io.architecture import architecture
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 from covey.model.specs import Platform, RegistryAuth
 from devcluster.images.oci_layout import Image, directory, text
 from tests.support.images.images_contract import CASES, Case

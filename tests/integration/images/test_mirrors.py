@@ -11,8 +11,8 @@ from covey.errors import Unavailable
 from covey.identity import create_request, new_key
 from covey.identity.remote_certificates import sign_server
 from covey.images.registry import resolve
-from covey.model.reference import parse
-from covey.model.registries import RegistrySettings
+from covey.model.images.reference import parse
+from covey.model.images.registries import RegistrySettings
 from devcluster.images.oci_layout import Image, text
 from manager.api.registries.tag_digests import TagDigests
 from tests.support.hosts.pki import HOUR_NS, Authority

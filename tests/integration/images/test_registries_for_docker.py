@@ -9,7 +9,7 @@ from threading import Barrier, Lock
 import pytest
 
 from covey.errors import PermissionDenied, Unauthenticated, Unavailable
-from covey.model.registries import DEFAULTS
+from covey.model.images.registries import DEFAULTS
 from devcluster.images.oci_layout import Image, text
 from gateway.docker_api.registries import GATEWAY_REGISTRY_REQUESTS, Registries
 from tests.support.images.registry import registry

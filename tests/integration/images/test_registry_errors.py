@@ -6,8 +6,8 @@ import pytest
 
 from covey.errors import CoveyError, NotFound, PermissionDenied, Unauthenticated, Unavailable
 from covey.images.registry import check_login, resolve
-from covey.model.reference import parse
-from covey.model.registries import RegistrySettings
+from covey.model.images.reference import parse
+from covey.model.images.registries import RegistrySettings
 from covey.model.specs import OAUTH_USER, RegistryAuth
 from tests.support.images.scripted_registry import INDEX, Answer, scripted_registry
 

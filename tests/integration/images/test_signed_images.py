@@ -10,7 +10,7 @@ from agent.images.policy_watcher import PolicyWatcher
 from agent.images.store.skopeo_images import SkopeoImages
 from covey.errors import FailedPrecondition, Unavailable
 from covey.images.registry import skopeo
-from covey.model.registries import DEFAULTS, RegistrySettings
+from covey.model.images.registries import DEFAULTS, RegistrySettings
 from devcluster.images.oci_layout import Image, text
 from tests.support.images.registry import registry
 from tests.support.images.signing import Signer, signer

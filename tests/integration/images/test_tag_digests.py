@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from covey.model.reference import parse
-from covey.model.registries import DEFAULTS, RegistrySettings
+from covey.model.images.reference import parse
+from covey.model.images.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import OAUTH_USER, RegistryAuth
 from devcluster.images.oci_layout import Image
 from manager.api.registries.tag_digests import TagDigests

@@ -22,7 +22,7 @@ from agent.images.store.skopeo_images import SkopeoImages
 from covey import limits
 from covey.errors import InvalidArgument, Unavailable
 from covey.io.trees import tree_size
-from covey.model.registries import RegistrySettings
+from covey.model.images.registries import RegistrySettings
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

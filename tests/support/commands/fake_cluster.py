@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
 from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
 from covey.images.registry import ResolvedImage
+from covey.model.images.reference import Reference
 from covey.model.objects import (
     Cluster,
     ClusterVersion,
@@ -29,7 +30,6 @@ from covey.model.objects import (
     Task,
     TaskStatus,
 )
-from covey.model.reference import Reference
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec, RegistryAuth, Resources
 from covey.model.states import NodeRole, NodeState, TaskState
 from covey.v1 import control_pb2, node_pb2

@@ -11,7 +11,7 @@ from agent.calls.received_call import ReceivedCall
 from agent.images.images import PresentImage, StoreContents
 from agent.tasks.events import AssignmentsReceived
 from covey.model.cluster_images import as_tags
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 from covey.v1.images_pb2 import ImageList, ListImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from tests.support.agents.task_host import TaskHost, full, revision, task

@@ -5,7 +5,7 @@ import pytest
 from cli.compose import StackError, convert, write_stack
 from cli.compose.read_build import built_image_name
 from cli.compose.stack import ComposeBuild
-from covey.model import reference
+from covey.model.images import reference
 from tests.support.stacks.stack_files import load, reader
 
 

@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey.images.registry import ResolvedImage
+from covey.model.images.reference import parse
 from covey.model.objects import Node, NodeStatus, Revision, Task, TaskStatus
-from covey.model.reference import parse
 from covey.model.specs import ContainerSpec, Placement, Platform, ServiceSpec, TaskSpec
 from covey.model.states import NodeState, TaskState
 from manager.control.services.last_image import last_image

@@ -14,6 +14,7 @@ from covey import limits
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import FEATURE_LEVEL
 from covey.images.registry import ResolvedImage
+from covey.model.images.reference import Reference
 from covey.model.objects import (
     Cluster,
     ClusterImage,
@@ -25,7 +26,6 @@ from covey.model.objects import (
     Task,
     TaskStatus,
 )
-from covey.model.reference import Reference
 from covey.model.specs import ContainerSpec, NodeSpec, Platform, RegistryAuth, ServiceSpec, TaskSpec
 from covey.model.states import Availability, NodeRole, NodeState, TaskState
 from covey.problems.stored_data import images_without_copies

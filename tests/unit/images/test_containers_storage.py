@@ -7,7 +7,7 @@ import pytest
 from agent.images.images import ImageConfig, ImageHealthcheck
 from agent.images.store.containers_storage import StoreCommands, configuration, images, lowerdirs
 from covey.errors import Corrupt
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 
 SECOND = 1_000_000_000
 

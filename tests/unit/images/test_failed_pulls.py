@@ -4,7 +4,7 @@ from contextlib import suppress
 
 from agent.images.store.failed_pulls import FailedPulls
 from covey.errors import Unavailable
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 
 IMAGE = parse("registry.test/web:1")
 

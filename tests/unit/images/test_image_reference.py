@@ -3,7 +3,7 @@
 import pytest
 
 from covey.errors import InvalidArgument
-from covey.model.reference import Reference, parse
+from covey.model.images.reference import Reference, parse
 
 D = "sha256:" + "a" * 64
 

@@ -9,7 +9,7 @@ from agent.images.signature_policy import policy_for, requirements_of
 from agent.images.store import host_policy
 from agent.images.store.host_policy import read_demand
 from covey.errors import FailedPrecondition
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 
 ACCEPT = [{"type": "insecureAcceptAnything"}]
 DIGEST = "@sha256:" + "0" * 64

@@ -7,7 +7,7 @@ import pytest
 from covey.errors import InvalidArgument, NotFound, PermissionDenied, Unavailable
 from covey.images.registry import authfile, is_insecure, skopeo_error, timeout_error
 from covey.io.process import ProcessResult, ProcessTimeout, run
-from covey.model.reference import parse
+from covey.model.images.reference import parse
 from covey.model.specs import RegistryAuth
 
 IMAGE = parse("10.0.0.1:5000/demo/web:9")

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from covey import limits
+from covey.model.images.platforms import made_for, of_config, of_manifest
 from covey.model.objects import Node, NodeDescription
-from covey.model.platforms import made_for, of_config, of_manifest
 from covey.model.specs import Platform
 
 AMD, ARM = Platform("linux", "amd64"), Platform("linux", "arm64")

@@ -5,8 +5,8 @@ import pytest
 from click.testing import CliRunner
 
 from covey.errors import InvalidArgument
+from covey.model.images.reference import parse
 from covey.model.node_config import NodeConfig
-from covey.model.reference import parse
 from covey.model.specs import GenericResource, LogConfig
 from node.__main__ import main
 from node.membership import host_config

@@ -6,7 +6,7 @@ import pytest
 
 from covey.errors import Unavailable
 from covey.images.registry import PlatformsByDigest, ResolvedImage
-from covey.model.reference import Reference, parse
+from covey.model.images.reference import Reference, parse
 from covey.model.specs import Platform, RegistryAuth
 from manager.api.registries.image_lookups import ImageLookups
 

@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument, NotFound, PermissionDenied, ResourceExhausted
+from covey.model.images.registries import registry_name
 from covey.model.objects import Cluster, RegistryLogin, Revision, Task, TaskStatus
-from covey.model.registries import registry_name
 from covey.model.specs import ContainerSpec, RegistryAuth, ServiceSpec, TaskSpec
 from covey.model.states import TaskState
 from manager.api.registries.logins import check_credentials, find_login, log_in, log_out, login_for_task

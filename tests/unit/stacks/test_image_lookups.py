@@ -3,7 +3,7 @@
 import asyncio
 
 from covey.images.registry import ResolvedImage
-from covey.model.reference import Reference
+from covey.model.images.reference import Reference
 from covey.model.specs import RegistryAuth
 from manager.control.services.spec_checker import SpecChecker
 from manager.store.tables import Tables

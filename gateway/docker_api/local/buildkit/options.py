@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model import reference
+from covey.model.images import reference
 from covey.parse.build_options import tag
 from gateway.v1.buildkit_pb2 import Definition, Empty, Name, Operation, Order, Recipe
 

@@ -18,7 +18,7 @@ from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, Unavailable
 from covey.io import call_errors
 from covey.io.waiting import Broadcast, cancel_and_wait
-from covey.model.reference import DOCKER_HUB
+from covey.model.images.reference import DOCKER_HUB
 from covey.model.specs import OAUTH_USER, RegistryAuth
 from gateway.v1.buildkit_pb2 import Data, Empty, Login, Name, Packet
 

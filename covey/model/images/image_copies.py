@@ -3,11 +3,10 @@
 from collections.abc import Iterable
 
 from covey import limits
-
-from .names import listed, node_name
-from .objects import Cluster, ClusterImage, Node
-from .states import NodeState
-from .stored_objects import StoredObjects
+from covey.model.names import listed, node_name
+from covey.model.objects import Cluster, ClusterImage, Node
+from covey.model.states import NodeState
+from covey.model.stored_objects import StoredObjects
 
 
 def is_available(node: Node | None) -> bool:
