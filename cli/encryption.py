@@ -5,9 +5,9 @@ from click import echo
 from covey.client.cluster import ClusterClient
 from covey.client.encryption import set_encryption
 from covey.errors import Unavailable
-from covey.model.encryption import is_overlay
 from covey.model.names import listed
-from covey.model.network_options import encrypted
+from covey.model.networks.encryption import is_overlay
+from covey.model.networks.network_options import encrypted
 from covey.model.specs import ClusterSpec
 
 from .app import print_notes

@@ -8,7 +8,7 @@ from pathlib import Path
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io import process
-from covey.model.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND, TUNNEL, VPN
+from covey.model.networks.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND, TUNNEL, VPN
 
 
 def is_on_vpn(address: str) -> bool:

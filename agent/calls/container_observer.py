@@ -11,9 +11,9 @@ from covey.model.cluster_images import image_reference
 from covey.model.containers.signals import signal_number
 from covey.model.containers.swarm_labels import swarm_labels
 from covey.model.names import container_id, container_name
+from covey.model.networks.predefined import BRIDGE, NETWORKS, NONE
 from covey.model.objects import Revision
 from covey.model.one_offs import follows_docker
-from covey.model.predefined import BRIDGE, NETWORKS, NONE
 from covey.model.states import HealthState
 
 from .node_events import NodeEvents

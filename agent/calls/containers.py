@@ -22,9 +22,9 @@ from covey.io import call_errors
 from covey.io.waiting import Poll, within
 from covey.model.containers.container_lifecycle import check_request
 from covey.model.containers.signals import signal_number
+from covey.model.networks.predefined import BRIDGE
 from covey.model.objects import Network, Task
 from covey.model.one_offs import OneOffState
-from covey.model.predefined import BRIDGE
 from covey.model.specs import NetworkSpec
 from covey.v1 import objects_pb2
 from covey.v1.containers_pb2 import ContainerDetails, ContainerList, ContainerPhase, LogLines

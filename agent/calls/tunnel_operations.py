@@ -21,9 +21,9 @@ from agent.tunnels.tunnels import EncryptedNetwork, Tunnels
 from covey import limits
 from covey.errors import CoveyError, Unavailable
 from covey.io.waiting import poll_until
-from covey.model.encryption import TUNNEL
+from covey.model.networks.encryption import TUNNEL
+from covey.model.networks.tables import PeerRow
 from covey.model.objects import Network
-from covey.model.tables import PeerRow
 from covey.v1 import objects_pb2
 from covey.v1.encryption_pb2 import TriedTunnels
 from covey.v1.node_calls_pb2 import NodeCallResponse

@@ -6,7 +6,7 @@ from hashlib import blake2b
 
 from agent.audit_result import AuditResult
 from covey.model.audit import Finding
-from covey.model.tables import NetworkTable
+from covey.model.networks.tables import NetworkTable
 
 from .codec import Records
 from .feed import Serving

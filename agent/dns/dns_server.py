@@ -18,7 +18,7 @@ from covey.errors import CoveyError, FailedPrecondition, PeerFault
 from covey.io import call_errors, netns
 from covey.io.waiting import cancel_and_wait
 from covey.metrics.family import MetricFamily
-from covey.model.tables import NetworkTable, NetworkTableDelta
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 
 from .dns_audit import zone_digest
 from .dns_metrics import dns_families

@@ -12,7 +12,7 @@ from typing import Generic, TypeVar
 import msgspec
 
 from covey.errors import PeerFault
-from covey.model.tables import NetworkTable, NetworkTableDelta
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 
 DNS_FRAME_BYTES_MAX = 64 * 1024 * 1024
 

@@ -24,8 +24,8 @@ from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.io.waiting import Broadcast, cancel_and_wait, within
 from covey.model.conditions import DNS_STALE, EFFECT_EXCLUDE
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import NodeCondition
-from covey.model.tables import NetworkTable
 from covey.statemachine.backoff import Backoff, doubled
 
 from .dns_audit import compare_served, expected_digest

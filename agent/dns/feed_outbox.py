@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 
 from covey.errors import PeerFault
-from covey.model.changes import table_delta
-from covey.model.tables import NetworkTable
+from covey.model.networks.changes import table_delta
+from covey.model.networks.tables import NetworkTable
 
 from .dns_audit import PublishedState
 from .feed import (

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import Protocol
 
 from agent.audit_result import AuditResult
-from covey.model.tables import NetworkTable
+from covey.model.networks.tables import NetworkTable
 
 from .feed import Resolver
 

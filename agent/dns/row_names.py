@@ -9,8 +9,8 @@ from ipaddress import ip_address
 
 from covey import limits
 from covey.ids import SHORT_LENGTH
+from covey.model.networks.tables import EndpointRow, ServiceRow
 from covey.model.states import EndpointMode
-from covey.model.tables import EndpointRow, ServiceRow
 
 from .codec import BadNameError, Records, reverse_wire, wire_name
 

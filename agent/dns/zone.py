@@ -11,10 +11,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from covey.errors import FailedPrecondition
-from covey.model.changes import table_delta
+from covey.model.networks.changes import table_delta
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta, PeerRow
 from covey.model.objects import ClusterVersion
 from covey.model.states import EndpointState
-from covey.model.tables import NetworkTable, NetworkTableDelta, PeerRow
 
 from .codec import Records
 from .name_index import NameIndex, NameOwner, NamePriority

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Mapping
 
+from covey.model.networks.tables import NetworkTable
 from covey.model.states import EndpointState, MeshMode
-from covey.model.tables import NetworkTable
 
 TaskCounts = Mapping[str, int]
 """Active tasks on this node, by the name of their service."""

@@ -10,7 +10,7 @@ from enum import StrEnum
 from ipaddress import ip_network
 
 from covey import limits
-from covey.model import network_options
+from covey.model.networks import network_options
 from covey.model.objects import Network
 
 from . import names

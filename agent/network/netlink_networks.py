@@ -17,9 +17,9 @@ from agent.audit_result import AuditResult, merge_results
 from covey.errors import CoveyError
 from covey.io.clock import now_ms
 from covey.io.netns import PinnedProcess
-from covey.model.encryption import VPN
+from covey.model.networks.encryption import VPN
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Network, NetworkRepair, Subnet
-from covey.model.tables import NetworkTable
 
 from .blocked_networks import BlockedNetworks
 from .desired.cache import DesiredStateCache

@@ -10,10 +10,10 @@ from typing import Protocol
 from agent.audit_result import AuditResult
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
+from covey.model.networks.predefined import BRIDGE
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Endpoint, Network, NetworkRepair, Subnet
-from covey.model.predefined import BRIDGE
 from covey.model.specs import PortConfig
-from covey.model.tables import NetworkTable
 
 NO_PROCESSES: Mapping[str, PinnedProcess] = {}
 

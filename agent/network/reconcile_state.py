@@ -23,8 +23,8 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from covey.errors import FailedPrecondition
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Network
-from covey.model.tables import NetworkTable
 
 from . import names
 from .blocked_networks import BlockedNetworks

@@ -12,8 +12,8 @@ from agent.network.desired.facts import (
     local_vtep,
     mtu,
 )
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Network
-from covey.model.tables import NetworkTable
 
 
 class PathKey(NamedTuple):

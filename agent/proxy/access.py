@@ -12,7 +12,7 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from covey import limits
-from covey.model.tables import ServiceRow
+from covey.model.networks.tables import ServiceRow
 from covey.validation.access import is_secret_name
 
 ALLOWED = "allowed.map"

@@ -8,10 +8,10 @@ from typing import NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
+from covey.model.networks.tables import EndpointRow, NetworkTable
 from covey.model.routes import redirect_loops, route_key
 from covey.model.specs import HttpRoute, RouteSettings
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable
 from covey.validation.routes import route_fault
 
 from .access import RouteAccess, route_access

@@ -19,8 +19,8 @@ from covey.io.waiting import Poll, aligned_s, cancel_and_wait, within
 from covey.model import conditions
 from covey.model.assignments import ProxyCertificates
 from covey.model.audit import Finding
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import NodeCondition
-from covey.model.tables import NetworkTable
 from covey.statemachine.backoff import Backoff
 from covey.v1.route_traffic_pb2 import ReadRouteLog, RouteLog, RouteTraffic
 

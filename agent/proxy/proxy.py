@@ -5,8 +5,8 @@ from typing import Protocol
 
 from agent.audit_result import AuditResult
 from covey.model.assignments import ProxyCertificates
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import NodeCondition
-from covey.model.tables import NetworkTable
 from covey.v1.route_traffic_pb2 import ReadRouteLog, RouteLog, RouteTraffic
 
 

@@ -10,9 +10,9 @@ from itertools import islice
 from covey.errors import Unavailable
 from covey.io.clock import now_ms
 from covey.io.waiting import aligned_s
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import RouteFault
 from covey.model.route_faults import RouteFaultReason
-from covey.model.tables import NetworkTable
 from covey.model.updates.error_limits import RouteAnswers
 
 from .answer_counter import AnswerCounter

@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass, field
 
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import ClusterVersion
 from covey.model.states import EndpointState
-from covey.model.tables import NetworkTable, NetworkTableDelta
 
 from .messages import TableVersion
 

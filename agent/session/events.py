@@ -13,6 +13,7 @@ from covey.model.assignments import (
     TaskReport,
     VolumeReport,
 )
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import (
     AuditSummary,
     ClusterVersion,
@@ -24,7 +25,6 @@ from covey.model.objects import (
 )
 from covey.model.services.autoscaling import UsageSample
 from covey.model.specs import Resources
-from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.model.updates.error_limits import RouteAnswers
 
 from .messages import (

@@ -16,9 +16,9 @@ from covey import limits
 from covey.errors import PeerFault
 from covey.feature_level import OLDEST_LEVEL
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, ProxyCertificates, VolumeReport
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta, table_digest
 from covey.model.objects import ClusterVersion, NodeDescription, NodeNetworking
 from covey.model.services.autoscaling import UsageSample
-from covey.model.tables import NetworkTable, NetworkTableDelta, table_digest
 from covey.model.updates.error_limits import RouteAnswers
 from covey.statemachine import StateMachine, Tick
 from covey.statemachine.backoff import doubled

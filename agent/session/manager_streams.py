@@ -16,8 +16,8 @@ from covey.errors import CoveyError, PeerFault
 from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, ProxyCertificates, VolumeReport
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import NodeDescription
-from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.v1.dispatcher_pb2 import AgentMessage, CheckInRequest, ManagerMessage
 from covey.v1.node_pb2 import FollowMembershipRequest
 from covey.wire.channel import Channel, connect_unix

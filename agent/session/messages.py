@@ -15,10 +15,10 @@ from covey.model.assignments import (
 )
 from covey.model.audit import AuditReport
 from covey.model.host_files import HostFile
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import ClusterVersion, NodeDescription, NodeTrust, Part
 from covey.model.services.autoscaling import UsageSample
 from covey.model.states import NodeRole
-from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.model.updates.error_limits import RouteAnswers
 
 

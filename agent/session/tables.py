@@ -6,7 +6,7 @@ from operator import attrgetter
 from typing import TypeVar
 
 from covey.errors import PeerFault
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow
+from covey.model.networks.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow
 
 TableRowT = TypeVar("TableRowT", EndpointRow, ServiceRow, PeerRow)
 

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from agent.network.networks import Attachment, Sandbox
 from covey.errors import Unavailable
-from covey.model import predefined
 from covey.model.assignments import Assignments, AssignmentSet
+from covey.model.networks import predefined
 from covey.model.objects import Endpoint, Network, Node, Revision, Task
 from covey.model.specs import RegistryAuth
 from covey.model.states import PublishMode

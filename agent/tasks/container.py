@@ -16,7 +16,6 @@ from agent.images.images import ImageConfig, LocalImage
 from agent.runtime.capabilities import ALL_CAPABILITIES, resolve_capabilities
 from agent.runtime.runtime import HOST_NETNS, Container
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model import predefined
 from covey.model.containers import node_access
 from covey.model.containers.signals import signal_number
 from covey.model.containers.swarm_labels import swarm_labels
@@ -25,6 +24,7 @@ from covey.model.logs.log_limits import log_limits
 from covey.model.logs.log_origin import LogOrigin, described
 from covey.model.missing_data import gave_up_lost_data
 from covey.model.names import container_id, container_name, task_name
+from covey.model.networks import predefined
 from covey.model.objects import Revision, Task
 from covey.model.one_offs import anonymous_volume_name, follows_docker
 from covey.model.placement import generic

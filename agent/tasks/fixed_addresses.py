@@ -1,4 +1,4 @@
-"""When a task begins and ceases to use its fixed addresses (`covey.model.fixed_addresses`). Pure.
+"""When a task begins and ceases to use its fixed addresses (`covey.model.networks.fixed_addresses`). Pure.
 
 A task is prepared as any other, but without the addresses of its endpoints on standby. Its network is built once more
 when the managers give it the addresses, and if they have taken them back while this node was silent.
@@ -8,7 +8,7 @@ Any address of a member (`has_members`) may be that of the task before it, and i
 
 from collections.abc import Iterable
 
-from covey.model.fixed_addresses import AddressKey, fixed_numbers
+from covey.model.networks.fixed_addresses import AddressKey, fixed_numbers
 from covey.model.objects import Endpoint
 from covey.model.states import TaskState
 from covey.model.volumes import has_members

@@ -4,8 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 
 from agent.runtime.runtime import Owner
-from covey.model import predefined
 from covey.model.assignments import Assignments
+from covey.model.networks import predefined
 from covey.model.objects import Revision
 from covey.model.one_offs import policy_restarts
 from covey.model.routes import uses_ingress

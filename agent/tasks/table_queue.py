@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 from msgspec import Struct
 
 from covey import limits
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import ClusterVersion, Network
 from covey.model.states import EndpointState
-from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import StateMachine, Tick
 
 TABLE_REST_FACTOR = 4  # pause after each table, as a multiple of the time it took to put it into force

@@ -11,7 +11,7 @@ from agent.images.images import LocalImage
 from agent.network.networks import Sandbox
 from agent.runtime.runtime import HOST_NETNS, Exit
 from covey import limits
-from covey.model.fixed_addresses import AddressKey
+from covey.model.networks.fixed_addresses import AddressKey
 from covey.model.objects import LimitsHit, Revision, Task, TaskStatus, Timeline
 from covey.model.reasons import TaskReason, pending_check
 from covey.model.services.timeline import Stage

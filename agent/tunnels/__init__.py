@@ -7,9 +7,9 @@ The path of a packet
 --------------------
     task ─► bridge ─► VXLAN device of the network ─► tunnel device `covey_t0…` ─► UDP 4793 ─► the peer's tunnel device
 
-Each node has a *tunnel address* (`covey.model.tunnels`), which follows from its id. It is the VTEP of encrypted networks,
-so that VXLAN packets go through a tunnel by plain routing: there is one route to each peer's tunnel address, over a
-tunnel device.
+Each node has a *tunnel address* (`covey.model.networks.tunnels`), which follows from its id. It is the VTEP of encrypted
+networks, so that VXLAN packets go through a tunnel by plain routing: there is one route to each peer's tunnel address,
+over a tunnel device.
 
 The *guard* is a table in the node's firewall. It drops packets of encrypted networks that would leave or arrive outside a
 tunnel, whatever else goes wrong. Rule: what cannot be encrypted is not sent.

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 
 from covey import limits
 from covey.model.address import join_host_port
+from covey.model.networks.tables import PeerRow
 from covey.model.objects import TunnelKey
-from covey.model.tables import PeerRow
 
 from . import names
 from .guard import digest

@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from covey import limits
+from covey.model.networks.tables import PeerRow
 from covey.model.objects import TunnelKey
-from covey.model.tables import PeerRow
 
 from . import names
 from .state import TunnelState

@@ -23,9 +23,9 @@ from covey.errors import CoveyError, FailedPrecondition
 from covey.io.clock import now_ms
 from covey.io.waiting import Broadcast, aligned_s
 from covey.model.audit import Finding
+from covey.model.networks.tables import PeerRow
+from covey.model.networks.tunnels import tunnel_address, tunnel_prefix
 from covey.model.objects import NetworkRepair, TunnelKey
-from covey.model.tables import PeerRow
-from covey.model.tunnels import tunnel_address, tunnel_prefix
 from covey.statemachine.backoff import doubled
 
 from . import names, plan

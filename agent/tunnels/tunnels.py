@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from agent.audit_result import AuditResult
+from covey.model.networks.tables import PeerRow
 from covey.model.objects import ClusterVersion, NetworkRepair, TunnelKey
-from covey.model.tables import PeerRow
 
 NO_TABLE = ClusterVersion()
 

@@ -10,8 +10,8 @@ from covey.client.host import Host
 from covey.client.views import NetworkDetail
 from covey.errors import NotFound
 from covey.gotemplate import Template
-from covey.model import predefined
 from covey.model.names import node_name
+from covey.model.networks import predefined
 from covey.model.objects import Network
 from covey.model.quantity import counted, plural
 from covey.model.states import NodeState

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.io.text_files import decode_text
-from covey.model import predefined
 from covey.model import specs as model
 from covey.model.names import name_fault
+from covey.model.networks import predefined
 from covey.model.stacks import IMAGE_LABEL, NAMESPACE_LABEL, NewFile, StackSpecs
 from covey.model.states import (
     DependencyCondition,

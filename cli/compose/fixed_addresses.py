@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.fixed_addresses import KEPT_FREE_LABEL
+from covey.model.networks.fixed_addresses import KEPT_FREE_LABEL
 from covey.model.specs import NetworkSpec
 from covey.parse.addresses import gateway_priority
 from covey.validation.fixed_addresses import address_fault

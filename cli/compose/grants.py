@@ -7,8 +7,8 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from covey.model import predefined
 from covey.model.containers.node_access import DEVICES, HOST_IPC, HOST_PID, PRIVILEGED
+from covey.model.networks import predefined
 from covey.model.stacks import HOST_NETWORK
 from covey.parse.devices import device
 

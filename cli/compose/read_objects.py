@@ -6,7 +6,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.parse import addresses
 
 from .items import Reader, StackItem, each, ignored, pairs, part, text, truth, word

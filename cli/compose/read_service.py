@@ -7,7 +7,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.model.placement.sidecars import CONTAINER
 from covey.parse import addresses, container
 from covey.parse.labelled_options import (

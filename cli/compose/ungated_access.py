@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterator, Mapping
 from posixpath import normpath
 
-from covey.model import predefined
 from covey.model.containers.capability import DEFAULT_NAMES
+from covey.model.networks import predefined
 from covey.model.specs import ContainerSpec, Mount, ServiceSpec
 from covey.model.stacks import HOST_NETWORK
 from covey.model.states import MountKind

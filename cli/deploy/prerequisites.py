@@ -17,8 +17,8 @@ from covey.client.host import Host
 from covey.client.volume_owners import check_of_no_project, stack_volumes
 from covey.client.volumes import ask_nodes
 from covey.errors import InvalidArgument, NotFound
-from covey.model import predefined
 from covey.model.names import listed, node_name
+from covey.model.networks import predefined
 from covey.model.specs import Mount, ServiceSpec, files_of
 from covey.model.stacks import StackSpecs, stack_of
 from covey.model.states import MountKind, ServiceModeKind

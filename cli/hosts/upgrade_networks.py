@@ -11,8 +11,8 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.feature_level import ENCRYPTION_SWITCH
 from covey.io.waiting import poll_until
-from covey.model.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND
 from covey.model.names import listed, node_name
+from covey.model.networks.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND
 from covey.model.objects import Node
 from covey.model.states import NodeState
 from covey.version_gate import older

@@ -14,10 +14,10 @@ from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec
 from covey.docker_json.parse.services import new_service
 from covey.docker_json.services import DockerServiceSpec
 from covey.errors import InvalidArgument, NotFound
-from covey.model import network_options, predefined
 from covey.model.images import reference
 from covey.model.logs.log_limits import LIMIT_OPTIONS
 from covey.model.names import listed
+from covey.model.networks import network_options, predefined
 from covey.model.placement import constraint
 from covey.model.specs import IpamConfig, LogConfig, Mount, NetworkSpec, ServiceSpec
 from covey.model.stacks import NewFile, stack_of

@@ -8,10 +8,10 @@ from msgspec.structs import replace
 
 from covey.client.node_containers import ContainerStage, MountInContainer, NodeContainer
 from covey.ids import SHORT_LENGTH
-from covey.model import predefined
-from covey.model.addressing import is_ipv6
-from covey.model.fixed_addresses import fixed_address
 from covey.model.names import container_id
+from covey.model.networks import predefined
+from covey.model.networks.addressing import is_ipv6
+from covey.model.networks.fixed_addresses import fixed_address
 from covey.model.objects import Endpoint, Network
 from covey.model.one_offs import follows_docker
 from covey.model.specs import NetworkAttachmentSpec, PortConfig

@@ -6,8 +6,8 @@ from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from msgspec import field
 from msgspec.structs import replace
 
-from covey.model import network_options, predefined
-from covey.model.addressing import is_ipv6, mac
+from covey.model.networks import network_options, predefined
+from covey.model.networks.addressing import is_ipv6, mac
 from covey.model.objects import Endpoint, Network, Subnet
 
 from .common import NEVER, DockerDriver, DockerObject, DockerPart, always, date, remembered, stored

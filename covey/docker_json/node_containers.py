@@ -3,9 +3,10 @@
 from msgspec.structs import replace
 
 from covey.client.node_containers import ContainerHealth, ContainerStage, NodeContainer
-from covey.model import names, predefined
+from covey.model import names
 from covey.model.containers.container_limits import memory_and_swap
 from covey.model.containers.swarm_labels import swarm_labels
+from covey.model.networks import predefined
 from covey.model.one_offs import follows_docker
 from covey.model.placement.sidecars import CONTAINER
 from covey.model.specs import ContainerSpec, ServiceSpec

@@ -3,8 +3,8 @@
 from msgspec import field
 
 from covey.client.views import ManagerStatus
-from covey.model import network_options, predefined
 from covey.model.logs import log_limits
+from covey.model.networks import network_options, predefined
 from covey.model.objects import Cluster, Node
 from covey.model.states import NodeRole
 

@@ -935,7 +935,7 @@ class Network(Part, frozen=True):
     allocation_error: str = ""
     pending_delete: bool = False
     protection: Annotated[str, Option(since=9)] = ""
-    """What the cluster's setting gives it beyond what its creator asked for: see `covey.model.encryption`."""
+    """What the cluster's setting gives it beyond what its creator asked for: see `covey.model.networks.encryption`."""
 
 
 class Endpoint(Part, frozen=True):

@@ -19,9 +19,9 @@ from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition
 from covey.ids import new_id
 
-from . import predefined
-from .fixed_addresses import without_address
 from .names import node_name
+from .networks import predefined
+from .networks.fixed_addresses import without_address
 from .objects import Node, Service, Task
 from .reasons import TaskReason
 from .released_texts import task_reason

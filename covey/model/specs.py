@@ -429,7 +429,8 @@ class Placement(Spec, frozen=True):
 class NetworkAttachmentSpec(Spec, frozen=True):
     """A network that the tasks are connected to. `target` is its id (the control API also accepts names).
 
-    The addresses are fixed ones (`covey.model.fixed_addresses`). The highest `gw_priority` gets the default route.
+    The addresses are fixed ones (`covey.model.networks.fixed_addresses`). The highest `gw_priority` gets the default
+    route.
     """
 
     target: str = ""

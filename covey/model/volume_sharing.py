@@ -2,7 +2,7 @@
 
 from covey.errors import InvalidArgument
 
-from . import predefined
+from .networks import predefined
 from .services.jobs import extent
 from .specs import ServiceSpec
 from .states import PublishMode

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from covey.feature_level import ENCRYPTION_SWITCH
-from covey.model.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND, cannot_encrypt
 from covey.model.names import node_name
+from covey.model.networks.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND, cannot_encrypt
 from covey.model.objects import Node
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.states import NodeState

@@ -1,6 +1,6 @@
 """Checks the settings of autoscaling."""
 
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.model.services.autoscaling import CPU, MEMORY, autoscale_text, targets_of
 from covey.model.specs import ServiceSpec
 from covey.model.states import ServiceModeKind

@@ -2,7 +2,7 @@
 
 from ipaddress import ip_address
 
-from covey.model.fixed_addresses import fixed_address
+from covey.model.networks.fixed_addresses import fixed_address
 from covey.model.services.jobs import extent
 from covey.model.specs import ServiceSpec
 from covey.model.states import UpdateOrder

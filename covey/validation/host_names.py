@@ -5,7 +5,7 @@ from pathlib import PurePosixPath
 
 from covey.derived.database_servers import writable_mounts
 from covey.derived.server_programs import SERVER_PROGRAMS, database_of_image
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.model.specs import ServiceSpec
 
 _RABBITMQ = SERVER_PROGRAMS["RabbitMQ"]

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from ipaddress import IPv6Network, ip_address, ip_network
 
 from covey import limits
-from covey.model.addressing import NUMBERS, IPNetwork, is_ipv6
+from covey.model.networks.addressing import NUMBERS, IPNetwork, is_ipv6
 from covey.model.specs import IpamConfig, NetworkSpec
 
 from .errors import invalid, is_word

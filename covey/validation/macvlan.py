@@ -7,8 +7,8 @@ other hosts there.
 
 from ipaddress import ip_address, ip_network
 
-from covey.model import network_options as options
-from covey.model.addressing import IPNetwork
+from covey.model.networks import network_options as options
+from covey.model.networks.addressing import IPNetwork
 from covey.model.specs import IpamConfig, NetworkSpec, ServiceSpec
 from covey.model.states import PublishMode
 

@@ -1,7 +1,7 @@
 """Checks the specs of networks. Raises `InvalidArgument`, which names the field, the value and what to do."""
 
 from covey import limits
-from covey.model import network_options, predefined
+from covey.model.networks import network_options, predefined
 from covey.model.one_offs import follows_docker
 from covey.model.specs import NetworkSpec, ServiceSpec
 

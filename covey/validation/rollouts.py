@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from enum import IntEnum
 
 from covey import limits
-from covey.model import predefined
 from covey.model.names import is_alias
+from covey.model.networks import predefined
 from covey.model.specs import ServiceMode, ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, PublishMode, ServiceModeKind, UpdateOrder
 from covey.model.updates.canaries import canary_text

@@ -5,8 +5,8 @@ import re
 from typing import Final
 
 from covey.errors import InvalidArgument
-from covey.model import predefined
 from covey.model.containers.node_access import HOST, flags_text, needs_of
+from covey.model.networks import predefined
 from covey.model.specs import ServiceSpec
 from covey.model.states import MountKind
 

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from covey.client.views import NetworkFollower, NetworkService, NetworkTruth, ServiceDetail
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.model.objects import Network
 from covey.model.quantity import counted
 

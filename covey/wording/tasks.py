@@ -4,10 +4,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from covey.client.views import ServiceDetail
-from covey.model.addressing import is_ipv6
 from covey.model.containers.limits_hit import limits_hit
 from covey.model.missing_data import awaited_data, counted_state, waiting_summary
 from covey.model.names import listed, place_name
+from covey.model.networks.addressing import is_ipv6
 from covey.model.objects import Revision, Task
 from covey.model.routes import route_key
 from covey.model.services.jobs import extent, has_timed_out, is_outstanding

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from covey.client.views import ClusterStatus
-from covey.model import predefined
 from covey.model.names import node_name, task_name
+from covey.model.networks import predefined
 from covey.model.objects import Cluster, Network, Node, NodeDescription, Revision, Service, StoredFile, Task
 from covey.model.states import FileKind
 from covey.model.updates.canaries import revision_ids_in_force

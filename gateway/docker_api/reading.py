@@ -10,8 +10,8 @@ from covey import docker_json
 from covey.client.views import ServiceDetail
 from covey.docker_json.networks import with_container_ids
 from covey.errors import NotFound
-from covey.model import predefined
 from covey.model.names import container_id, container_name, node_name, task_name
+from covey.model.networks import predefined
 from covey.model.objects import Network, Node, Revision, Service, StoredFile, Task
 from covey.model.services.service_counts import count_tasks
 from covey.model.states import FileKind, NodeState, TaskState

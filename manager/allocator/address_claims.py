@@ -7,10 +7,10 @@ from collections.abc import Container, Iterator, Sequence
 from ipaddress import IPv4Address, ip_address, ip_network
 
 from covey.errors import FailedPrecondition
-from covey.model import predefined
-from covey.model.addressing import addresses_of, is_ipv6, number_of
-from covey.model.fixed_addresses import AddressKey, fixed_address, fixed_numbers
 from covey.model.names import listed
+from covey.model.networks import predefined
+from covey.model.networks.addressing import addresses_of, is_ipv6, number_of
+from covey.model.networks.fixed_addresses import AddressKey, fixed_address, fixed_numbers
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Subnet, Task
 from covey.model.one_offs import is_over
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec

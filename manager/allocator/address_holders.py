@@ -1,4 +1,4 @@
-"""Gives each fixed address to one endpoint at a time (`covey.model.fixed_addresses`).
+"""Gives each fixed address to one endpoint at a time (`covey.model.networks.fixed_addresses`).
 
 An endpoint leaves standby when its task is told to start and nobody holds its address. The holder goes when its
 task has ended. If its node is silent, the orchestrator puts it back on standby (`manager.orchestrator.silent_addresses`).
@@ -9,8 +9,8 @@ if the wait would not end, it is replaced by a task with another one. Its contai
 
 from msgspec.structs import replace
 
-from covey.model.fixed_addresses import fixed_numbers
-from covey.model.network_options import LAN_DRIVERS
+from covey.model.networks.fixed_addresses import fixed_numbers
+from covey.model.networks.network_options import LAN_DRIVERS
 from covey.model.objects import Endpoint, Network, Node, Revision, Task
 from covey.model.reasons import TaskReason, with_error
 from covey.model.states import NodeState, SilenceState, TaskState

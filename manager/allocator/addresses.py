@@ -3,9 +3,9 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from covey.model.addressing import addresses_of, number_of
-from covey.model.fixed_addresses import AddressKey, fixed_numbers, kept_free
 from covey.model.names import node_name
+from covey.model.networks.addressing import addresses_of, number_of
+from covey.model.networks.fixed_addresses import AddressKey, fixed_numbers, kept_free
 from covey.model.objects import Endpoint, Network, Node, Revision, Service, Subnet, VolumeLocation
 
 from .pool import Pool, pools_of

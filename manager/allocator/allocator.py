@@ -7,9 +7,9 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.errors import Refused
-from covey.model.addressing import number_of
-from covey.model.fixed_addresses import fixed_numbers
-from covey.model.network_options import LAN_DRIVERS, OVERLAY
+from covey.model.networks.addressing import number_of
+from covey.model.networks.fixed_addresses import fixed_numbers
+from covey.model.networks.network_options import LAN_DRIVERS, OVERLAY
 from covey.model.objects import (
     Cluster,
     Endpoint,

@@ -5,11 +5,11 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.ids import new_id
-from covey.model import predefined
-from covey.model.addressing import addresses_of
-from covey.model.fixed_addresses import fixed_numbers
 from covey.model.names import listed
-from covey.model.network_options import LAN_DRIVERS
+from covey.model.networks import predefined
+from covey.model.networks.addressing import addresses_of
+from covey.model.networks.fixed_addresses import fixed_numbers
+from covey.model.networks.network_options import LAN_DRIVERS
 from covey.model.objects import Endpoint, Network, Revision, Task
 from covey.model.routes import uses_ingress
 from covey.model.services.serving import awaits_dump, is_given_up, is_healthy

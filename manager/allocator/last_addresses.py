@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from covey.model.addressing import addresses_of, number_of
-from covey.model.network_options import OVERLAY
+from covey.model.networks.addressing import addresses_of, number_of
+from covey.model.networks.network_options import OVERLAY
 from covey.model.objects import Endpoint, Network, Node, Revision, Task, VolumeClaim, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from ipaddress import IPv6Network, ip_address, ip_network
 
 from covey import limits
-from covey.model.addressing import NUMBERS, is_ipv6
+from covey.model.networks.addressing import NUMBERS, is_ipv6
 from covey.model.objects import Subnet
 
 

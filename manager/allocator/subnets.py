@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument, Refused, ResourceExhausted
-from covey.model import network_options
-from covey.model.addressing import DEFAULT_POOLS, IPNetwork, ipv6_pools, is_ipv6
 from covey.model.names import node_name
+from covey.model.networks import network_options
+from covey.model.networks.addressing import DEFAULT_POOLS, IPNetwork, ipv6_pools, is_ipv6
 from covey.model.objects import Cluster, Network, Node, Subnet
 from covey.model.specs import IpamConfig, NetworkSpec
 

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from random import Random
 
 from covey.model.audit import AuditReport, Finding
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import KINDS, ClusterVersion, Network, Task
 from covey.model.states import TaskState
-from covey.model.tables import NetworkTable
 from covey.v1.control_pb2 import StoredKind
 from manager.allocator.allocator import Allocator
 from manager.dispatcher.network_table import network_table

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from covey.backups.dumped_files import dumped_files, saved_mounts
-from covey.model import predefined
 from covey.model.names import listed
+from covey.model.networks import predefined
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import MountKind
 from manager.scheduler.sidecars import sidecar_services

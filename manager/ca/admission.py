@@ -11,8 +11,8 @@ from covey.feature_level import ENCRYPTION_SWITCH, FEATURE_LEVEL, OLDEST_LEVEL
 from covey.identity import Identity, JoinToken, PeerCertificate, make_token, parse_token
 from covey.identity.validity import clock_problem
 from covey.ids import new_id
-from covey.model.encryption import PLAIN_COMMAND, cannot_encrypt
 from covey.model.names import node_name
+from covey.model.networks.encryption import PLAIN_COMMAND, cannot_encrypt
 from covey.model.objects import Cluster, Node, NodeDescription
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole

@@ -4,8 +4,8 @@ from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, Unavailable
 from covey.identity.unlock_keys import new_unlock_key
-from covey.model.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND
 from covey.model.names import node_name
+from covey.model.networks.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND
 from covey.model.objects import Cluster, Node, UnlockKeys
 from covey.model.pause import paused_work
 from covey.model.refused_nodes import nodes_ahead

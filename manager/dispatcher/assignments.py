@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from covey.model.access import access_of, merged, without_loosening
 from covey.model.assignments import Assignments, AssignmentSet
-from covey.model.changes import changes
 from covey.model.missing_data import gave_up_lost_data
+from covey.model.networks.changes import changes
 from covey.model.objects import (
     ClusterVersion,
     Endpoint,

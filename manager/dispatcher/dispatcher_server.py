@@ -16,9 +16,9 @@ from covey.ids import new_id
 from covey.io.waiting import cancel_and_wait
 from covey.model.assignments import ReportedVolume, TaskReport, VolumeReport
 from covey.model.conditions import bounded
+from covey.model.networks.tunnels import wrong_with
 from covey.model.objects import ClusterVersion, NodeDescription
 from covey.model.services.autoscaling import UsageSample
-from covey.model.tunnels import wrong_with
 from covey.model.updates.error_limits import RouteAnswers
 from covey.model.volumes import is_volume_name
 from covey.v1 import assignments_pb2, objects_pb2

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from google.protobuf.message import Message
 
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, ProxyCertificates
+from covey.model.networks.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow
 from covey.model.objects import ClusterVersion
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow
 from covey.v1 import assignments_pb2, tables_pb2
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from covey.wire.codec import to_message

@@ -13,10 +13,10 @@ from covey.model.assignments import (
     TaskReport,
     VolumeReport,
 )
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import ClusterVersion, NodeDescription, NodeHost, NodeTrust
 from covey.model.services.autoscaling import UsageSample
 from covey.model.states import NodeRole, NodeState
-from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.model.updates.error_limits import RouteAnswers
 from manager.store.transaction import Commit
 

@@ -4,10 +4,12 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 from covey.ids import SHORT_LENGTH
-from covey.model import network_options
 from covey.model.access import merged
-from covey.model.addressing import is_ipv6
 from covey.model.names import service_dns_name, task_dns_name
+from covey.model.networks import network_options
+from covey.model.networks.addressing import is_ipv6
+from covey.model.networks.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
+from covey.model.networks.tunnels import tunnel_address
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.one_offs import follows_docker
 from covey.model.routes import route_settings
@@ -22,9 +24,7 @@ from covey.model.states import (
     TaskState,
     UnhealthyAction,
 )
-from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from covey.model.templates.expansion import hostname_of
-from covey.model.tunnels import tunnel_address
 from covey.model.updates.canaries import preview_name
 from covey.model.updates.stable_revision import stable_revision
 from manager.store.lookup import find_cluster, is_single_node

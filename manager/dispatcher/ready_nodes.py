@@ -1,6 +1,6 @@
 """The nodes that are ready according to the store, so that nothing has to read all nodes to find them."""
 
-from covey.model.addressing import is_ipv6
+from covey.model.networks.addressing import is_ipv6
 from covey.model.objects import Node
 from covey.model.states import NodeState
 from manager.store.view import View

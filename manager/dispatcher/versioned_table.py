@@ -14,9 +14,16 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from covey.model.networks.tables import (
+    EndpointRow,
+    NetworkTable,
+    NetworkTableDelta,
+    PeerRow,
+    ServiceRow,
+    table_digest,
+)
 from covey.model.objects import ClusterVersion, Endpoint, Network
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow, table_digest
 from manager.dispatcher.dirty_set import DirtyRows
 from manager.dispatcher.network_table import RowBuilder
 from manager.store.view import BY_NETWORK, View

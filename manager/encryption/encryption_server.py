@@ -11,8 +11,8 @@ from random import Random
 from covey.errors import Conflict, CoveyError, FailedPrecondition, NotFound, NotLeader, Refused, Unavailable
 from covey.feature_level import ENCRYPTION_SWITCH
 from covey.ids import new_id
-from covey.model.encryption import cannot_encrypt
 from covey.model.names import node_name
+from covey.model.networks.encryption import cannot_encrypt
 from covey.model.objects import Network, Node
 from covey.model.states import NodeState
 from covey.v1 import encryption_pb2 as pb

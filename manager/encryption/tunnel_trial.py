@@ -12,9 +12,9 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.model.conditions import ConditionInEffect
 from covey.model.names import listed, node_name
+from covey.model.networks.tables import PeerRow
+from covey.model.networks.tunnels import wrong_with
 from covey.model.objects import Cluster, Network, Node, NodeCondition, TunnelKey
-from covey.model.tables import PeerRow
-from covey.model.tunnels import wrong_with
 from covey.v1 import encryption_pb2 as pb
 from covey.v1 import objects_pb2, tables_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse

@@ -9,8 +9,8 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
-from covey.model.addressing import addresses_of, number_of
 from covey.model.cluster_images import cluster_image_of
+from covey.model.networks.addressing import addresses_of, number_of
 from covey.model.objects import (
     ClusterImage,
     Endpoint,

@@ -15,7 +15,7 @@ import time
 from msgspec.structs import replace
 
 from covey.errors import NotLeader, Refused, Unavailable
-from covey.model import network_options
+from covey.model.networks import network_options
 from covey.model.objects import Cluster, Network, TunnelTurn
 from manager.store.draft import Draft
 from manager.store.store import Store

@@ -15,9 +15,9 @@ from msgspec.structs import replace
 
 from covey.backups.dumped_files import saved_mounts
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model import predefined
 from covey.model.access import admitted_anew
 from covey.model.backups import policy_text
+from covey.model.networks import predefined
 from covey.model.objects import DeployedProtections, Revision
 from covey.model.quantity import duration_text
 from covey.model.specs import ServiceSpec

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator, Mapping
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.model.objects import Cluster, FileContent, Network, Revision, StoredFile, content_id
 from covey.model.specs import ContainerSpec, FileReference, ServiceSpec, files_of
 from covey.model.templates.secret_variables import check_values, variables_of

@@ -1,4 +1,4 @@
-"""Fixed addresses of tasks on nodes that are down (`covey.model.fixed_addresses`).
+"""Fixed addresses of tasks on nodes that are down (`covey.model.networks.fixed_addresses`).
 
 On an overlay the tables decide who is reached, so a task loses its address as soon as it is told to stop. On a LAN it may
 still answer. So it keeps the address, and is not replaced, for as long as it would wait for its data (`data_wait`).
@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from covey.model.missing_data import awaited_data, data_wait_ns
 from covey.model.names import node_name
-from covey.model.network_options import LAN_DRIVERS
+from covey.model.networks.network_options import LAN_DRIVERS
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.quantity import duration_text
 from covey.model.reasons import TaskReason, with_error

@@ -8,8 +8,8 @@ from typing import TypeVar
 
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import abbreviates, short_id_text
-from covey.model import predefined
 from covey.model.names import node_name
+from covey.model.networks import predefined
 from covey.model.objects import Cluster, Network, Node, Revision, Service, StoredFile, Task
 from covey.model.states import FileKind
 from manager.store.view import BY_NAME, BY_SERVICE, View, file_key

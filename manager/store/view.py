@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, S
 from typing import Any, Protocol
 
 from covey.model.cluster_images import cluster_image_of
-from covey.model.fixed_addresses import fixed_numbers
+from covey.model.networks.fixed_addresses import fixed_numbers
 from covey.model.objects import (
     ClusterImage,
     Endpoint,

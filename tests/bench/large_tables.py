@@ -18,10 +18,10 @@ from agent.network.networks import Attachment, Sandbox
 from agent.network.settings import NetworkSettings
 from agent.session.tables import apply_delta
 from covey.io import netns
+from covey.model.networks.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
 from covey.model.objects import ClusterVersion, Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
 
 BACKENDS = 50  # of each service
 OWN = "192.0.2.1"

@@ -28,11 +28,11 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.identity import NodeIdentity
 from covey.identity.certificates import new_key
 from covey.model.assignments import Assignments, TaskReport, VolumeReport
+from covey.model.networks.tables import EndpointRow
 from covey.model.objects import NodeDescription, NodeNetworking, TaskStatus
 from covey.model.services.autoscaling import UsageSample
 from covey.model.specs import Platform, Resources
 from covey.model.states import Availability, TaskState
-from covey.model.tables import EndpointRow
 from covey.statemachine import Tick
 from covey.wire.channel import connect_control
 from covey.wire.codec import from_message

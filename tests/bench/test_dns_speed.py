@@ -10,10 +10,10 @@ import pytest
 
 from agent.dns.feed import Resolver, ResolverNetwork
 from agent.dns.feed_client import DnsFeed
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import ClusterVersion
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointMode, EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.bench.costs import process_cpu_s
 from tests.bench.dns_queries import IN_FLIGHT
 from tests.bench.figures import QUICK, REPEATS, Benchmark

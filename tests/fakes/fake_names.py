@@ -7,7 +7,7 @@ from agent.dns.feed import Resolver
 from agent.dns.names import Names
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.audit import Finding
-from covey.model.tables import NetworkTable
+from covey.model.networks.tables import NetworkTable
 
 
 class FakeNames:

@@ -11,8 +11,8 @@ from agent.network.networks import NO_PROCESSES, Networks, Sandbox
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
 from covey.model.audit import Finding
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Network, NetworkRepair, Subnet
-from covey.model.tables import NetworkTable
 
 
 @dataclass(slots=True)

@@ -10,9 +10,9 @@ from agent.dns.answer import Forward, answer, udp_room
 from agent.dns.feed import Resolver, ResolverNetwork, Upstream
 from agent.dns.forwarder import Forwarder, QueryReceived, ReplyReceived, SendAnswer, SendQuery
 from agent.dns.view import DnsView
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointMode, EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.fuzz.campaign import fuzz
 from tests.fuzz.target import Target
 from tests.support.networks.dns_zone import build_zone

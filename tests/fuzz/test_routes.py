@@ -12,11 +12,11 @@ from agent.proxy.route_options import SERVER_OPTIONS, options_field
 from agent.proxy.state import ProxyState, RequestCounts, route_entries
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.route_logins import login_digests
 from covey.model.routes import OPTION_EXAMPLES, route_key, route_text
 from covey.model.specs import HttpRoute, RouteSettings, ServiceSpec
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.parse.labelled_options import ALLOW_FROM, ROUTE, ROUTE_LOGIN, follow_labels
 from covey.parse.routes import route, trusted_proxies
 from covey.validation.access import check_access

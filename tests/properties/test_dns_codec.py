@@ -11,8 +11,8 @@ from agent.dns.answer import DropQuery, Forward, answer, udp_room
 from agent.dns.codec import Records, quick_answer, read_question, wire_name
 from agent.dns.feed import Resolver, ResolverNetwork, Upstream
 from agent.dns.view import DnsView
+from covey.model.networks.tables import NetworkTable, ServiceRow
 from covey.model.specs import PortConfig
-from covey.model.tables import NetworkTable, ServiceRow
 from tests.support.networks.dns_zone import build_zone
 
 LABELS = st.text("abcxyzABC019-_", min_size=1, max_size=20)

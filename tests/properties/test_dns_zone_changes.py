@@ -7,11 +7,11 @@ from hypothesis import strategies as st
 
 from agent.dns.codec import wire_name
 from agent.dns.zone import Zone
-from covey.model.changes import table_delta
+from covey.model.networks.changes import table_delta
+from covey.model.networks.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from covey.model.objects import ClusterVersion, TunnelKey
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointMode, EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from tests.support.networks.dns_zone import build_zone
 from tests.support.runs.campaign import examples
 

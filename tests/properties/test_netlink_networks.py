@@ -20,10 +20,10 @@ from agent.network import ops
 from agent.network.netlink_networks import NetlinkNetworks
 from agent.network.networks import Attachment, NetworkFault, Sandbox
 from covey.errors import CoveyError, FailedPrecondition
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import ClusterVersion, Network
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, MeshMode, PublishMode
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.properties.test_network_plan import NETWORKS, addresses, endpoint
 from tests.support.networks.network_kernel import NODE_ID, VTEP, Host, check, networks
 from tests.support.runs.campaign import examples

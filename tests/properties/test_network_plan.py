@@ -15,11 +15,11 @@ from agent.network.networks import Attachment, Sandbox
 from agent.network.ops import NetworkOperation
 from agent.network.plan import plan
 from agent.network.state import NEW_NETNS, NODE, Address, BridgePort, Link, LinkKind, Netns, Route
-from covey.model.addressing import addresses_of, number_of
+from covey.model.networks.addressing import addresses_of, number_of
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, MeshMode, PublishMode
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.support.runs.campaign import examples
 
 KERNEL_PORT = BridgePort(learning=True, flood=True, multicast_flood=True)

@@ -5,7 +5,7 @@ from ipaddress import ip_address, ip_network
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from covey.model.addressing import addresses_of, ipv6_pools, number_of
+from covey.model.networks.addressing import addresses_of, ipv6_pools, number_of
 from covey.model.objects import Cluster, Network, Node, NodeDescription
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec
 from manager.allocator.pool import pools_of

@@ -15,10 +15,10 @@ import agent.session.events as session_events
 from agent.session.manager_session import NEVER, ManagerSession
 from agent.session.messages import Alive, Heartbeat, IncomingMessage, Register, SessionStarted, TablesApplied
 from agent.tasks.io.table_journal import CHANGE, TABLE, TableJournal, replay
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import ClusterVersion, Endpoint, Network, NodeDescription, Task
 from covey.model.specs import NetworkSpec
 from covey.model.states import EndpointState
-from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import Tick
 from manager.dispatcher import events as dispatcher_events
 from manager.dispatcher.network_table import network_table

@@ -15,11 +15,11 @@ from agent.network.desired.gateway import choose
 from agent.network.networks import Attachment, Sandbox
 from agent.network.plan import plan
 from agent.session.tables import apply_delta
-from covey.model.changes import changes, table_delta
+from covey.model.networks.changes import changes, table_delta
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import ClusterVersion, Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, MeshMode
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.properties.test_network_plan import EMPTY_NODE, Kernel, settled
 from tests.support.runs.campaign import examples
 

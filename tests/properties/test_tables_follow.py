@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from agent.session.tables import apply_delta
 from agent.tasks.assignment_cache import AssignmentCache
 from covey.model.assignments import Assignments
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import Cluster, ClusterVersion, Network, Node, NodeNetworking, Service, TunnelKey
 from covey.model.specs import (
     ContainerSpec,
@@ -25,7 +26,6 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import Affinity, Availability, EndpointMode, MeshMode, NodeState, PublishMode
-from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import Tick
 from manager.dispatcher import events as dispatcher_events
 from manager.dispatcher.assignments import assignment_set

@@ -16,8 +16,8 @@ from agent.tunnels.key_rotation import KeyPair, KeyRotation
 from agent.tunnels.plan import plan
 from agent.tunnels.state import NO_TUNNELS, TunnelState
 from covey import limits
+from covey.model.networks.tables import PeerRow
 from covey.model.objects import TunnelKey
-from covey.model.tables import PeerRow
 from tests.support.networks.tunnel_model import state_after
 from tests.support.runs.campaign import examples
 

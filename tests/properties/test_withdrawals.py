@@ -4,6 +4,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import (
     Cluster,
     ClusterVersion,
@@ -20,7 +21,6 @@ from covey.model.objects import (
 )
 from covey.model.specs import NetworkSpec
 from covey.model.states import EndpointState, NodeState, TaskState
-from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import Tick
 from manager.dispatcher.events import (
     CommitApplied,

@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from agent.dns import feed
-from covey.model.tables import NetworkTable, NetworkTableDelta
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from manager.raft import entry as e
 from manager.raft import messages as m
 from manager.store.log.etcd import layout

@@ -21,9 +21,9 @@ from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.assignments import AssignmentSet, ReportedVolume, VolumeReport
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import NodeDescription, NodeNetworking
 from covey.model.specs import Platform, Resources
-from covey.model.tables import NetworkTable
 from manager.dispatcher import events
 from tests.sim.clock import EPOCH_MS
 from tests.sim.host import Host

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Revision, Service, Task
 from covey.model.specs import Canary, ServiceSpec
 from covey.model.states import ServiceModeKind
-from covey.model.tables import NetworkTable
 from covey.model.updates.canaries import canary_count, preview_name
 from manager.control.services.changes import promote_service
 from manager.store.draft import Draft

@@ -12,7 +12,7 @@ from typing import TypeVar
 import msgspec
 
 from covey.errors import InvalidArgument
-from covey.model.tables import NetworkTable
+from covey.model.networks.tables import NetworkTable
 
 from ..feed import FeedMessage, Resolver
 

@@ -7,8 +7,8 @@ plus the same number. On a host without IPv6, such addresses are ignored.
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from covey.errors import FailedPrecondition
+from covey.model.networks.tables import EndpointRow
 from covey.model.objects import Endpoint, Network
-from covey.model.tables import EndpointRow
 
 from ..firewall import FAMILIES, Family, family_of
 from ..networks import Attachment, Sandbox

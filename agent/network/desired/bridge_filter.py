@@ -16,7 +16,7 @@ The family is `bridge`, since chains of `netdev` name their links, and a saved l
 from collections.abc import Iterator
 from functools import lru_cache
 
-from covey.model.addressing import mac
+from covey.model.networks.addressing import mac
 from covey.model.objects import Network
 
 from .. import names

@@ -10,9 +10,9 @@ The answer must pass the same node. It does by the return path; where there is n
 
 from collections.abc import Iterable
 
-from covey.model.addressing import mac
+from covey.model.networks.addressing import mac
+from covey.model.networks.tables import ServiceRow
 from covey.model.objects import Network
-from covey.model.tables import ServiceRow
 
 from .. import names
 from ..firewall import (

@@ -11,10 +11,10 @@ from operator import is_not
 
 from covey import limits
 from covey.errors import FailedPrecondition, Refused
-from covey.model import network_options
-from covey.model.encryption import TUNNEL
+from covey.model.networks import network_options
+from covey.model.networks.encryption import TUNNEL
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Network
-from covey.model.tables import NetworkTable
 
 from .. import names
 from ..firewall import Family, family_of

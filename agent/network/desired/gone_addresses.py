@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from covey import limits
-from covey.model.tables import EndpointRow
+from covey.model.networks.tables import EndpointRow
 
 from ..delta_dict import changed_keys
 from ..firewall import FAMILIES, Family, family_of

@@ -10,8 +10,8 @@ With macvlan it has its own MAC address, with ipvlan (in mode l2) that of the in
 from collections.abc import Iterator, Mapping
 
 from covey.errors import FailedPrecondition
-from covey.model import network_options
-from covey.model.addressing import mac
+from covey.model.networks import network_options
+from covey.model.networks.addressing import mac
 
 from ..networks import Attachment, Sandbox
 from ..state import Link, LinkKind, Macvlan, Route

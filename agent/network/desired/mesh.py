@@ -10,9 +10,9 @@ Each family has its own table. IPv6 connections go to the tasks' IPv6 addresses:
 are published only by IPv4.
 """
 
+from covey.model.networks.tables import NetworkTable, ServiceRow
 from covey.model.specs import PortConfig
 from covey.model.states import Affinity, MeshMode, PublishMode
-from covey.model.tables import NetworkTable, ServiceRow
 
 from .. import names
 from ..firewall import (

@@ -9,9 +9,9 @@ from dataclasses import replace
 from functools import lru_cache
 from itertools import product
 
-from covey.model.addressing import mac
+from covey.model.networks.addressing import mac
+from covey.model.networks.predefined import BRIDGE
 from covey.model.objects import Network
-from covey.model.predefined import BRIDGE
 from covey.model.states import PublishMode
 
 from .. import names

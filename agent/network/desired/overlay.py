@@ -2,7 +2,7 @@
 
 from functools import lru_cache
 
-from covey.model.addressing import mac
+from covey.model.networks.addressing import mac
 
 from .. import names
 from ..state import BridgePort, Link, LinkKind, Netns, Vxlan

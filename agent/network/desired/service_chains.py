@@ -6,7 +6,7 @@ All tasks count, whatever their state: one that drains or lingers still has its 
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from covey.model.tables import NetworkTable, ServiceRow
+from covey.model.networks.tables import NetworkTable, ServiceRow
 
 from ..delta_dict import changed_keys
 from ..firewall import Chain, Family, NftRule, VerdictMap, family_of

@@ -16,10 +16,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Generic, TypeVar
 
-from covey.model.addressing import mac
-from covey.model.changes import table_delta
+from covey.model.networks.addressing import mac
+from covey.model.networks.changes import table_delta
+from covey.model.networks.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
 from covey.model.states import EndpointMode, EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
 
 from ..delta_dict import DeltaDict, changed_keys
 from ..firewall import FAMILIES, Family, family_of

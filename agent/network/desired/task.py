@@ -3,10 +3,10 @@
 from dataclasses import replace
 
 from covey import limits
-from covey.model.addressing import mac
-from covey.model.predefined import BRIDGE
+from covey.model.networks.addressing import mac
+from covey.model.networks.predefined import BRIDGE
+from covey.model.networks.tables import NetworkTable, ServiceRow
 from covey.model.states import Affinity
-from covey.model.tables import NetworkTable, ServiceRow
 
 from .. import firewall, names
 from ..firewall import (

@@ -20,7 +20,7 @@ entry of the host in each direction that nobody uses.
 from collections.abc import Iterable
 
 from covey import limits
-from covey.model.encryption import VPN
+from covey.model.networks.encryption import VPN
 
 from .. import names
 from ..firewall import (

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from covey.model.address import is_loopback
-from covey.model.network_options import IPVLAN_FLAGS, LAN_DRIVERS, MODES
+from covey.model.networks.network_options import IPVLAN_FLAGS, LAN_DRIVERS, MODES
 
 from ..firewall import Family
 from ..packet_filter import Interface

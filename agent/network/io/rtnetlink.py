@@ -11,7 +11,7 @@ import socket
 import struct
 from ipaddress import IPv4Network, ip_address, ip_interface, ip_network
 
-from covey.model.network_options import IPVLAN_FLAGS, MODES
+from covey.model.networks.network_options import IPVLAN_FLAGS, MODES
 
 from ..firewall import family_of
 from ..state import MAIN_TABLE, Address, BridgePort, Link, LinkKind, Route, RoutingRule

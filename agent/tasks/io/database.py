@@ -24,8 +24,8 @@ from covey.errors import Corrupt, FailedPrecondition, Unavailable
 from covey.io.reserved_room import ReservedRoom
 from covey.io.sqlite_wal import lost_frame
 from covey.model.assignments import AssignmentSet
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import ClusterVersion
-from covey.model.tables import NetworkTable, NetworkTableDelta
 
 from . import checksum
 from .table_journal import CHANGE, TABLE, TableJournal, replay

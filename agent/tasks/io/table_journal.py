@@ -14,7 +14,7 @@ import msgspec
 
 from agent.session.tables import apply_delta
 from covey.errors import PeerFault
-from covey.model.tables import NetworkTable, NetworkTableDelta
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 
 TABLE_JOURNAL_ROWS_MIN = 500  # changed rows stored next to a table on disk before all of it is written again
 

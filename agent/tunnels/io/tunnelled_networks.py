@@ -10,8 +10,8 @@ from agent.network.desired.facts import is_encrypted
 from agent.network.networks import NO_PROCESSES, Networks, Sandbox
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Network, NetworkRepair, Subnet
-from covey.model.tables import NetworkTable
 
 from ..tunnels import EncryptedNetwork, Tunnels
 from .wireguard import Unguarded

@@ -27,7 +27,7 @@ from covey.client.node_info import node_info
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, PermissionDenied, Unavailable
 from covey.gotemplate import Template
 from covey.model.address import tell_manager_command
-from covey.model.addressing import ipv6_pools
+from covey.model.networks.addressing import ipv6_pools
 from covey.model.objects import Cluster, Node
 from covey.model.states import Availability, NodeRole, NodeState
 from covey.parse.addresses import manager_address

@@ -32,8 +32,8 @@ from covey.client.node_info import node_info
 from covey.client.remote_address import RemoteAddress
 from covey.client.ssh_logins import one_login_per_host
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
-from covey.model.encryption import ENCRYPT_COMMAND
 from covey.model.names import node_name
+from covey.model.networks.encryption import ENCRYPT_COMMAND
 from covey.model.objects import Node
 from covey.model.states import Availability, NodeRole
 from covey.wording.text import enum_text

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from covey.client.remote_address import RemoteAddress
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
-from covey.model import network_options, predefined
+from covey.model.networks import network_options, predefined
 from covey.model.states import FileKind
 
 from ..exported import Json, SwarmExport, SwarmFile, SwarmNode, SwarmService

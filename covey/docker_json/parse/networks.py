@@ -3,7 +3,7 @@
 from msgspec import field
 
 from covey.errors import InvalidArgument
-from covey.model import network_options, predefined
+from covey.model.networks import network_options, predefined
 from covey.model.specs import IpamConfig, NetworkSpec
 
 from ..common import DockerPart

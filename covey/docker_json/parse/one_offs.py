@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model import predefined
 from covey.model.containers.container_limits import with_limits
-from covey.model.fixed_addresses import fixed_address
+from covey.model.networks import predefined
+from covey.model.networks.fixed_addresses import fixed_address
 from covey.model.one_offs import as_one_off
 from covey.model.placement.sidecars import CONTAINER, with_named_owner
 from covey.model.specs import (

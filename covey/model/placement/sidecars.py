@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.model.specs import ContainerSpec, DnsConfig, NetworkAttachmentSpec, ServiceSpec
 from covey.model.states import ServiceModeKind, UpdateOrder
 

@@ -9,8 +9,8 @@ from covey.client.cluster import ClusterClient
 from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec
 from covey.errors import AlreadyExists, FailedPrecondition, NotFound, PermissionDenied
 from covey.io.waiting import Poll
-from covey.model import predefined
 from covey.model.containers.compose_client import project_of
+from covey.model.networks import predefined
 from covey.model.objects import Network
 from covey.model.specs import NetworkSpec
 from covey.parse.amounts import since_ns

@@ -5,9 +5,9 @@ This is stricter than the warning of stack files: any folder of the node may hav
 
 from collections.abc import Iterator, Mapping
 
-from covey.model import predefined
 from covey.model.containers.capability import DEFAULT_NAMES
 from covey.model.containers.node_access import flags_text, needs_of
+from covey.model.networks import predefined
 from covey.model.objects import Revision, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import MountKind

@@ -5,7 +5,7 @@
 * `network_status` says which version of a network's table each node has, and where its services' connections go.
 * `network_server` serves the requests.
 
-The networks that every node has (`bridge`, `host`, `none`) are not in the store; see `covey.model.predefined`.
+The networks that every node has (`bridge`, `host`, `none`) are not in the store; see `covey.model.networks.predefined`.
 """
 
 from .changes import create_network as create_network

@@ -8,10 +8,10 @@ from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, NotFound, Refused
 from covey.ids import new_id
-from covey.model import predefined
-from covey.model.encryption import protected
 from covey.model.names import listed, node_name
-from covey.model.network_options import IPVLAN, LAN_DRIVERS, mode, parent
+from covey.model.networks import predefined
+from covey.model.networks.encryption import protected
+from covey.model.networks.network_options import IPVLAN, LAN_DRIVERS, mode, parent
 from covey.model.objects import Cluster, Endpoint, Network, Node
 from covey.model.quantity import counted
 from covey.model.specs import NetworkSpec

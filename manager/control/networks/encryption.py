@@ -1,4 +1,4 @@
-"""Switches the protection of all overlay networks in one transaction; `covey.model.encryption` has the settings."""
+"""Switches the protection of all overlay networks in one transaction (see `covey.model.networks.encryption`)."""
 
 from collections.abc import Sequence
 
@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
 from covey.feature_level import ENCRYPTION_SWITCH
-from covey.model.encryption import cannot_encrypt, is_overlay, protected
 from covey.model.names import listed, node_name
+from covey.model.networks.encryption import cannot_encrypt, is_overlay, protected
 from covey.model.objects import Cluster, Network, Node
 from covey.model.states import NodeState
 from covey.version_gate import older

@@ -5,8 +5,8 @@ from collections.abc import Callable
 
 from covey.client.views import NetworkBackend, NetworkFollower, NetworkService, NetworkTruth
 from covey.errors import Unavailable
+from covey.model.networks.tables import EndpointRow
 from covey.model.objects import ClusterVersion, Endpoint, Network, Node
-from covey.model.tables import EndpointRow
 from manager.dispatcher.applied_versions import AppliedVersions
 from manager.dispatcher.network_table import network_table
 from manager.store.view import BY_NETWORK, View

@@ -7,7 +7,7 @@ from. A config-only network cannot be removed while a network names it as its so
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
-from covey.model.network_options import OVERLAY
+from covey.model.networks.network_options import OVERLAY
 from covey.model.specs import NetworkSpec
 from covey.validation.errors import invalid
 from covey.validation.networks import check_network

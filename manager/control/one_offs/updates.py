@@ -6,7 +6,7 @@ Its revisions, one for each start, are changed in place. The allocator and its a
 from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.model.objects import Revision, Task, VolumeLocation
 from covey.model.one_offs import is_over, starts_once
 from covey.model.specs import ServiceSpec

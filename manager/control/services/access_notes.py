@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from covey.model import network_options
 from covey.model.access import Access, access_of, admitted_anew
 from covey.model.names import listed, node_name
+from covey.model.networks import network_options
 from covey.model.objects import Cluster, Network, Node, Service
 from covey.model.routes import route_key, uses_ingress
 from covey.model.specs import ServiceSpec, StoredFileSpec

@@ -19,11 +19,11 @@ from covey.errors import (
     ResourceExhausted,
 )
 from covey.ids import new_id
-from covey.model import network_options, predefined
-from covey.model.addressing import is_ipv6
 from covey.model.containers.container_lifecycle import check_request
 from covey.model.images import reference
 from covey.model.names import node_name
+from covey.model.networks import network_options, predefined
+from covey.model.networks.addressing import is_ipv6
 from covey.model.objects import Cluster, Network, Node, Revision, Service, Task, UpdateStatus
 from covey.model.one_offs import deciding_task, follows_docker, is_over, one_off_state
 from covey.model.routes import uses_ingress

@@ -9,10 +9,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
-from covey.model import network_options
 from covey.model.containers.compose_client import project_of
 from covey.model.difference import FieldChange, changes
 from covey.model.names import listed
+from covey.model.networks import network_options
 from covey.model.objects import FileContent, Network, Service, StoredFile, content_id
 from covey.model.services.autoscaling import scales_itself
 from covey.model.specs import FileReference, NetworkSpec, ServiceSpec

@@ -12,10 +12,10 @@ from agent.agent import Agent
 from agent.tasks.lifecycle import ContainerPhase
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
+from covey.model.networks.tables import EndpointRow, NetworkTable
 from covey.model.objects import ClusterVersion
 from covey.model.specs import RegistryAuth
 from covey.model.states import TaskState
-from covey.model.tables import EndpointRow, NetworkTable
 from covey.v1.containers_pb2 import (
     ContainerDetails,
     ListContainers,

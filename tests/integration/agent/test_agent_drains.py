@@ -11,10 +11,10 @@ from agent.tasks.lifecycle import ActionKind
 from covey import limits
 from covey.errors import Unavailable
 from covey.model.containers.limits_hit import forced_stop_texts
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import ClusterVersion, Revision, Task, TaskStatus
 from covey.model.specs import EndpointSpec, HealthCheck, PortConfig, ServiceSpec
 from covey.model.states import HealthState, PublishMode, TaskState
-from covey.model.tables import NetworkTable
 from tests.fakes.fake_networks import FakeNetworks
 from tests.fakes.fake_runtime import Behaviour
 from tests.support.agents.agent_node import Node, play, registered

@@ -18,10 +18,10 @@ from agent.tasks.io.stop import stop_everything
 from covey.errors import Unavailable
 from covey.io.netns import PinnedProcess
 from covey.model.assignments import Assignments
+from covey.model.networks.tables import EndpointRow, NetworkTable, NetworkTableDelta
 from covey.model.objects import ClusterVersion, Network, TunnelKey
 from covey.model.specs import RegistryAuth
 from covey.model.states import NodeRole, PullPolicy, TaskState
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta
 from tests.fakes.fake_images import FakeImages
 from tests.fakes.fake_names import FakeNames
 from tests.fakes.fake_networks import FakeNetworks

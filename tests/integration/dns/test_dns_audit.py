@@ -20,9 +20,9 @@ from agent.dns.feed_client import DnsFeed
 from agent.dns.zone import Zone
 from covey.errors import Unavailable
 from covey.io import netns
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import ClusterVersion
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.support.runs.leftovers import prefix
 from tests.support.waiting import wait_until_async
 

@@ -18,11 +18,11 @@ import msgspec
 import pytest
 
 from agent.network.networks import Attachment, Sandbox
-from covey.model.addressing import addresses_of
+from covey.model.networks.addressing import addresses_of
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import ClusterVersion, Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, MeshMode, PublishMode
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.support.networks.network_bed import Bed, Host
 from tests.support.waiting import wait_until
 

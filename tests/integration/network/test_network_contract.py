@@ -9,8 +9,8 @@ import pytest
 from agent.network.networks import Attachment, Networks, Sandbox
 from covey.errors import FailedPrecondition
 from covey.io import netns
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Endpoint, Network
-from covey.model.tables import NetworkTable
 from tests.fakes.fake_networks import FakeNetworks
 from tests.support.networks.network_bed import INGRESS, NET, Bed
 

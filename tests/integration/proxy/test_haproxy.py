@@ -17,8 +17,8 @@ from agent.proxy.traffic import route_families
 from covey import limits
 from covey.errors import Unavailable
 from covey.model import conditions
+from covey.model.networks.tables import PeerRow
 from covey.model.specs import RouteSettings
-from covey.model.tables import PeerRow
 from tests.support.routes.proxy_bed import ProxyBed, route, table_of
 from tests.support.routes.route_clients import ask, echoes, posting
 from tests.support.waiting import wait_until

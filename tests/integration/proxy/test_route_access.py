@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from agent.proxy.io.runtime_api import RuntimeApi
 from agent.proxy.plan import ProxyChange
 from covey.errors import Unavailable
+from covey.model.networks.tables import NetworkTable
 from covey.model.route_logins import login_digests
 from covey.model.specs import RouteSettings
-from covey.model.tables import NetworkTable
 from devcluster import namespaces
 from tests.support.networks.kernel_view import until_local
 from tests.support.routes.proxy_bed import USUAL, ProxyBed, route, table_of

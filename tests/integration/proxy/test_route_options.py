@@ -14,8 +14,8 @@ from msgspec.structs import replace
 
 from agent.proxy.config import configuration
 from covey.io import netns
+from covey.model.networks.tables import NetworkTable
 from covey.model.specs import HttpRoute, RouteSettings
-from covey.model.tables import NetworkTable
 from covey.parse.routes import routes
 from tests.support.routes.proxy_bed import PORT, ProxyBed, table_of
 from tests.support.routes.route_clients import echoes

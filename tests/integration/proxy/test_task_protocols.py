@@ -7,7 +7,7 @@ from contextlib import ExitStack
 import pytest
 from msgspec.structs import replace
 
-from covey.model.tables import NetworkTable
+from covey.model.networks.tables import NetworkTable
 from devcluster import namespaces
 from tests.integration.proxy.test_route_access import as_user, client_at, send
 from tests.support.routes.grpc_client import SERVER, grpc_client

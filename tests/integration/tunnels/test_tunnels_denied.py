@@ -22,9 +22,9 @@ from agent.tunnels.node_tunnels import NodeTunnels, TunnelSettings
 from agent.tunnels.tunnels import EncryptedNetwork
 from covey import limits
 from covey.io import netns
+from covey.model.networks.tables import NetworkTable, PeerRow
 from covey.model.objects import ClusterVersion, Network, TunnelKey
 from covey.model.specs import NetworkSpec
-from covey.model.tables import NetworkTable, PeerRow
 from tests.fakes.fake_networks import FakeNetworks
 from tests.integration.tunnels.test_tunnels_bed import served_by
 from tests.support.networks.network_bed import run_in

@@ -4,10 +4,10 @@ from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
+from covey.model.networks.tables import ServiceRow
 from covey.model.objects import FileContent, Node, content_id
 from covey.model.route_logins import login_digests
 from covey.model.specs import EndpointSpec
-from covey.model.tables import ServiceRow
 from manager.control.files.changes import update_file
 from manager.store.draft import Draft
 from tests.sim.checkers import InvariantViolation

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from random import Random
 
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import FileContent, Release, Revision, Service
 from covey.model.routes import route_text
 from covey.model.specs import ServiceSpec
-from covey.model.tables import NetworkTable
 from manager.control.stacks.rollback import roll_back_stack
 from manager.store.draft import Draft
 from manager.store.transaction import Commit

@@ -1,7 +1,7 @@
 """DNS zones for tests."""
 
 from agent.dns.zone import Zone
-from covey.model.tables import NetworkTable
+from covey.model.networks.tables import NetworkTable
 
 
 def build_zone(table: NetworkTable) -> Zone:

@@ -18,11 +18,11 @@ from msgspec.structs import replace
 
 from agent.network.networks import Attachment, Sandbox
 from covey.io import netns
-from covey.model.addressing import addresses_of, is_ipv6
+from covey.model.networks.addressing import addresses_of, is_ipv6
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import ClusterVersion, Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointState, Protocol, PublishMode
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.support.networks.kernel_view import links
 from tests.support.networks.network_traffic import Server
 from tests.support.processes import preloaded

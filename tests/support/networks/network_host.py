@@ -19,8 +19,8 @@ from agent.network.netlink_networks import NetlinkNetworks
 from agent.network.networks import Networks, Sandbox
 from agent.network.settings import NetworkSettings
 from covey.io import netns
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Network
-from covey.model.tables import NetworkTable
 
 
 class Call(msgspec.Struct):

@@ -10,7 +10,7 @@ from itertools import cycle
 from pathlib import Path
 
 from covey.io import netns
-from covey.model.addressing import is_ipv6
+from covey.model.networks.addressing import is_ipv6
 
 # The kernel chooses UDP ports at random. One that it repeats is the same flow again, and is not balanced.
 _SOURCE_PORTS = cycle(range(61_000, 65_000))

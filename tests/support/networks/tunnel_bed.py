@@ -8,10 +8,10 @@ import msgspec
 from agent.network.networks import Attachment, Sandbox
 from agent.tunnels import names
 from agent.tunnels.io.wireguard_go import WireGuardGo
+from covey.model.networks.tables import NetworkTable, PeerRow
+from covey.model.networks.tunnels import tunnel_address
 from covey.model.objects import Network, Subnet, TunnelKey
 from covey.model.specs import NetworkSpec
-from covey.model.tables import NetworkTable, PeerRow
-from covey.model.tunnels import tunnel_address
 from tests.support.networks.kernel_view import routes
 from tests.support.networks.network_bed import HERE, Bed, Host
 from tests.support.networks.network_traffic import Server

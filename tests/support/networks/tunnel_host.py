@@ -14,8 +14,8 @@ from agent.tunnels.io.tunnelled_networks import TunnelledNetworks
 from agent.tunnels.node_tunnels import NodeTunnels, TunnelSettings
 from agent.tunnels.tunnels import EncryptedNetwork
 from covey import limits
+from covey.model.networks.tables import PeerRow
 from covey.model.objects import TunnelKey
-from covey.model.tables import PeerRow
 from tests.support.networks.network_host import Call, perform, serve
 
 OVERLAP_S = 2.0  # tests do not wait as long as nodes do

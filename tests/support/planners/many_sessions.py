@@ -14,6 +14,7 @@ from agent.session import messages
 from agent.session.manager_session import ManagerSession, SessionPhase
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.assignments import TaskReport
+from covey.model.networks.tables import NetworkTableDelta
 from covey.model.objects import (
     Cluster,
     ClusterVersion,
@@ -29,7 +30,6 @@ from covey.model.objects import (
 )
 from covey.model.specs import NetworkSpec
 from covey.model.states import EndpointState, NodeState, TaskState
-from covey.model.tables import NetworkTableDelta
 from covey.statemachine import Tick
 from manager.dispatcher import events
 from manager.dispatcher.encoding import Encoder

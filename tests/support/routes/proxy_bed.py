@@ -28,9 +28,9 @@ from agent.proxy.node_proxy import NodeProxy
 from covey.errors import Unavailable
 from covey.io import netns
 from covey.model.assignments import ProxyCertificates
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.specs import HttpRoute, RouteSettings
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from devcluster import namespaces
 from tests.support.hosts.pki import own_root
 from tests.support.routes import failing_server

@@ -12,9 +12,9 @@ import pytest
 from agent.tasks.events import SavedTaskState
 from agent.tasks.io.database import Database, SavedAgentState, SavedSession
 from covey.errors import Corrupt, FailedPrecondition, Unavailable
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import ClusterVersion, TaskStatus
 from covey.model.states import TaskState
-from covey.model.tables import NetworkTable
 from tests.support.agents.task_host import NETWORK, endpoint, revision, task
 from tests.support.runs.campaign import in_campaign
 from tests.support.waiting import wait_until_async

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from agent.network.desired.macvlan import default_route_attachment
 from agent.tasks.assignment_cache import AssignmentCache
 from agent.tasks.events import AssignmentsReceived, AttachNetwork, DetachNetwork
-from covey.model.addressing import number_of
 from covey.model.assignments import AssignmentSet
+from covey.model.networks.addressing import number_of
 from covey.model.objects import Endpoint, Network, Revision, Task
 from covey.model.specs import NetworkSpec
 from covey.model.states import TaskState

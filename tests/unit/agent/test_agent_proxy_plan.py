@@ -8,9 +8,9 @@ from agent.proxy.desired import served_routes
 from agent.proxy.plan import ProxyCommand, choose_backends, plan_certificates, plan_routes
 from agent.proxy.state import ProxyState, ServerPhase, ServerState
 from covey.model.assignments import ProxyCertificates
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.specs import HttpRoute
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 
 SHOP = HttpRoute("shop.test", "", 80)
 TASK = EndpointRow("e2", 2, ("fd00::2", "10.0.0.2"), state=EndpointState.ACTIVE, service_id="s")

@@ -41,9 +41,9 @@ from agent.session.messages import (
 from covey import limits
 from covey.feature_level import OLDEST_LEVEL
 from covey.model.assignments import Assignments, AssignmentSet, ReportedVolume, TaskReport, VolumeReport
+from covey.model.networks.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
 from covey.model.objects import ClusterVersion, Network, NodeDescription, NodeNetworking, TaskStatus
 from covey.model.states import EndpointState, TaskState
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
 from covey.statemachine import Tick
 
 ME = NodeDescription(hostname="host1")

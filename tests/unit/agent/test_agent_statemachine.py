@@ -11,8 +11,8 @@ from agent.tasks import table_queue
 from agent.tasks.container_files import NodeFacts
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import ClusterVersion, NodeDescription
-from covey.model.tables import NetworkTable
 
 TABLE = NetworkTable("net", ClusterVersion(1, 1))
 

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from agent.session.tables import apply_delta
 from agent.tasks.io.database import Database
 from agent.tasks.io.table_journal import CHANGE, TABLE, TABLE_JOURNAL_ROWS_MIN, TableJournal, replay
-from covey.model.changes import table_delta
+from covey.model.networks.changes import table_delta
+from covey.model.networks.tables import EndpointRow, NetworkTable, NetworkTableDelta
 from covey.model.objects import ClusterVersion
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta
 
 ROWS = 3_000
 

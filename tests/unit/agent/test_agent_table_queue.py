@@ -13,9 +13,9 @@ from agent.tasks.table_queue import (
     only_adds_endpoints,
 )
 from covey import limits
+from covey.model.networks.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
 from covey.model.objects import ClusterVersion, Network
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
 from covey.statemachine import Tick
 
 NET = Network(id="net")

@@ -12,9 +12,9 @@ from agent.health_ports.active_tasks import ActiveTasks, TaskCounts
 from agent.health_ports.health_port_server import HealthPortServer, reply
 from covey import limits
 from covey.io import call_errors
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, MeshMode
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.support.faults.injected_bug import bug
 from tests.support.waiting import until, wait_until_async
 

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from covey.model.addressing import addresses_of, ipv6_pools, number_of
+from covey.model.networks.addressing import addresses_of, ipv6_pools, number_of
 from covey.model.objects import Cluster, Endpoint, Meta, Network, Node, NodeStatus, Service, Subnet, VirtualIp
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec
 from manager.allocator.addresses import AddressPools

@@ -2,7 +2,7 @@
 
 from ipaddress import IPv6Address, IPv6Network
 
-from covey.model.addressing import number_of
+from covey.model.networks.addressing import number_of
 from covey.model.objects import ClusterVersion, Endpoint, Network
 from covey.model.specs import EndpointSpec as Reached
 from covey.model.specs import NetworkAttachmentSpec, PortConfig, ServiceMode, ServiceSpec, TaskSpec

@@ -9,7 +9,7 @@ from cli.docker_compat import normalized
 from cli.spec.network import network_spec
 from covey.client.views import NetworkBackend, NetworkFollower, NetworkService, NetworkTruth
 from covey.errors import InvalidArgument
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.model.objects import ClusterVersion, Endpoint, Network, Subnet
 from covey.model.specs import IpamConfig, NetworkSpec, PortConfig
 from covey.model.states import EndpointState

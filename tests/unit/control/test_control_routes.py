@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, ResourceExhausted
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Cluster, ClusterVersion, Network, NodeNetworking, Service
 from covey.model.specs import (
     Canary,
@@ -24,7 +25,6 @@ from covey.model.specs import (
     UpdateConfig,
 )
 from covey.model.states import EndpointState, FailureAction, MeshMode, Protocol, PublishMode, TaskState
-from covey.model.tables import NetworkTable
 from covey.parse.routes import routes
 from manager.control import services
 from manager.control.clusters import update_cluster

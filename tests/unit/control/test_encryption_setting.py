@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.network_options import encrypted
+from covey.model.networks.network_options import encrypted
 from covey.model.objects import (
     Cluster,
     JoinSecrets,

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.model.network_options import encrypted
+from covey.model.networks.network_options import encrypted
 from covey.model.objects import Cluster, Network, Object
 from covey.model.specs import (
     ClusterSpec,

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.model.placement.sidecars import owner_fault
 from covey.model.specs import ContainerSpec, Device, Mount, NetworkAttachmentSpec, ServiceSpec, TaskSpec
 from covey.model.states import MountKind

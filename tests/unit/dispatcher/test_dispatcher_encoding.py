@@ -5,9 +5,16 @@ from msgspec.structs import replace
 
 from agent.session.manager_streams import decode
 from covey.model.assignments import Assignments
+from covey.model.networks.tables import (
+    EndpointRow,
+    NetworkTable,
+    NetworkTableDelta,
+    PeerRow,
+    ServiceRow,
+    table_digest,
+)
 from covey.model.objects import ClusterVersion, TunnelKey
 from covey.model.specs import PortConfig
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow, table_digest
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from manager.dispatcher.encoding import ENCODED_KEPT_MS, Encoder
 

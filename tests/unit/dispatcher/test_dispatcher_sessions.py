@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
 from covey.model.assignments import Assignments, TaskReport
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import (
     Cluster,
     ClusterVersion,
@@ -23,7 +24,6 @@ from covey.model.objects import (
 )
 from covey.model.specs import ClusterSpec, EndpointSpec, PortConfig
 from covey.model.states import NodeRole, NodeState, PublishMode, TaskState
-from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.option import Option
 from covey.statemachine import Tick
 from manager.dispatcher.events import (

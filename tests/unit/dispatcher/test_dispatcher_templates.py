@@ -3,10 +3,10 @@
 from msgspec.structs import replace
 
 from covey.model.assignments import Assignments
+from covey.model.networks.tables import NetworkTableDelta
 from covey.model.objects import ClusterVersion, Network, Node, NodeDescription, Revision
 from covey.model.specs import NodeSpec, Platform, Resources
 from covey.model.states import Availability
-from covey.model.tables import NetworkTableDelta
 from covey.statemachine import Tick
 from manager.dispatcher.assignments import assignment_set
 from manager.dispatcher.events import CommitApplied, Registered, SendUpdate

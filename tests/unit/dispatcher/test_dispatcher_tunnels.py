@@ -2,7 +2,9 @@
 
 from msgspec.structs import replace
 
-from covey.model.changes import table_delta
+from covey.model.networks.changes import table_delta
+from covey.model.networks.tables import PeerRow
+from covey.model.networks.tunnels import tunnel_address
 from covey.model.objects import (
     Cluster,
     ClusterVersion,
@@ -15,8 +17,6 @@ from covey.model.objects import (
     TunnelTurn,
 )
 from covey.model.specs import NetworkSpec
-from covey.model.tables import PeerRow
-from covey.model.tunnels import tunnel_address
 from manager.dispatcher.dirty_set import DirtySet
 from manager.dispatcher.network_table import network_table
 from manager.store.draft import Draft

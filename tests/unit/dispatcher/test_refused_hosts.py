@@ -5,9 +5,9 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Cluster, ClusterVersion, Node, NodeDescription, NodeHost, NodeStatus
 from covey.model.states import NodeState
-from covey.model.tables import NetworkTable
 from covey.problems.nodes import clones, lost_log
 from covey.statemachine import Tick
 from manager.control.clusters import accept_loss

@@ -4,9 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta, table_digest
 from covey.model.objects import ClusterVersion, Endpoint, Network, NodeDescription
 from covey.model.states import EndpointState
-from covey.model.tables import NetworkTable, NetworkTableDelta, table_digest
 from covey.statemachine import Tick
 from manager.dispatcher import events
 from manager.dispatcher.sessions import Sessions

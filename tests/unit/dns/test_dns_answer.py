@@ -6,9 +6,9 @@ from agent.dns.answer import DropQuery, Forward, answer
 from agent.dns.codec import quick_answer, wire_name
 from agent.dns.feed import Resolver, ResolverNetwork, Upstream
 from agent.dns.view import DnsView
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointMode, EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.support.networks.dns_zone import build_zone
 
 ROWS = tuple(

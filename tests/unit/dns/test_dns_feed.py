@@ -22,9 +22,9 @@ from agent.dns.feed_outbox import DNS_REQUESTS_IN_FLIGHT_MAX, FeedOutbox
 from agent.dns.names import Names
 from agent.dns.resolv_conf import ndots_of, options_of, resolv_conf, search_of, upstreams_of
 from covey.errors import FailedPrecondition, PeerFault, Unavailable
-from covey.model.changes import table_delta
+from covey.model.networks.changes import table_delta
+from covey.model.networks.tables import NetworkTable, ServiceRow
 from covey.model.objects import ClusterVersion
-from covey.model.tables import NetworkTable, ServiceRow
 from tests.fakes.fake_names import FakeNames
 
 

@@ -16,7 +16,7 @@ from agent.dns import feed_client
 from agent.dns.feed_client import DnsFeed
 from agent.dns.io import predecessor
 from covey.model.conditions import DNS_STALE, EFFECT_EXCLUDE
-from covey.model.tables import NetworkTable
+from covey.model.networks.tables import NetworkTable
 from tests.support.waiting import until
 
 # It closes so many connections after reading from them, and appends a byte to a file for each. Then it answers.

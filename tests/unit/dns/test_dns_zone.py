@@ -9,10 +9,10 @@ from agent.dns.view import DnsView
 from agent.dns.zone import Zone
 from covey import limits
 from covey.errors import FailedPrecondition
+from covey.model.networks.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
 from covey.model.objects import ClusterVersion
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointMode, EndpointState, Protocol
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
 from tests.support.networks.dns_zone import build_zone
 
 ACTIVE, JOINING, DRAINING = EndpointState.ACTIVE, EndpointState.JOINING, EndpointState.DRAINING

@@ -8,11 +8,11 @@ from agent.dns.view import DnsView
 from agent.dns.zone import Zone
 from covey.errors import InvalidArgument
 from covey.model.names import service_dns_name, task_dns_name
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import Task
 from covey.model.one_offs import as_one_off
 from covey.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.validation.validate import check_service
 
 

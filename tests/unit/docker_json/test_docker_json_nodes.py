@@ -5,7 +5,7 @@ from typing import Any
 
 from covey import docker_json
 from covey.client.views import ManagerStatus, Reachability
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.model.objects import Endpoint, Meta, Network, Node, NodeDescription, NodeStatus, Subnet
 from covey.model.specs import GenericResource, IpamConfig, NetworkSpec, NodeSpec, Platform, Resources
 from covey.model.states import Availability, NodeRole, NodeState

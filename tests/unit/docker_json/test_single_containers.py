@@ -13,7 +13,7 @@ from covey.docker_json.parse.one_off_updates import connection, updated
 from covey.docker_json.parse.one_off_wording import image_defaults, one_off_wording
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import InvalidArgument
-from covey.model import predefined
+from covey.model.networks import predefined
 from covey.model.objects import Endpoint, Network, Revision, Subnet, Task
 from covey.model.one_offs import disconnected
 from covey.model.specs import NetworkAttachmentSpec, NetworkSpec, OneOff, Resources

@@ -18,7 +18,7 @@ from covey.client.remote_address import RemoteAddress
 from covey.errors import Corrupt, InvalidArgument
 from covey.io.encrypted_file import Encryptor
 from covey.model.difference import changes
-from covey.model.network_options import encrypted
+from covey.model.networks.network_options import encrypted
 from covey.model.specs import ContainerSpec, IpamConfig, LogConfig, Mount, ServiceSpec, TaskSpec
 from covey.model.states import FileKind, MountKind
 

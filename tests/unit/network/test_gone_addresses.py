@@ -3,7 +3,7 @@
 from agent.network.desired.gone_addresses import GoneAddresses
 from agent.network.firewall import Family
 from covey import limits
-from covey.model.tables import EndpointRow
+from covey.model.networks.tables import EndpointRow
 
 
 def rows(**addresses: str) -> dict[str, EndpointRow]:

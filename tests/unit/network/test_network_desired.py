@@ -35,11 +35,11 @@ from agent.network.host_problems import port_text
 from agent.network.networks import Attachment, Sandbox
 from agent.network.state import MAIN_TABLE, NODE, Address, LinkKind, Netns, Route
 from covey.errors import FailedPrecondition
-from covey.model.addressing import mac
+from covey.model.networks.addressing import mac
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, MeshMode, Protocol, PublishMode
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 
 NET = Network(id="n1", spec=NetworkSpec(name="front"), vni=4097, subnets=(Subnet(cidr="10.1.0.0/24"),))
 INNER = Network(

@@ -17,11 +17,11 @@ from agent.network.networks import Attachment, Sandbox
 from agent.network.stale_flows import Flow
 from agent.network.state import LOCAL_TABLE, NODE, Address, Netns, Route, RoutingRule
 from covey.errors import FailedPrecondition
-from covey.model.addressing import addresses_of
+from covey.model.networks.addressing import addresses_of
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import EndpointState, MeshMode, PublishMode
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 
 BOTH = Network(
     id="n1",

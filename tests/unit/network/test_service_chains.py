@@ -11,9 +11,9 @@ from agent.network.desired.cache import DesiredStateCache
 from agent.network.desired.facts import NetworkFacts, NetworkHostInfo
 from agent.network.desired.gateway import Gateway
 from agent.network.firewall import Family
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 
 HOST = NetworkHostInfo("here", "192.0.2.1", 1500)
 OFFICE, PORTS = ("192.0.2.0/24",), (PortConfig(target_port=80, published_port=8080),)

@@ -12,10 +12,10 @@ from agent.network.desired.facts import NetworkHostInfo
 from agent.network.desired.gateway import choose
 from agent.network.networks import Attachment, Sandbox
 from agent.network.stale_flows import Flow, StaleFlowFilter
+from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 
 VIPS = StaleFlowFilter("t1", frozenset({"10.1.0.100"}), (), frozenset({"10.1.0.2"}))
 MESH = StaleFlowFilter("", frozenset(), (IPv4Network("10.255.0.0/16"),), frozenset({"10.255.0.2"}))

@@ -2,8 +2,8 @@
 
 from agent.network.desired.host import NetworkHostInfo
 from agent.network.desired.table_index import TableIndex, index_table
+from covey.model.networks.tables import EndpointRow, NetworkTable
 from covey.model.states import EndpointState
-from covey.model.tables import EndpointRow, NetworkTable
 
 HOST = NetworkHostInfo("here", "192.0.2.1", 1500)
 

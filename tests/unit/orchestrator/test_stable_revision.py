@@ -11,6 +11,7 @@ from covey import limits
 from covey.client.views import Progress, ServiceDetail
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
+from covey.model.networks.tables import NetworkTable
 from covey.model.objects import ClusterVersion, Network, Revision, Service, StoredFile, Task
 from covey.model.services.autoscaling import with_replicas
 from covey.model.specs import (
@@ -38,7 +39,6 @@ from covey.model.states import (
     TaskState,
     UpdateState,
 )
-from covey.model.tables import NetworkTable
 from covey.model.updates.history import previous_revision
 from covey.parse.canary import canary
 from covey.wire.codec import from_message

@@ -7,9 +7,9 @@ from agent.network.desired.facts import NetworkFacts, NetworkHostInfo
 from agent.network.desired.gateway import Gateway
 from agent.network.networks import Attachment, Sandbox
 from agent.paths.targets import PathKey, Target, Targets
+from covey.model.networks.tables import EndpointRow, NetworkTable, PeerRow
 from covey.model.objects import Endpoint, Network
 from covey.model.specs import NetworkSpec
-from covey.model.tables import EndpointRow, NetworkTable, PeerRow
 
 HOST = NetworkHostInfo("n1", "192.0.2.1", 1500, tunnel_address="fd00::1")
 

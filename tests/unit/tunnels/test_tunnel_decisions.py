@@ -27,9 +27,9 @@ from agent.tunnels.plan import (
 from agent.tunnels.state import NO_TUNNELS, TunnelState, WireGuardDevice, WireGuardPeer
 from agent.tunnels.unreachable_peers import UnreachablePeers
 from covey import limits
+from covey.model.networks.tables import PeerRow
+from covey.model.networks.tunnels import tunnel_address, tunnel_prefix
 from covey.model.objects import TunnelKey
-from covey.model.tables import PeerRow
-from covey.model.tunnels import tunnel_address, tunnel_prefix
 from tests.support.networks.tunnel_model import state_after
 
 OWN = LocalNode("n1", "fd00::1", "fd00::/48", 1500)

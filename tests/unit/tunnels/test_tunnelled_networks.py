@@ -8,9 +8,9 @@ from agent.network.networks import Attachment, Sandbox
 from agent.tunnels.io.tunnelled_networks import TunnelledNetworks
 from agent.tunnels.io.wireguard import Unguarded
 from agent.tunnels.tunnels import EncryptedNetwork
+from covey.model.networks.tables import NetworkTable, PeerRow
 from covey.model.objects import ClusterVersion, Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec
-from covey.model.tables import NetworkTable, PeerRow
 from tests.fakes.fake_networks import FakeNetworks
 from tests.fakes.fake_tunnels import FakeTunnels
 

@@ -4,7 +4,8 @@ import msgspec
 import pytest
 
 from covey.errors import Bug, InvalidArgument
-from covey.model import assignments, objects, specs, tables
+from covey.model import assignments, objects, specs
+from covey.model.networks import tables
 from covey.model.states import RestartCondition, TaskState
 from covey.v1 import assignments_pb2, objects_pb2, specs_pb2, tables_pb2
 from covey.wire.codec import fields_of, from_message, to_message

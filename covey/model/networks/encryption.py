@@ -12,7 +12,7 @@ A network whose creator gave it the option `encrypted` goes through the tunnels 
 
 from msgspec.structs import replace
 
-from covey.model import network_options
+from covey.model.networks import network_options
 from covey.model.objects import Network, Node
 from covey.model.specs import ClusterSpec, NetworkSpec
 

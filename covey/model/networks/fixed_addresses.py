@@ -9,8 +9,9 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
+from covey.model.specs import NetworkAttachmentSpec, NetworkSpec, ServiceSpec
+
 from .addressing import number_of
-from .specs import NetworkAttachmentSpec, NetworkSpec, ServiceSpec
 
 AddressKey = tuple[str, int]
 """The id of a network, and the number of an endpoint there."""

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Sequence
 from operator import is_not
 from typing import Any, TypeVar
 
-from covey.model.tables import NetworkTable, NetworkTableDelta
+from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 
 T = TypeVar("T")
 

@@ -9,8 +9,8 @@ They are not overlay networks: tasks have no endpoint there, and the service nam
 
 from collections.abc import Iterable
 
-from .objects import Network
-from .specs import NetworkAttachmentSpec, NetworkSpec
+from covey.model.objects import Network
+from covey.model.specs import NetworkAttachmentSpec, NetworkSpec
 
 BRIDGE, HOST, NONE = "bridge", "host", "none"
 NAMES = (BRIDGE, HOST, NONE)

@@ -8,8 +8,7 @@ import ipaddress
 from collections.abc import Iterable
 
 from covey import limits
-
-from .objects import Cluster, Subnet
+from covey.model.objects import Cluster, Subnet
 
 IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
 
