@@ -11,7 +11,7 @@ from covey.client.localhost import LocalhostForwards, localhost_forwards
 from covey.errors import Unavailable
 from covey.model.conditions import should_serve_routes
 from covey.model.objects import Cluster, Node
-from covey.model.routes import route_settings, route_url, unserved_texts
+from covey.model.routing.routes import route_settings, route_url, unserved_texts
 from covey.model.specs import RouteSettings, ServiceSpec
 from covey.model.states import Protocol
 

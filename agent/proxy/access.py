@@ -21,7 +21,7 @@ ALLOWED = "allowed.map"
 A map of addresses could hold only one list, and HAProxy cannot add maps while it runs.
 """
 LOGINS = "logins.map"
-"""From the digest of a user's credentials (`covey.model.route_logins`), and from `NAME/`, to the name of the login."""
+"""From the digest of a user's credentials (`covey.model.routing.route_logins`), and from `NAME/`, to the login's name."""
 
 
 class RouteAccess(NamedTuple):

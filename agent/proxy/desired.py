@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.model.networks.tables import EndpointRow, NetworkTable
-from covey.model.routes import redirect_loops, route_key
+from covey.model.routing.routes import redirect_loops, route_key
 from covey.model.specs import HttpRoute, RouteSettings
 from covey.model.states import EndpointState
 from covey.validation.routes import route_fault

@@ -12,7 +12,7 @@ harmless only if the chosen route has the same limits, or if the spelled path an
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
-from covey.model.routes import matching_routes
+from covey.model.routing.routes import matching_routes
 
 from .desired import ServedRoute
 

@@ -13,7 +13,7 @@ from zlib import crc32
 from msgspec import Struct
 
 from covey.model.assignments import ProxyCertificates
-from covey.model.routes import proxy_protocol_subnets
+from covey.model.routing.routes import proxy_protocol_subnets
 
 from .access import ALLOWED, LOGINS, allowed_entries, login_entries, owner_of
 from .client_address import PROXIED, TRUSTED

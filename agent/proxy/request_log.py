@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from covey import limits
 from covey.model.quantity import counted, duration_text
-from covey.model.routes import TASK_PROTOCOLS
+from covey.model.routing.routes import TASK_PROTOCOLS
 from covey.v1.route_traffic_pb2 import RouteRequest
 from covey.wording.route_requests import request_text
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from operator import sub
 
 from covey.model.objects import RouteFault
-from covey.model.route_faults import RouteFaultReason, first_faults
+from covey.model.routing.route_faults import RouteFaultReason, first_faults
 from covey.v1.route_traffic_pb2 import RouteTraffic
 
 FAILED_PROBES_MIN = 2  # in a row: a new task without a health check may need a moment until it listens

@@ -12,7 +12,7 @@ from covey.io.clock import now_ms
 from covey.io.waiting import aligned_s
 from covey.model.networks.tables import NetworkTable
 from covey.model.objects import RouteFault
-from covey.model.route_faults import RouteFaultReason
+from covey.model.routing.route_faults import RouteFaultReason
 from covey.model.updates.error_limits import RouteAnswers
 
 from .answer_counter import AnswerCounter

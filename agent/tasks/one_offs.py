@@ -8,7 +8,7 @@ from covey.model.assignments import Assignments
 from covey.model.networks import predefined
 from covey.model.objects import Revision
 from covey.model.one_offs import policy_restarts
-from covey.model.routes import uses_ingress
+from covey.model.routing.routes import uses_ingress
 from covey.model.specs import ServiceSpec
 from covey.model.states import RestartCondition, TaskState
 

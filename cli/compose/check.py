@@ -14,7 +14,7 @@ from covey.errors import InvalidArgument
 from covey.model.logs.log_drivers import check_log
 from covey.model.names import is_alias, name_fault
 from covey.model.networks import network_options, predefined
-from covey.model.routes import route_key
+from covey.model.routing.routes import route_key
 from covey.model.specs import LogConfig, NetworkSpec, PortConfig, ServiceSpec
 from covey.model.states import Protocol, PublishMode
 from covey.model.templates.expansion import check_container

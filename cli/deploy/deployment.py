@@ -14,7 +14,7 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.localhost import is_dev_cluster
 from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment, StackStep
-from covey.model.routes import route_key
+from covey.model.routing.routes import route_key
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, StackSpecs, stack_of
 

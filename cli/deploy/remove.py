@@ -14,7 +14,7 @@ from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, NotFound
 from covey.io.waiting import Poll
-from covey.model.access import access_of
+from covey.model.routing.access import access_of
 from covey.model.stacks import stack_of
 from covey.model.states import FileKind
 from covey.wording.text import enum_text

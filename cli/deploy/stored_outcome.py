@@ -12,8 +12,8 @@ from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail, StackAction, StackStep
 from covey.errors import NotFound
 from covey.io.waiting import Poll
-from covey.model.access import access_of
 from covey.model.objects import Release, ReleasedService
+from covey.model.routing.access import access_of
 from covey.model.states import FileKind, ReleaseOutcome
 from covey.model.updates.history import AUTOMATIC
 from covey.model.updates.releases import changed_services, numbered

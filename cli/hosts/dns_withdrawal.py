@@ -13,11 +13,11 @@ from cli.app import print_warnings
 from covey.client.cluster import ClusterClient
 from covey.errors import FailedPrecondition
 from covey.io.waiting import Poll
-from covey.model.address_records import AddressState, WantedAddresses, wanted_addresses
 from covey.model.names import listed, node_name
 from covey.model.objects import AddressRecords, Node
 from covey.model.quantity import duration_text
 from covey.model.route_certificates import minute_text
+from covey.model.routing.address_records import AddressState, WantedAddresses, wanted_addresses
 from covey.wording.address_records import error_text, ttl_text
 
 from .any_manager import AnyManager

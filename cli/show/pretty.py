@@ -8,7 +8,7 @@ import msgspec
 from covey.model.difference import describe_file
 from covey.model.placement import generic
 from covey.model.quantity import size_text, wait_text
-from covey.model.routes import route_text
+from covey.model.routing.routes import route_text
 from covey.model.specs import FileReference, GenericResource, HttpRoute
 from covey.wording.text import date
 

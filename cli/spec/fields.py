@@ -10,7 +10,7 @@ from typing import Any
 
 from covey.errors import Bug
 from covey.model.placement import constraint
-from covey.model.routes import route_key
+from covey.model.routing.routes import route_key
 from covey.model.specs import FileReference, ServiceSpec
 from covey.option import fields_of, leaves
 

@@ -6,7 +6,7 @@ from typing import Any
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.quantity import size_text
-from covey.model.routes import route_key
+from covey.model.routing.routes import route_key
 from covey.model.services.replicas import check_not_autoscaled, check_replicas
 from covey.model.specs import ServiceSpec, published_twice
 from covey.model.states import Affinity, EndpointMode, PublishMode, ServiceModeKind

@@ -5,7 +5,7 @@ from types import MappingProxyType
 
 from covey.model.objects import Part
 from covey.model.route_certificates import CertificateStatus, status_text
-from covey.model.routes import option_texts, route_settings, route_url
+from covey.model.routing.routes import option_texts, route_settings, route_url
 from covey.model.specs import RouteSettings
 from covey.model.states import EndpointState
 

@@ -151,7 +151,7 @@ class ProxyCertificates(Part, frozen=True):
     `by_host` has PEM: the chain, then the key. `thumbprint` is that of the ACME account, or empty. `digest` stands for
     the state after this message. `unordered` are those hosts of `by_host` for which the cluster orders nothing: their
     ACME challenges go to their tasks. A node that is `denied` gets no keys, and serves no routes. `logins` are always
-    all: by its name, the digests of each login with spaces between them (`covey.model.route_logins`).
+    all: by its name, the digests of each login with spaces between them (`covey.model.routing.route_logins`).
     """
 
     full: bool = False

@@ -16,7 +16,7 @@ from covey.option import DeclaredField, fields_of
 
 from .objects import Part
 from .quantity import cpus_text, size_text, wait_text
-from .routes import option_texts, route_key
+from .routing.routes import option_texts, route_key
 from .services.autoscaling import autoscale_text, scales_itself
 from .specs import (
     Autoscale,

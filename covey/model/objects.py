@@ -218,7 +218,7 @@ class PublishedName(Part, frozen=True):
 
 
 class AddressRecords(Part, frozen=True):
-    """The records that point names at the nodes (`covey.model.address_records`). The secret has their zones."""
+    """The records that point names at the nodes (`covey.model.routing.address_records`). The secret has their zones."""
 
     secret_id: str = ""
     names: tuple[PublishedName, ...] = ()
@@ -309,7 +309,7 @@ class NodeCondition(Part, frozen=True):
 
 
 class RouteFault(Part, frozen=True):
-    """A route (host and path) whose requests to this `port` of its tasks fail. See `covey.model.route_faults`."""
+    """A route (host and path) whose requests to this `port` of its tasks fail. See `covey.model.routing.route_faults`."""
 
     route: str = ""
     port: int = 0

@@ -587,7 +587,7 @@ class EndpointSpec(Spec, frozen=True):
     linger_ns: Annotated[int | None, Option(since=3, managers_only=True, bounds=_LINGER)] = None
     routes: Annotated[tuple[HttpRoute, ...], Option(since=3, managers_only=True, label="route")] = ()
     allow_from: Annotated[tuple[str, ...], Option(since=4)] = ()
-    """The subnets whose clients reach its ports and routes; with none, everybody does (`covey.model.access`).
+    """The subnets whose clients reach its ports and routes; with none, everybody does (`covey.model.routing.access`).
 
     The revisions that agents get have the list in force here, for ports in host mode, in the form of `ServiceRow`.
     """

@@ -6,7 +6,7 @@ from typing import Any
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns
-from covey.model.routes import DEFAULT_COOKIE, OPTION_EXAMPLES
+from covey.model.routing.routes import DEFAULT_COOKIE, OPTION_EXAMPLES
 
 _SWITCH = {
     **dict.fromkeys(("true", "on", "yes"), True),

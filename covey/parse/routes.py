@@ -5,7 +5,7 @@ import unicodedata
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.routes import OPTION_EXAMPLES, route_key
+from covey.model.routing.routes import OPTION_EXAMPLES, route_key
 from covey.model.specs import HttpRoute
 from covey.validation.errors import is_number
 from covey.validation.routes import route_fault

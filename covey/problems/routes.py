@@ -4,14 +4,14 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 from covey import limits
-from covey.model.address_records import unpublished_nodes, wanted_addresses
 from covey.model.names import listed, node_name
 from covey.model.node_troubles import trouble_name
 from covey.model.objects import Network, Node, RouteAuthority, RouteCertificate, RouteFault, Service
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.route_certificates import minute_text
-from covey.model.route_faults import RouteFaultReason
-from covey.model.routes import route_key
+from covey.model.routing.address_records import unpublished_nodes, wanted_addresses
+from covey.model.routing.route_faults import RouteFaultReason
+from covey.model.routing.routes import route_key
 from covey.model.updates.canaries import settings_revision_id
 from covey.wording.address_records import IRREPLACEABLE_REMEDY, irreplaceable_text
 

@@ -9,7 +9,7 @@ from typing import Final
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_text
-from covey.model.routes import (
+from covey.model.routing.routes import (
     OPTION_EXAMPLES,
     TASK_PROTOCOLS,
     is_wildcard,

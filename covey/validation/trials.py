@@ -1,7 +1,7 @@
 """Checks that the canaries of an update can run beside the tasks of the stable revision."""
 
 from covey.errors import FailedPrecondition
-from covey.model.routes import route_key, uses_ingress
+from covey.model.routing.routes import route_key, uses_ingress
 from covey.model.specs import ServiceSpec
 from covey.model.states import Protocol, PublishMode
 

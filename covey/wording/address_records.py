@@ -3,11 +3,11 @@
 from collections.abc import Iterable, Mapping
 
 from covey import limits
-from covey.model.address_records import AddressState, WantedAddresses, in_order
 from covey.model.names import listed
 from covey.model.objects import AddressRecords, Cluster, NodeAddress, PublishedName
 from covey.model.pause import RESUME_COMMAND
 from covey.model.quantity import duration_text
+from covey.model.routing.address_records import AddressState, WantedAddresses, in_order
 
 IRREPLACEABLE_REMEDY = (
     "bring a node back, or publish another: `covey node update --dns-address ADDRESS NODE`; "

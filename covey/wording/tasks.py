@@ -9,7 +9,7 @@ from covey.model.missing_data import awaited_data, counted_state, waiting_summar
 from covey.model.names import listed, place_name
 from covey.model.networks.addressing import is_ipv6
 from covey.model.objects import Revision, Task
-from covey.model.routes import route_key
+from covey.model.routing.routes import route_key
 from covey.model.services.jobs import extent, has_timed_out, is_outstanding
 from covey.model.services.schedules import last_run, run_text
 from covey.model.specs import PortConfig

@@ -17,7 +17,7 @@ from covey.client.host import Host
 from covey.client.localhost import LocalhostForwards, LocalhostPort
 from covey.errors import CoveyError, Unavailable
 from covey.model.objects import Service
-from covey.model.routes import route_settings
+from covey.model.routing.routes import route_settings
 from covey.model.specs import PortConfig, RouteSettings
 from covey.model.states import Protocol, TaskState
 

@@ -9,7 +9,7 @@ import asyncio
 from ipaddress import ip_address
 
 from covey.errors import Unavailable
-from covey.model.address_records import is_ipv6
+from covey.model.routing.address_records import is_ipv6
 from manager.certificates.dns_zones import RFC_2136, DnsZone
 from manager.certificates.io import name_servers
 from manager.certificates.io.dns_calls import call_provider

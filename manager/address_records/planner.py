@@ -7,7 +7,11 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.address_records import (
+from covey.model.conditions import is_unreachable, should_serve_routes, why_no_routes
+from covey.model.names import node_name
+from covey.model.node_troubles import DOWN
+from covey.model.objects import AddressRecords, Node, NodeAddress
+from covey.model.routing.address_records import (
     NONE,
     AddressState,
     addresses_of,
@@ -16,10 +20,6 @@ from covey.model.address_records import (
     is_mass_silence,
     stated_addresses,
 )
-from covey.model.conditions import is_unreachable, should_serve_routes, why_no_routes
-from covey.model.names import node_name
-from covey.model.node_troubles import DOWN
-from covey.model.objects import AddressRecords, Node, NodeAddress
 from covey.model.states import NodeState
 from covey.statemachine.backoff import doubled
 

@@ -19,9 +19,9 @@ from covey.errors import Conflict, CoveyError, FailedPrecondition, NotLeader, Re
 from covey.io.call_errors import failure_text
 from covey.io.clock import now_ms
 from covey.io.waiting import aligned_s, within
-from covey.model.address_records import WantedAddresses, wanted_addresses
 from covey.model.objects import AddressRecords, Cluster, Node, PublishedName, StoredFile
-from covey.model.routes import route_settings
+from covey.model.routing.address_records import WantedAddresses, wanted_addresses
+from covey.model.routing.routes import route_settings
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.route_traffic_pb2 import ProbeRouteHealth
 from covey.wording.address_records import error_text, served_text, state_text

@@ -14,10 +14,10 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Unavailable
-from covey.model.address_records import WantedAddresses, in_order
 from covey.model.names import listed
 from covey.model.objects import PublishedName
 from covey.model.quantity import duration_text
+from covey.model.routing.address_records import WantedAddresses, in_order
 from covey.statemachine.backoff import doubled
 from manager.certificates.dns_zones import DnsZone
 

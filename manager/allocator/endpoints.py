@@ -11,7 +11,7 @@ from covey.model.networks.addressing import addresses_of
 from covey.model.networks.fixed_addresses import fixed_numbers
 from covey.model.networks.network_options import LAN_DRIVERS
 from covey.model.objects import Endpoint, Network, Revision, Task
-from covey.model.routes import uses_ingress
+from covey.model.routing.routes import uses_ingress
 from covey.model.services.serving import awaits_dump, is_given_up, is_healthy
 from covey.model.specs import ServiceSpec
 from covey.model.states import EndpointState, HealthState, TaskState

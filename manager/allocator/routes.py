@@ -10,7 +10,7 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from covey import limits
 from covey.errors import AlreadyExists, ResourceExhausted
 from covey.model.objects import Cluster, Service
-from covey.model.routes import route_key, route_settings
+from covey.model.routing.routes import route_key, route_settings
 from covey.model.specs import HttpRoute, PortConfig, RouteSettings, ServiceSpec
 from covey.model.states import Protocol
 from covey.model.updates.canaries import until_trial_ends

@@ -18,7 +18,7 @@ from covey.model.objects import (
     RouteCertificate,
 )
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME, AcmeRegistration
-from covey.model.routes import is_wildcard
+from covey.model.routing.routes import is_wildcard
 from covey.model.states import CertificateIssuer
 from manager.store.draft import Draft
 from manager.store.view import View

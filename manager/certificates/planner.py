@@ -9,7 +9,7 @@ from covey.model.objects import (
     RouteAuthority,
     RouteCertificate,
 )
-from covey.model.routes import is_wildcard
+from covey.model.routing.routes import is_wildcard
 from covey.model.states import CertificateIssuer
 from manager.store.draft import Draft
 from manager.store.routes import current_routes

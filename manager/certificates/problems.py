@@ -5,7 +5,7 @@ import re
 from covey.model.conditions import should_serve_routes
 from covey.model.names import node_name
 from covey.model.objects import CertificateProblem, Cluster, Node
-from covey.model.routes import route_settings
+from covey.model.routing.routes import route_settings
 from manager.store.view import View
 
 from .calls import CallFailed

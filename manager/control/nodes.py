@@ -7,9 +7,9 @@ from msgspec.structs import replace
 from covey.derived.copy_state import has_local_data
 from covey.derived.lost_data import last_standbys_on, services_needing
 from covey.errors import Conflict, FailedPrecondition, NotFound
-from covey.model.address_records import AUTO, dns_address_setting
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node, NodeReboot, VolumeLocation
+from covey.model.routing.address_records import AUTO, dns_address_setting
 from covey.model.specs import NodeSpec
 from covey.model.standbys import is_complete
 from covey.model.states import NodeRole, NodeState

@@ -10,7 +10,6 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from covey.model.access import access_of, merged, without_loosening
 from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.missing_data import gave_up_lost_data
 from covey.model.networks.changes import changes
@@ -27,6 +26,7 @@ from covey.model.objects import (
     TaskStatus,
     Timeline,
 )
+from covey.model.routing.access import access_of, merged, without_loosening
 from covey.model.services.serving import awaits_dump
 from covey.model.specs import NodeSpec
 from covey.model.states import EndpointState, PublishMode, SilenceState, TaskState, UpdateOrder

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from covey.model.assignments import ProxyCertificates
 from covey.model.objects import Node, RouteAuthority, RouteCertificate, Service, StoredFile, content_id
-from covey.model.route_logins import login_digests
+from covey.model.routing.route_logins import login_digests
 from manager.certificates.authority import find_authority, takes_acme
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.events import SendUpdate

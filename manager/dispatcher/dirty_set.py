@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from covey.model.access import access_revision_ids
 from covey.model.networks import network_options
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task
+from covey.model.routing.access import access_revision_ids
 from covey.model.states import TaskState, UnhealthyAction
 from covey.model.updates.canaries import revision_ids_in_force, settings_revision_id
 from manager.dispatcher.network_table import awaits_health, is_down, is_probed

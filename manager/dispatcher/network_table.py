@@ -4,7 +4,6 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 from covey.ids import SHORT_LENGTH
-from covey.model.access import merged
 from covey.model.names import service_dns_name, task_dns_name
 from covey.model.networks import network_options
 from covey.model.networks.addressing import is_ipv6
@@ -12,7 +11,8 @@ from covey.model.networks.tables import EndpointRow, NetworkTable, PeerRow, Serv
 from covey.model.networks.tunnels import tunnel_address
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.one_offs import follows_docker
-from covey.model.routes import route_settings
+from covey.model.routing.access import merged
+from covey.model.routing.routes import route_settings
 from covey.model.specs import PortConfig, ServiceSpec
 from covey.model.stacks import stack_of
 from covey.model.states import (

@@ -26,7 +26,7 @@ from covey.model.objects import (
     content_id,
     location_id,
 )
-from covey.model.routes import route_key
+from covey.model.routing.routes import route_key
 from covey.model.services.jobs import extent
 from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.specs import PortConfig, files_of

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from covey.model.objects import Endpoint, Network, Revision, Service, Task
-from covey.model.routes import uses_ingress
+from covey.model.routing.routes import uses_ingress
 from covey.model.states import TaskState
 from covey.model.updates.canaries import revision_ids_in_force
 from manager.allocator.reservations import down_node, reserve

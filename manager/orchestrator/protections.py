@@ -15,11 +15,11 @@ from msgspec.structs import replace
 
 from covey.backups.dumped_files import saved_mounts
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model.access import admitted_anew
 from covey.model.backups import policy_text
 from covey.model.networks import predefined
 from covey.model.objects import DeployedProtections, Revision
 from covey.model.quantity import duration_text
+from covey.model.routing.access import admitted_anew
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import covered_mounts
 from covey.parse import labelled_options as options

@@ -1,7 +1,7 @@
 """Finds who is admitted to a service while it has two revisions."""
 
-from covey.model import access
 from covey.model.objects import Revision, Service
+from covey.model.routing import access
 
 from .view import View
 

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model.access import access_revision_ids
 from covey.model.names import listed
 from covey.model.objects import FileContent, Revision, Service, StoredFile, content_id
-from covey.model.route_logins import login_fault
+from covey.model.routing.access import access_revision_ids
+from covey.model.routing.route_logins import login_fault
 from covey.model.specs import ServiceSpec, StoredFileSpec
 from covey.model.states import FileKind
 

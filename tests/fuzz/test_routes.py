@@ -13,8 +13,8 @@ from agent.proxy.state import ProxyState, RequestCounts, route_entries
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
-from covey.model.route_logins import login_digests
-from covey.model.routes import OPTION_EXAMPLES, route_key, route_text
+from covey.model.routing.route_logins import login_digests
+from covey.model.routing.routes import OPTION_EXAMPLES, route_key, route_text
 from covey.model.specs import HttpRoute, RouteSettings, ServiceSpec
 from covey.model.states import EndpointState
 from covey.parse.labelled_options import ALLOW_FROM, ROUTE, ROUTE_LOGIN, follow_labels

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Unavailable
-from covey.model import address_records
-from covey.model.address_records import WantedAddresses, addresses_of, is_ipv6, wanted_addresses
 from covey.model.objects import AddressRecords, PublishedName
+from covey.model.routing import address_records
+from covey.model.routing.address_records import WantedAddresses, addresses_of, is_ipv6, wanted_addresses
 from manager.address_records.planner import AddressPlanner
 from manager.address_records.rounds import (
     AskServers,

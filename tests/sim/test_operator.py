@@ -67,7 +67,9 @@ def roll_back_limits(patch: pytest.MonkeyPatch) -> None:
 
 def limit_at_the_promotion(patch: pytest.MonkeyPatch) -> None:
     """A candidate's allow list and login wait for its promotion, as its ports do."""
-    patch.setattr("covey.model.access.access_revision_ids", lambda service: (settings_revision_id(service),))
+    patch.setattr(
+        "covey.model.routing.access.access_revision_ids", lambda service: (settings_revision_id(service),)
+    )
 
 
 def trust_the_backup(patch: pytest.MonkeyPatch) -> None:

@@ -29,7 +29,7 @@ from covey.model.backups import policy_text
 from covey.model.objects import AuditSummary, Cluster
 from covey.model.pause import pause_words
 from covey.model.quantity import age, duration_ns, duration_text, elapsed_text, wait_text
-from covey.model.routes import proxy_protocol_subnets, route_settings
+from covey.model.routing.routes import proxy_protocol_subnets, route_settings
 from covey.model.specs import BackupPolicy, DataWait, ProxyProtocol, RouteSettings
 from covey.parse.backup import backup_policy
 from covey.parse.data_wait import cluster_wait

@@ -29,13 +29,13 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.views import ServiceDetail
 from covey.errors import CoveyError, InvalidArgument
-from covey.model.access import access_of, without_loosening
 from covey.model.containers.container_limits import with_limits
 from covey.model.containers.node_access import flags_text, needs_of
 from covey.model.names import default_name
 from covey.model.networks import predefined
 from covey.model.one_offs import NOT_RUN, generated_name, like
 from covey.model.placement.sidecars import CONTAINER, with_named_owner, with_owner
+from covey.model.routing.access import access_of, without_loosening
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec
 from covey.parse import addresses, container, mounts
 from covey.parse.labelled_options import ALLOW_FROM

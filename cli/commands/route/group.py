@@ -16,9 +16,9 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.routes import RouteDetail, list_routes
 from covey.gotemplate import Fields
-from covey.model.address_records import wanted_addresses
 from covey.model.route_certificates import problem_text
-from covey.model.routes import unserved_texts
+from covey.model.routing.address_records import wanted_addresses
+from covey.model.routing.routes import unserved_texts
 from covey.wording import text
 from covey.wording.address_records import fault_texts, published_texts
 

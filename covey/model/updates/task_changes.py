@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from covey.model.routes import uses_ingress
+from covey.model.routing.routes import uses_ingress
 from covey.model.specs import ContainerSpec, Placement, PortConfig, RestartPolicy, ServiceSpec, TaskSpec
 from covey.model.states import PublishMode, PullPolicy
 from covey.model.volume_sharing import EXCLUSIVE

@@ -10,10 +10,10 @@ from covey import limits
 from covey.client.route_certificates import RouteCertificates
 from covey.client.route_traffic import read_route_traffic
 from covey.client.routes import RouteDetail, route_details
-from covey.model.access import access_in_force
 from covey.model.names import node_name
 from covey.model.objects import Service
-from covey.model.routes import route_settings, unserved_texts
+from covey.model.routing.access import access_in_force
+from covey.model.routing.routes import route_settings, unserved_texts
 from covey.model.states import EndpointState
 from covey.model.updates.canaries import preview_name, settings_revision_id
 from covey.problems.routes import address_records, failing, failing_key

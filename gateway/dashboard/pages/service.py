@@ -13,11 +13,11 @@ from covey import limits
 from covey.client.backups import BackupClient
 from covey.client.views import Explanation
 from covey.errors import CoveyError
-from covey.model.access import access_in_force
 from covey.model.backups import is_overdue, policy_text, source_text
 from covey.model.difference import flat
 from covey.model.names import node_name, place_name
 from covey.model.objects import BackupSeries, Task
+from covey.model.routing.access import access_in_force
 from covey.model.services.autoscaling import scaling_text
 from covey.model.specs import ServiceMode, ServiceSpec
 from covey.model.states import TaskState

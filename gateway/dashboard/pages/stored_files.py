@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 
-from covey.model.access import access_revision_ids
+from covey.model.routing.access import access_revision_ids
 from covey.model.states import FileKind
 from covey.model.updates.stable_revision import stable_revision
 

@@ -27,7 +27,7 @@ from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.containers.container_lifecycle import allows, check_request
 from covey.model.containers.signals import signal_number
 from covey.model.one_offs import OneOffState, check_takes_tasks
-from covey.model.routes import uses_ingress
+from covey.model.routing.routes import uses_ingress
 from covey.parse.amounts import since_ns
 from covey.v1.containers_pb2 import (
     ContainerDetails,

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from covey.model.access import Access, access_of, admitted_anew
 from covey.model.names import listed, node_name
 from covey.model.networks import network_options
 from covey.model.objects import Cluster, Network, Node, Service
-from covey.model.routes import route_key, uses_ingress
+from covey.model.routing.access import Access, access_of, admitted_anew
+from covey.model.routing.routes import route_key, uses_ingress
 from covey.model.specs import ServiceSpec, StoredFileSpec
 from covey.model.states import FileKind, NodeState
 from covey.model.updates.stable_revision import current_revision

@@ -26,7 +26,7 @@ from covey.model.networks import network_options, predefined
 from covey.model.networks.addressing import is_ipv6
 from covey.model.objects import Cluster, Network, Node, Revision, Service, Task, UpdateStatus
 from covey.model.one_offs import deciding_task, follows_docker, is_over, one_off_state
-from covey.model.routes import uses_ingress
+from covey.model.routing.routes import uses_ingress
 from covey.model.services.autoscaling import scales_itself, with_kept_replicas
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.stacks import StackMaker, maker_of, stack_of

@@ -13,7 +13,7 @@ from covey.backups.dumped_files import saved_mounts
 from covey.errors import FailedPrecondition
 from covey.model.names import listed
 from covey.model.objects import DeployedProtections, Revision, Service
-from covey.model.routes import route_key
+from covey.model.routing.routes import route_key
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import stack_of
 from covey.model.standbys import covered_mounts

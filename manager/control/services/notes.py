@@ -12,7 +12,7 @@ from covey.model.placement.placement_rules import describe_rules, full_names
 from covey.model.placement.rebalancing import is_rebalanced, move_text, why_never_moved, why_task_stays
 from covey.model.quantity import duration_text
 from covey.model.released_texts import firewall_problems
-from covey.model.routes import route_settings, route_url, unserved_texts
+from covey.model.routing.routes import route_settings, route_url, unserved_texts
 from covey.model.services.autoscaling import scales_itself, targets_of
 from covey.model.services.cron import local_text
 from covey.model.services.jobs import has_timed_out, time_limit_text

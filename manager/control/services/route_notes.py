@@ -8,10 +8,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from covey.model.access import Access, access_of, admitted_anew
 from covey.model.names import listed
 from covey.model.objects import Revision, Service
-from covey.model.routes import is_wildcard, matching_routes, route_key
+from covey.model.routing.access import Access, access_of, admitted_anew
+from covey.model.routing.routes import is_wildcard, matching_routes, route_key
 from covey.model.specs import HttpRoute, ServiceSpec
 from manager.store.revisions import access_in_force
 from manager.store.routes import claimed_routes

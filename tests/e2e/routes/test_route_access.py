@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.model.route_logins import login_digests
+from covey.model.routing.route_logins import login_digests
 from devcluster.paths import OUTSIDE, address_of
 from tests.e2e.routes.test_route_proxies import haproxies
 from tests.integration.proxy.test_route_access import as_user

@@ -10,8 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import Unavailable
-from covey.model.address_records import WantedAddresses
 from covey.model.objects import PublishedName
+from covey.model.routing.address_records import WantedAddresses
 from covey.model.specs import StoredFileSpec
 from manager.address_records.dns_calls import make_call
 from manager.address_records.record_loop import drive

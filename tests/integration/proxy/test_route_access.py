@@ -14,7 +14,7 @@ from agent.proxy.io.runtime_api import RuntimeApi
 from agent.proxy.plan import ProxyChange
 from covey.errors import Unavailable
 from covey.model.networks.tables import NetworkTable
-from covey.model.route_logins import login_digests
+from covey.model.routing.route_logins import login_digests
 from covey.model.specs import RouteSettings
 from devcluster import namespaces
 from tests.support.networks.kernel_view import until_local

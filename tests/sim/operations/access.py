@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from covey.model.networks.tables import ServiceRow
 from covey.model.objects import FileContent, Node, content_id
-from covey.model.route_logins import login_digests
+from covey.model.routing.route_logins import login_digests
 from covey.model.specs import EndpointSpec
 from manager.control.files.changes import update_file
 from manager.store.draft import Draft

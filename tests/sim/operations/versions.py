@@ -5,7 +5,7 @@ from random import Random
 
 from covey.model.networks.tables import NetworkTable
 from covey.model.objects import FileContent, Release, Revision, Service
-from covey.model.routes import route_text
+from covey.model.routing.routes import route_text
 from covey.model.specs import ServiceSpec
 from manager.control.stacks.rollback import roll_back_stack
 from manager.store.draft import Draft

@@ -3,7 +3,7 @@
 from agent.proxy.route_health import ERRORS_FORGOTTEN_MS, RouteHealth
 from covey import limits
 from covey.model.objects import NodeDescription, RouteFault
-from covey.model.route_faults import first_faults
+from covey.model.routing.route_faults import first_faults
 from covey.v1 import objects_pb2
 from covey.v1.route_traffic_pb2 import RouteTraffic
 from covey.wire.codec import to_message

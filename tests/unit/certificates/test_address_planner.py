@@ -5,15 +5,15 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument, Unavailable
-from covey.model.address_records import (
+from covey.model.conditions import PROXY_FAILED
+from covey.model.objects import AddressRecords, Cluster, Node, NodeCondition, NodeStatus, PublishedName
+from covey.model.routing.address_records import (
     WantedAddresses,
     addresses_of,
     dns_address_setting,
     unpublished_nodes,
     wanted_addresses,
 )
-from covey.model.conditions import PROXY_FAILED
-from covey.model.objects import AddressRecords, Cluster, Node, NodeCondition, NodeStatus, PublishedName
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeState
 from covey.problems.routes import address_records

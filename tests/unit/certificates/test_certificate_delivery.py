@@ -18,7 +18,7 @@ from covey.model.objects import (
     RouteCertificate,
 )
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
-from covey.model.route_logins import login_digests
+from covey.model.routing.route_logins import login_digests
 from covey.model.specs import NodeSpec, StoredFileSpec
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from manager.api.feed.history import CommitHistory

@@ -10,8 +10,8 @@ from cli.spec.apply_options import update_spec
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import service_spec
 from covey.errors import InvalidArgument
-from covey.model.access import Access, access_of
-from covey.model.route_logins import login_digests, login_fault
+from covey.model.routing.access import Access, access_of
+from covey.model.routing.route_logins import login_digests, login_fault
 from covey.model.specs import ContainerSpec, NetworkAttachmentSpec, ServiceSpec, TaskSpec
 from covey.parse.access import allow_list
 from covey.validation.networks import check_predefined

@@ -12,7 +12,7 @@ from covey.docker_json.parse.services import new_service, updated_service
 from covey.docker_json.services import service_spec
 from covey.errors import InvalidArgument
 from covey.model.difference import FieldChange, changes
-from covey.model.routes import DEFAULT_COOKIE, redirect_loops, route_text
+from covey.model.routing.routes import DEFAULT_COOKIE, redirect_loops, route_text
 from covey.model.specs import ContainerSpec, EndpointSpec, HttpRoute, ServiceSpec, TaskSpec
 from covey.parse.routes import route, route_to_remove, routes
 from covey.validation.routes import check_route

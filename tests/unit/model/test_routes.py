@@ -16,7 +16,7 @@ from covey.docker_json.parse.services import new_service, updated_service
 from covey.docker_json.services import DockerEndpointSpec, DockerPort, service_spec
 from covey.errors import InvalidArgument
 from covey.model.difference import FieldChange, changes
-from covey.model.routes import route_text, route_url
+from covey.model.routing.routes import route_text, route_url
 from covey.model.specs import ContainerSpec, HttpRoute, RouteSettings, ServiceSpec, TaskSpec
 from covey.parse.routes import route, trusted_proxies
 from covey.validation.routes import check_route, check_route_settings

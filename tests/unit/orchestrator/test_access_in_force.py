@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
-from covey.model.access import Access, merged, without_loosening
 from covey.model.objects import Node, StoredFile
+from covey.model.routing.access import Access, merged, without_loosening
 from covey.model.specs import PortConfig, ServiceSpec, StoredFileSpec, UpdateConfig
 from covey.model.states import FailureAction, PublishMode, TaskState, UpdateState
 from manager.control.files.changes import create_file, remove_file

@@ -2,7 +2,7 @@
 
 import pytest
 
-from covey.model.routes import redirect_loops
+from covey.model.routing.routes import redirect_loops
 from covey.model.specs import HttpRoute
 from tests.support.planners.counted_lines import counted_lines
 

@@ -9,11 +9,10 @@ from typing import NamedTuple
 
 from covey import limits
 from covey.errors import InvalidArgument
-
-from .conditions import should_serve_routes
-from .names import listed, node_name
-from .objects import AddressRecords, Node
-from .states import NodeState
+from covey.model.conditions import should_serve_routes
+from covey.model.names import listed, node_name
+from covey.model.objects import AddressRecords, Node
+from covey.model.states import NodeState
 
 AUTO, NONE = "auto", "none"
 """Values of `NodeSpec.dns_address`."""

@@ -9,13 +9,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import TypeVar
 
 from covey import limits
-
-from .conditions import why_no_routes
-from .names import listed, node_name
-from .objects import Cluster, Node
-from .quantity import duration_text
-from .specs import EndpointSpec, HttpRoute, RouteSettings
-from .states import NodeState, PublishMode
+from covey.model.conditions import why_no_routes
+from covey.model.names import listed, node_name
+from covey.model.objects import Cluster, Node
+from covey.model.quantity import duration_text
+from covey.model.specs import EndpointSpec, HttpRoute, RouteSettings
+from covey.model.states import NodeState, PublishMode
 
 T = TypeVar("T")
 

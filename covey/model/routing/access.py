@@ -9,9 +9,9 @@ import ipaddress
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from .objects import Revision, Service
-from .specs import ServiceSpec
-from .updates.canaries import settings_revision_id
+from covey.model.objects import Revision, Service
+from covey.model.specs import ServiceSpec
+from covey.model.updates.canaries import settings_revision_id
 
 ALLOW_FROM_LABEL = "covey.allow-from"
 ROUTE_LOGIN_LABEL = "covey.route-login"

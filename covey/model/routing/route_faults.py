@@ -8,8 +8,7 @@ from collections.abc import Iterable
 from enum import StrEnum
 
 from covey import limits
-
-from .objects import RouteFault
+from covey.model.objects import RouteFault
 
 
 class RouteFaultReason(StrEnum):
