@@ -34,7 +34,7 @@ from covey.io.own_process import in_own_process
 from covey.io.state_disks import OF_AGENT, missing_disk
 from covey.io.syscalls import forbid_core_dumps
 from covey.io.thread_lanes import LaneExecutor
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import NodeNetworking
 
 log = logging.getLogger("agent")

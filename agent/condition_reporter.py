@@ -1,4 +1,4 @@
-"""Collects the node's conditions from the parts of the agent that find them (`covey.model.conditions`)."""
+"""Collects the node's conditions from the parts of the agent that find them (`covey.model.nodes.conditions`)."""
 
 # shell: runs the sources of conditions, and looks for changes at intervals
 
@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from agent.session.events import ConditionsChanged
-from covey.model.conditions import bounded
+from covey.model.nodes.conditions import bounded
 from covey.model.objects import NodeCondition
 
 CONDITIONS_CHECK_S = 0.5

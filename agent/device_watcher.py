@@ -11,9 +11,9 @@ from collections.abc import Callable
 
 from agent.runtime.oci.devices import check_cdi_devices
 from covey.errors import InvalidArgument
-from covey.model.conditions import DEVICE_UNUSABLE, EFFECT_RANK_LAST
 from covey.model.containers.node_access import is_cdi_name
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.conditions import DEVICE_UNUSABLE, EFFECT_RANK_LAST
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import NodeCondition
 
 DEVICE_CHECK_S = 5.0

@@ -22,8 +22,8 @@ from covey.io.clock import now_ms
 from covey.io.files import free_bytes, try_writing
 from covey.io.host_mounts import HostMounts
 from covey.io.waiting import aligned_s
-from covey.model import conditions
-from covey.model.conditions import EFFECT_EXCLUDE, EFFECT_RANK_LAST
+from covey.model.nodes import conditions
+from covey.model.nodes.conditions import EFFECT_EXCLUDE, EFFECT_RANK_LAST
 from covey.model.objects import NodeCondition
 from covey.model.quantity import duration_text
 

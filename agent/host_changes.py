@@ -18,8 +18,8 @@ from agent.session.events import RebootNeedChanged, ResourcesChanged
 from agent.tasks.events import ResolvConfRead
 from covey.io.interfaces import is_local
 from covey.io.waiting import aligned_s
-from covey.model.address_conditions import address_conditions
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.address_conditions import address_conditions
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import NodeCondition
 from covey.model.specs import Resources
 

@@ -11,7 +11,7 @@ from agent.runtime.runtime import ContainerState, Runtime
 from covey.errors import CoveyError
 from covey.io.host_mounts import HostMounts
 from covey.io.waiting import aligned_s
-from covey.model.conditions import MOUNT_MISSING
+from covey.model.nodes.conditions import MOUNT_MISSING
 from covey.model.objects import NodeCondition
 
 MOUNT_CHECK_S = 10.0

@@ -71,9 +71,9 @@ from covey.io.host_description import describe_host
 from covey.io.interfaces import address_to_dial, addresses_by_interface
 from covey.metrics.page_server import serving_metrics
 from covey.model.address import is_loopback
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
+from covey.model.nodes.refused_nodes import CLONE_FILE
 from covey.model.objects import NodeNetworking
-from covey.model.refused_nodes import CLONE_FILE
 from covey.version import VERSION
 from covey.wire.channel import Channel, connect_control
 

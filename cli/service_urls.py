@@ -9,7 +9,7 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.localhost import LocalhostForwards, localhost_forwards
 from covey.errors import Unavailable
-from covey.model.conditions import should_serve_routes
+from covey.model.nodes.conditions import should_serve_routes
 from covey.model.objects import Cluster, Node
 from covey.model.routing.routes import route_settings, route_url, unserved_texts
 from covey.model.specs import RouteSettings, ServiceSpec

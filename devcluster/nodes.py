@@ -15,7 +15,7 @@ from covey.errors import FailedPrecondition, Unavailable
 from covey.io import netns
 from covey.io.cleanup import clean_up
 from covey.io.process import open_pidfd, stat_after_name
-from covey.model.node_config import CDI_SPEC_DIRS
+from covey.model.nodes.node_config import CDI_SPEC_DIRS
 
 from . import cluster_config, members, slow_links, volume_disks
 from .fabric import Fabric

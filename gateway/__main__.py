@@ -15,7 +15,7 @@ from covey.errors import CoveyError
 from covey.io import logs
 from covey.io.waiting import cancel_and_wait
 from covey.metrics.page_server import serving_metrics
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 
 from .metrics.metrics_server import MetricsServer
 

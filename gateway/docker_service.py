@@ -13,7 +13,7 @@ from covey.client.host import Host
 from covey.io.architecture import architecture
 from covey.io.host_description import system_name
 from covey.io.waiting import cancel_and_wait
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import NodeDescription
 from covey.model.specs import Platform, Resources
 from covey.version import VERSION

@@ -26,7 +26,7 @@ from covey.io.interfaces import addresses_by_interface
 from covey.io.syscalls import memfd_create
 from covey.io.waiting import Poll
 from covey.model.address import is_server_name, parse_listen_address
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 
 from .docker_api.server import DockerServer
 from .follower import Follower

@@ -14,7 +14,7 @@ from covey.errors import CoveyError
 from covey.io import host_key, logs
 from covey.io.free_memory import keep_trimming
 from covey.io.syscalls import forbid_core_dumps
-from covey.model import node_config
+from covey.model.nodes import node_config
 from manager.gc_tuning import freeze_survivors
 from manager.manager import run
 

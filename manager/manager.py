@@ -21,7 +21,7 @@ from covey.metrics.family import MetricFamily
 from covey.metrics.page_server import serving_metrics
 from covey.model.address import join_host_port
 from covey.model.images import reference
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Cluster, Node
 from covey.model.specs import RegistryAuth
 from covey.model.states import NodeRole

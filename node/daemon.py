@@ -20,9 +20,9 @@ from covey.io.interfaces import address_to_dial, source_towards
 from covey.io.state_disks import OF_AGENT, missing_disk
 from covey.model import bootstrap, store_access
 from covey.model.address import tell_manager_command
-from covey.model.address_conditions import address_conditions
-from covey.model.node_config import NodeConfig
-from covey.model.refused_nodes import CLONE_FILE, clone_text
+from covey.model.nodes.address_conditions import address_conditions
+from covey.model.nodes.node_config import NodeConfig
+from covey.model.nodes.refused_nodes import CLONE_FILE, clone_text
 from covey.model.specs import ClusterSpec
 from covey.model.states import Availability, NodeRole
 from covey.model.store_access import StoreAccess

@@ -21,7 +21,7 @@ from covey.model.address import is_server_name, parse_listen_address
 from covey.model.containers import node_access
 from covey.model.images.registries import REGISTRY, parse_ca_files, parse_mirrors
 from covey.model.logs.log_drivers import check_log
-from covey.model.node_config import CDI_SPEC_DIRS
+from covey.model.nodes.node_config import CDI_SPEC_DIRS
 from covey.model.placement import generic
 from covey.model.quantity import duration_ns, size_bytes
 from covey.model.specs import GenericResource, LogConfig

@@ -13,7 +13,7 @@ from random import SystemRandom
 from covey.io import logs
 from covey.io.waiting import within
 from covey.metrics.page_server import serving_metrics
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 
 from .dns_server import DnsServer
 

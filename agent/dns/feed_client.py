@@ -23,8 +23,8 @@ from covey.errors import FailedPrecondition, PeerFault, Unavailable
 from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.io.waiting import Broadcast, cancel_and_wait, within
-from covey.model.conditions import DNS_STALE, EFFECT_EXCLUDE
 from covey.model.networks.tables import NetworkTable
+from covey.model.nodes.conditions import DNS_STALE, EFFECT_EXCLUDE
 from covey.model.objects import NodeCondition
 from covey.statemachine.backoff import Backoff, doubled
 

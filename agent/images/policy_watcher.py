@@ -19,7 +19,7 @@ from covey.images.registry import policy_fault, policy_refusal, skopeo
 from covey.io.cleanup import temporary_directory
 from covey.io.process import run
 from covey.io.waiting import aligned_s
-from covey.model.conditions import EFFECT_RANK_LAST, SIGNATURE_POLICY
+from covey.model.nodes.conditions import EFFECT_RANK_LAST, SIGNATURE_POLICY
 from covey.model.objects import NodeCondition
 
 from .signature_policy import NEWER_SKOPEO, Requirement, inability, key_files, signature_requirements

@@ -16,8 +16,9 @@ name, and ends with the agent.
 
 What is reported
 ----------------
-A path that fails in the same way several times in a row becomes a condition of this node (`covey.model.conditions`).
-Managers mark the nodes that answer probes in the tables, and take the mark from nodes that are down.
+A path that fails in the same way several times in a row becomes a condition of this node
+(`covey.model.nodes.conditions`). Managers mark the nodes that answer probes in the tables, and take the mark from nodes
+that are down.
 
 Which file does what
 --------------------

@@ -1,7 +1,7 @@
 """Cause and remedy of a broken path. Readers put the names of both nodes in front. Pure."""
 
 from covey import limits
-from covey.model import conditions
+from covey.model.nodes import conditions
 from covey.model.objects import NodeCondition
 
 from .targets import PathKey, Target

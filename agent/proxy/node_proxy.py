@@ -16,10 +16,10 @@ from agent.audit_result import AuditResult
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io.waiting import Poll, aligned_s, cancel_and_wait, within
-from covey.model import conditions
 from covey.model.assignments import ProxyCertificates
 from covey.model.audit import Finding
 from covey.model.networks.tables import NetworkTable
+from covey.model.nodes import conditions
 from covey.model.objects import NodeCondition
 from covey.statemachine.backoff import Backoff
 from covey.v1.route_traffic_pb2 import ReadRouteLog, RouteLog, RouteTraffic

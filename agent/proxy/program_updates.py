@@ -5,7 +5,7 @@
 import asyncio
 import logging
 
-from covey.model import conditions
+from covey.model.nodes import conditions
 from covey.model.objects import NodeCondition
 
 from .io.haproxy_process import HaproxyProcess, replaced_files

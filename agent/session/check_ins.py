@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from covey import limits
-from covey.model.conditions import LEADER_UNREACHABLE
+from covey.model.nodes.conditions import LEADER_UNREACHABLE
 from covey.model.objects import NodeCondition
 
 from .events import LeaderReached

@@ -11,7 +11,7 @@ tells it (`manager/dispatcher/clock_offsets.py`). Then the others count as right
 from dataclasses import dataclass
 
 from covey import limits
-from covey.model.conditions import CLOCK_OFF, EFFECT_RANK_LAST
+from covey.model.nodes.conditions import CLOCK_OFF, EFFECT_RANK_LAST
 from covey.model.objects import NodeCondition
 
 from .messages import Alive, Heartbeat

@@ -1,7 +1,7 @@
 """The node's description: its platform, resources and labels."""
 
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import NodeDescription, NodeNetworking
 from covey.model.specs import Platform, Resources
 

@@ -11,7 +11,7 @@ from covey import limits
 from covey.client.host import DEFAULT_HOST
 from covey.errors import FailedPrecondition
 from covey.model.names import listed
-from covey.model.node_config import UPGRADE_BACKUP
+from covey.model.nodes.node_config import UPGRADE_BACKUP
 
 from .remote_host import RemoteHost, script_result, started_script
 

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from covey.errors import CoveyError, Unavailable
 from covey.io.waiting import cancel_and_wait
-from covey.model.conditions import should_serve_routes
 from covey.model.names import node_name
+from covey.model.nodes.conditions import should_serve_routes
 from covey.model.objects import Node
 from covey.model.states import NodeState
 from covey.v1.node_calls_pb2 import NodeCallRequest

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from covey.errors import CoveyError
-from covey.model.conditions import should_serve_routes
+from covey.model.nodes.conditions import should_serve_routes
 from covey.model.objects import Node
 from covey.model.states import NodeState
 from covey.v1.node_calls_pb2 import NodeCallRequest

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
 from covey.errors import InvalidArgument, Unavailable
-from covey.model.conditions import DISK_UNMOUNTED, in_effect
 from covey.model.names import listed, node_name
+from covey.model.nodes.conditions import DISK_UNMOUNTED, in_effect
 from covey.model.objects import Node, VolumeLocation
 from covey.model.quantity import first_few
 from covey.model.volume_doubts import copies_to_follow, doubt_texts

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from covey import limits
 from covey.errors import CoveyError
-from covey.model import node_config
 from covey.model.host_files import HostFile, redact
+from covey.model.nodes import node_config
 from covey.version import VERSION
 
 

@@ -8,7 +8,7 @@ import struct
 from pathlib import Path
 
 from covey.model.address import join_host_port
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 
 _SIOCGIFADDR = 0x8915
 _LOOPBACK = "lo"

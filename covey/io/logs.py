@@ -22,8 +22,8 @@ from typing import TextIO
 
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument
-from covey.model import node_config
-from covey.model.node_config import NodeConfig
+from covey.model.nodes import node_config
+from covey.model.nodes.node_config import NodeConfig
 
 from .log_parts import PACKAGES, is_part
 

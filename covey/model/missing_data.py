@@ -2,7 +2,7 @@
 
 from covey import limits
 
-from .conditions import excluding
+from .nodes.conditions import excluding
 from .objects import AwaitedBackup, MissingData, Node, Task
 from .quantity import duration_text
 from .reasons import TaskReason

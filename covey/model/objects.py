@@ -295,7 +295,7 @@ class NodeNetworking(Part, frozen=True):
 
 
 class NodeCondition(Part, frozen=True):
-    """Something that is wrong with a node; `covey.model.conditions` has the kinds, and says which conditions count.
+    """Something that is wrong with a node; `covey.model.nodes.conditions` has the kinds, and says which conditions count.
 
     `peer_id` is the other node, if the condition is about the path to one. `effect` is what managers do about it:
     one of the `EFFECT_` names there, or empty if they only show it.
@@ -438,7 +438,7 @@ class Node(Part, frozen=True):
     certificate_expires_at_ns: Annotated[int, Option(since=3)] = 0
     certificate_begins_at_ns: Annotated[int, Option(since=3)] = 0
     troubles_began_ns: Annotated[dict[str, int], Option(since=4)] = {}
-    """By the leader's clock; see `covey.model.node_troubles`."""
+    """By the leader's clock; see `covey.model.nodes.node_troubles`."""
     reboot: Annotated[NodeReboot | None, Option(since=7)] = None
     network_reservation: Annotated[NetworkReservation | None, Option(since=8)] = None
 

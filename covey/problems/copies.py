@@ -5,8 +5,8 @@ from collections.abc import Iterator
 
 from covey.derived.copy_advice import copy_name, gone_back_words, way_back
 from covey.derived.known_copies import files_of, returned_copy
-from covey.model.conditions import DISK_FULL, DISK_LOW
 from covey.model.names import listed, node_name
+from covey.model.nodes.conditions import DISK_FULL, DISK_LOW
 from covey.model.objects import Service, SpareCopy, VolumeLocation
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 

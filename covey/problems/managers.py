@@ -6,7 +6,7 @@ from covey import limits
 from covey.client.views import Reachability
 from covey.identity.certificates import load_root, utc_ns
 from covey.model.address import tell_manager_command
-from covey.model.conditions import LEADER_UNREACHABLE
+from covey.model.nodes.conditions import LEADER_UNREACHABLE
 from covey.model.objects import Node
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 

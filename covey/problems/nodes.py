@@ -13,14 +13,14 @@ from covey.derived.lost_data import (
     last_standbys_on,
     recover_command,
 )
-from covey.model.conditions import LEADER_UNREACHABLE, excluding, in_effect
 from covey.model.names import listed, node_name
-from covey.model.node_troubles import DOWN, trouble_name
+from covey.model.nodes.conditions import LEADER_UNREACHABLE, excluding, in_effect
+from covey.model.nodes.node_troubles import DOWN, trouble_name
+from covey.model.nodes.refused_nodes import CLONE_REMEDY, LOSS_REMEDIES, clone_cause, nodes_ahead
 from covey.model.objects import AuditSummary, Node, VolumeLocation
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age, duration_text
 from covey.model.reasons import NodeReason
-from covey.model.refused_nodes import CLONE_REMEDY, LOSS_REMEDIES, clone_cause, nodes_ahead
 from covey.model.released_texts import node_reason
 from covey.model.states import Availability, NodeState
 from covey.model.updates.stable_revision import stable_revision

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from covey import limits
 from covey.model.names import listed, node_name
-from covey.model.node_troubles import trouble_name
+from covey.model.nodes.node_troubles import trouble_name
 from covey.model.objects import Network, Node, RouteAuthority, RouteCertificate, RouteFault, Service
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.route_certificates import minute_text

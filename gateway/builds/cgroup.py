@@ -10,7 +10,7 @@ from pathlib import Path
 from covey import limits
 from covey.errors import FailedPrecondition
 from covey.io.trees import remove_folders
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 
 from .egress_filter import block_subnets
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from covey.client.host import RemoteCaller
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.specs import RegistryAuth
 
 UNNAMED_LABEL = "covey.build.unnamed"

@@ -13,7 +13,7 @@ from covey.client.views import LogLine, LogOptions
 from covey.errors import InvalidArgument
 from covey.model.logs.log_drivers import with_node_default
 from covey.model.logs.log_origin import LogOrigin, described
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.specs import LogConfig
 
 from .docker_request import is_set

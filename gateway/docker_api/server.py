@@ -19,7 +19,7 @@ from covey.client.host import Host
 from covey.client.views import ClusterStatus
 from covey.errors import Bug, CoveyError, Unavailable
 from covey.io import call_errors
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Node
 from covey.v1.containers_pb2 import ListContainers
 from covey.wire.authorization import authorize_docker

@@ -15,9 +15,9 @@ from covey import limits
 from covey.errors import Corrupt
 from covey.io import call_errors
 from covey.metrics.page_server import END
-from covey.model import node_config
 from covey.model.address import parse_listen_address
-from covey.model.node_config import NodeConfig
+from covey.model.nodes import node_config
+from covey.model.nodes.node_config import NodeConfig
 
 from ..http_server import HttpConnection, HttpServer
 from ..socket_file import listen

@@ -7,9 +7,9 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.conditions import is_unreachable, should_serve_routes, why_no_routes
 from covey.model.names import node_name
-from covey.model.node_troubles import DOWN
+from covey.model.nodes.conditions import is_unreachable, should_serve_routes, why_no_routes
+from covey.model.nodes.node_troubles import DOWN
 from covey.model.objects import AddressRecords, Node, NodeAddress
 from covey.model.routing.address_records import (
     NONE,

@@ -2,8 +2,8 @@
 
 import re
 
-from covey.model.conditions import should_serve_routes
 from covey.model.names import node_name
+from covey.model.nodes.conditions import should_serve_routes
 from covey.model.objects import CertificateProblem, Cluster, Node
 from covey.model.routing.routes import route_settings
 from manager.store.view import View

@@ -12,8 +12,8 @@ from covey.derived.known_copies import UNDER_WAY, KnownCopy
 from covey.derived.lost_data import loss_of
 from covey.derived.replica_copies import left_words
 from covey.model.backups import moment_text
-from covey.model.conditions import is_schedulable
 from covey.model.names import listed
+from covey.model.nodes.conditions import is_schedulable
 from covey.model.objects import Node, Service, Storage, VolumeLocation, location_id
 from covey.model.risks import RiskKind
 from covey.model.specs import ServiceSpec

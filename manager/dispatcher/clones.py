@@ -16,8 +16,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from covey.model.names import node_name
+from covey.model.nodes.refused_nodes import clone_text
 from covey.model.objects import Node, NodeHost
-from covey.model.refused_nodes import clone_text
 from covey.model.states import NodeState
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.events import (

@@ -15,8 +15,8 @@ from covey.errors import FailedPrecondition, NotLeader, PeerFault
 from covey.ids import new_id
 from covey.io.waiting import cancel_and_wait
 from covey.model.assignments import ReportedVolume, TaskReport, VolumeReport
-from covey.model.conditions import bounded
 from covey.model.networks.tunnels import wrong_with
+from covey.model.nodes.conditions import bounded
 from covey.model.objects import ClusterVersion, NodeDescription
 from covey.model.services.autoscaling import UsageSample
 from covey.model.updates.error_limits import RouteAnswers

@@ -10,9 +10,9 @@ replaced. No other node is affected: a worker that lies shuts out only itself. A
 
 from dataclasses import dataclass, field
 
+from covey.model.nodes.refused_nodes import AHEAD, LOSS_REMEDIES
 from covey.model.objects import ClusterVersion, Node
 from covey.model.reasons import NodeReason
-from covey.model.refused_nodes import AHEAD, LOSS_REMEDIES
 from covey.model.released_texts import node_reason
 from covey.model.states import NodeState
 from manager.dispatcher.events import Effect, EndSession, Registered, WriteNode

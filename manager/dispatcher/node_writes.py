@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.model.assignments import TaskReport
-from covey.model.node_troubles import with_beginnings
+from covey.model.nodes.node_troubles import with_beginnings
 from covey.model.objects import MountInspection, Node, NodeStatus, Task, TaskStatus
 from covey.model.reasons import with_reason
 from covey.model.states import NodeState

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
-from covey.model.conditions import ConditionInEffect
 from covey.model.names import listed, node_name
 from covey.model.networks.tables import PeerRow
 from covey.model.networks.tunnels import wrong_with
+from covey.model.nodes.conditions import ConditionInEffect
 from covey.model.objects import Cluster, Network, Node, NodeCondition, TunnelKey
 from covey.v1 import encryption_pb2 as pb
 from covey.v1 import objects_pb2, tables_pb2

@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import listed
+from covey.model.nodes.refused_nodes import clone_text
 from covey.model.objects import Node, Object, Revision, Service, Task
 from covey.model.placement.rebalancing import ended_move, move_text
-from covey.model.refused_nodes import clone_text
 from covey.model.services.autoscaling import new_scaling, scaling_text
 from covey.model.services.schedules import changed_runs, explained_run_text
 from covey.model.states import NodeState, RunState, TaskState, UpdateState

@@ -9,9 +9,9 @@ from covey import limits
 from covey.derived.objects_by_id import ObjectsById
 from covey.metrics.family import MetricFamily, gauge
 from covey.model.backups import overdue_at_ns
-from covey.model.conditions import DISK_SLOW, in_effect
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name
+from covey.model.nodes.conditions import DISK_SLOW, in_effect
 from covey.model.objects import (
     KINDS,
     BackupSeries,

@@ -14,11 +14,11 @@ A paused node keeps what it has.
 from collections import Counter
 from collections.abc import Iterable
 
-from covey.model.conditions import excluding
 from covey.model.containers import node_access
 from covey.model.images.platforms import made_for
 from covey.model.names import node_name
 from covey.model.networks import network_options
+from covey.model.nodes.conditions import excluding
 from covey.model.objects import Endpoint, Network, Node, Revision, Task
 from covey.model.placement.constraint import parse_all
 from covey.model.quantity import mebibytes_text

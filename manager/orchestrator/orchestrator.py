@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.derived.copy_state import IN_DOUBT, copy_state
-from covey.model.conditions import for_planners, is_ranked_last, is_unreachable
+from covey.model.nodes.conditions import for_planners, is_ranked_last, is_unreachable
 from covey.model.objects import (
     Cluster,
     Network,

@@ -28,8 +28,8 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.conditions import is_ranked_last, is_schedulable
 from covey.model.names import listed, node_name
+from covey.model.nodes.conditions import is_ranked_last, is_schedulable
 from covey.model.objects import Cluster, Node, Revision, Service, Task, TaskMove
 from covey.model.placement.rebalancing import is_rebalanced, move_text, why_never_moved, why_task_stays
 from covey.model.services.serving import serves

@@ -12,8 +12,8 @@ It also clears `restored_on`: a backup that was restored elsewhere while a node 
 runs on that node again.
 """
 
+from covey.model.nodes.past_agents import has_reported_volumes
 from covey.model.objects import Node, Task, VolumeLocation
-from covey.model.past_agents import has_reported_volumes
 from covey.model.states import NodeState
 from covey.model.volumes import is_folder
 from manager.store.view import BY_SERVICE

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import chain, count, islice
 
-from covey.model.conditions import excluding, is_schedulable
+from covey.model.nodes.conditions import excluding, is_schedulable
 from covey.model.objects import Node, Revision, Service
 from covey.model.services.slot_key import SlotKey
 from covey.model.states import ServiceModeKind, TaskState

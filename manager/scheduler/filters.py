@@ -12,11 +12,11 @@ import numpy as np
 
 from covey import limits
 from covey.feature_level import BASELINE, needed_by_agents, newest
-from covey.model.conditions import DEVICE_UNUSABLE, excluding
 from covey.model.containers import node_access
 from covey.model.images.platforms import made_for
 from covey.model.names import listed, node_name
 from covey.model.networks.network_options import LAN_DRIVERS, encrypted, parent
+from covey.model.nodes.conditions import DEVICE_UNUSABLE, excluding
 from covey.model.objects import Node
 from covey.model.placement.constraint import Constraint
 from covey.model.quantity import memory_text

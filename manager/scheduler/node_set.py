@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 import numpy as np
 
-from covey.model.conditions import for_planners, is_ranked_last, is_schedulable
 from covey.model.names import node_name
+from covey.model.nodes.conditions import for_planners, is_ranked_last, is_schedulable
 from covey.model.objects import Node
 from covey.model.specs import GenericResource
 from covey.model.states import Protocol

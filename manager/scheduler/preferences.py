@@ -59,7 +59,7 @@ class AvoidFailingNodes:
 
 
 class AvoidNodesWithConditions:
-    """Prefers nodes that report nothing wrong (`covey.model.conditions`)."""
+    """Prefers nodes that report nothing wrong (`covey.model.nodes.conditions`)."""
 
     def __init__(self) -> None:
         self._last: Collection[str] = ()

@@ -4,11 +4,11 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from covey.model.conditions import is_unreachable
 from covey.model.names import listed, place_name
+from covey.model.nodes.conditions import is_unreachable
+from covey.model.nodes.past_agents import has_kept_files
 from covey.model.objects import Network, Node, Revision, Service, Task
 from covey.model.one_offs import node_with_files, on_node
-from covey.model.past_agents import has_kept_files
 from covey.model.placement.constraint import Constraint, parse_all
 from covey.model.placement.placement_rules import full_names
 from covey.model.specs import Placement, ServiceSpec

@@ -11,8 +11,8 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from covey.derived.database_servers import DatabaseServer, Evidence, database_server
+from covey.model.nodes.past_agents import has_detected_databases
 from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
-from covey.model.past_agents import has_detected_databases
 from covey.model.placement.constraint import parse_all
 from covey.model.specs import ServiceSpec
 from covey.model.states import ServiceModeKind

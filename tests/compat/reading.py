@@ -21,7 +21,7 @@ from agent.tunnels.io import keys as tunnel_keys
 from agent.volumes.io.snapshot_folders import SnapshotFolders
 from agent.volumes.io.trash import Trash
 from agent.volumes.volumes import Volumes
-from covey.model import node_config
+from covey.model.nodes import node_config
 from covey.model.objects import KINDS
 from covey.trash.folders import TrashFolders
 from manager.backups.runner import open_archive

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from agent.session.events import ConditionsChanged
 from covey import errors
-from covey.model import conditions
+from covey.model.nodes import conditions
 from covey.model.objects import NodeCondition, Task
 from manager.store.view import View
 from tests.sim.profiles import ORCHESTRATION, configure_operator, configure_orchestration, configure_slow

@@ -30,7 +30,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from covey.model.conditions import excluding, is_unreachable
+from covey.model.nodes.conditions import excluding, is_unreachable
 from covey.model.objects import Endpoint, Node, Revision, Service, Task
 from covey.model.placement.constraint import parse_all
 from covey.model.reasons import TaskReason

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from covey.model.conditions import is_unreachable
+from covey.model.nodes.conditions import is_unreachable
 from covey.model.objects import Node, Object, Revision, Service, SpareCopy, Standby, Task, VolumeLocation
 from covey.model.services.schedules import schedule_text
 from covey.model.specs import ServiceSpec

@@ -19,9 +19,9 @@ from covey.io import call_errors
 from covey.io.logs import RepeatFilter
 from covey.io.waiting import Broadcast, cancel_and_wait
 from covey.metrics.family import MetricFamily, counter, gauge
-from covey.model.conditions import LOG_COLLECTOR_DOWN
 from covey.model.logs.log_drivers import CollectorAddress, collector_address
 from covey.model.logs.log_origin import LogOrigin
+from covey.model.nodes.conditions import LOG_COLLECTOR_DOWN
 from covey.model.objects import NodeCondition
 from covey.model.specs import FORWARDING_DRIVERS
 from covey.statemachine.backoff import Backoff

@@ -19,7 +19,7 @@ from covey.errors import Unavailable
 from covey.io import process
 from covey.io.cleanup import clean_up
 from covey.io.syscalls import pidfd_send_signal
-from covey.model import conditions
+from covey.model.nodes import conditions
 from covey.model.objects import NodeCondition
 
 from ..config import CONFIG_FILE, EMPTY_FILES, EMPTY_ROOT, SOCKET, USER

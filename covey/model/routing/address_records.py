@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.conditions import should_serve_routes
 from covey.model.names import listed, node_name
+from covey.model.nodes.conditions import should_serve_routes
 from covey.model.objects import AddressRecords, Node
 from covey.model.states import NodeState
 

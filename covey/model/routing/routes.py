@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import TypeVar
 
 from covey import limits
-from covey.model.conditions import why_no_routes
 from covey.model.names import listed, node_name
+from covey.model.nodes.conditions import why_no_routes
 from covey.model.objects import Cluster, Node
 from covey.model.quantity import duration_text
 from covey.model.specs import EndpointSpec, HttpRoute, RouteSettings

@@ -1,6 +1,6 @@
 """Whether a task serves. Planners, dry runs, the list of problems and backups all use this definition."""
 
-from covey.model.conditions import is_unreachable
+from covey.model.nodes.conditions import is_unreachable
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.states import HealthState, NodeState, TaskState
 from covey.model.stored_objects import StoredObjects

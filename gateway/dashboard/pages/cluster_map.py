@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from covey import limits
-from covey.model.conditions import in_effect
 from covey.model.names import node_name
+from covey.model.nodes.conditions import in_effect
 from covey.model.objects import Node, Task
 from covey.wording.nodes import manager_word
 

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from covey import limits
 from covey.errors import NotFound
-from covey.model.conditions import TUNNEL_BLOCKED, TUNNEL_MTU, ConditionInEffect, in_effect
 from covey.model.networks import network_options
+from covey.model.nodes.conditions import TUNNEL_BLOCKED, TUNNEL_MTU, ConditionInEffect, in_effect
 from covey.model.objects import Endpoint, Network
 from covey.model.states import EndpointState, NodeState
 from covey.wording.networks import follower_row, state_text

@@ -8,8 +8,8 @@ from typing import NamedTuple
 from covey import limits
 from covey.client.usage import TaskUsage
 from covey.errors import NotFound
-from covey.model.conditions import in_effect
 from covey.model.names import node_name
+from covey.model.nodes.conditions import in_effect
 from covey.model.objects import Node
 from covey.model.states import Availability
 from covey.v1.images_pb2 import DiskUsage

@@ -19,7 +19,7 @@ from covey.ids import is_id
 from covey.io.unix_socket import is_served
 from covey.io.waiting import poll_until
 from covey.model.names import container_name
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Revision, Task
 from covey.model.one_offs import OneOffState
 from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase, ListContainers

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from covey.errors import ResourceExhausted
-from covey.model.conditions import LOG_DISK_FULL, in_effect
+from covey.model.nodes.conditions import LOG_DISK_FULL, in_effect
 from covey.model.objects import Node
 from covey.wire.method import Binding, Caller
 from covey.wire.services import ClusterImagesService, ControlService

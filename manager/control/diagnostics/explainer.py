@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from covey import limits
 from covey.errors import InvalidArgument, NotFound
-from covey.model.conditions import MOUNT_MISSING, first_texts, in_effect
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name, place_name
+from covey.model.nodes.conditions import MOUNT_MISSING, first_texts, in_effect
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.services.autoscaling import scales_itself
 from covey.model.services.failed_task import failed_task, has_failed

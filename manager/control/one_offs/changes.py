@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import new_id
+from covey.model.nodes.past_agents import has_kept_files
 from covey.model.objects import Meta, Node, Revision, Service, Task, TaskStatus
 from covey.model.one_offs import check_takes_tasks, newest_task, node_with_files
-from covey.model.past_agents import has_kept_files
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 from covey.model.updates.stable_revision import current_revision

@@ -5,7 +5,7 @@ from msgspec import Struct
 from covey.errors import FailedPrecondition
 from covey.model import bootstrap, recovery
 from covey.model.bootstrap import Bootstrap
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.recovery import RecoveryOrder
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from covey.model import store_access
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.wire.method import Binding
 from covey.wire.tls import LoadIdentity
 from manager.group.bootstrap import StartMode

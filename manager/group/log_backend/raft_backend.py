@@ -14,8 +14,8 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.io.interfaces import address_to_dial
 from covey.io.waiting import aligned_s
-from covey.model import node_config
-from covey.model.node_config import NodeConfig
+from covey.model.nodes import node_config
+from covey.model.nodes.node_config import NodeConfig
 from covey.wire.method import Binding
 from covey.wire.tls import LoadIdentity
 from manager.group.bootstrap import ForceNewCluster, StartMode, StartNewCluster, start_mode

@@ -13,7 +13,7 @@ import pytest
 
 from covey.identity import node_identity
 from covey.io import netns
-from covey.model.conditions import CLOCK_OFF, in_effect
+from covey.model.nodes.conditions import CLOCK_OFF, in_effect
 from covey.model.states import TaskState
 from devcluster import namespaces, nodes, queries
 from devcluster.paths import address_of

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from covey.io import netns
-from covey.model.conditions import in_effect
 from covey.model.names import node_name
+from covey.model.nodes.conditions import in_effect
 from devcluster import members, nodes, queries
 from devcluster.fabric import Fabric
 from devcluster.paths import address_of

@@ -5,8 +5,8 @@ from functools import partial
 
 import pytest
 
-from covey.model.conditions import in_effect
 from covey.model.names import node_name
+from covey.model.nodes.conditions import in_effect
 from covey.model.states import NodeState
 from devcluster import nodes
 from devcluster.paths import address_of

@@ -23,7 +23,7 @@ from covey.client.localhost import localhost_forwards
 from covey.client.route_traffic import read_route_traffic
 from covey.io import netns
 from covey.io.process import open_pidfd
-from covey.model.conditions import why_no_routes
+from covey.model.nodes.conditions import why_no_routes
 from devcluster import cluster, members, nodes
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of

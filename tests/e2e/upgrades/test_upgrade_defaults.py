@@ -12,7 +12,7 @@ import pytest
 from covey.client.cluster import ClusterClient
 from covey.feature_level import FEATURE_LEVEL
 from covey.io.encrypted_file import is_encrypted
-from covey.model.node_config import UPGRADE_BACKUP
+from covey.model.nodes.node_config import UPGRADE_BACKUP
 from tests.fakes.fake_hosts import FakeHosts, build_package
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.locked_managers import key_in, restart

@@ -21,7 +21,7 @@ from agent.dns.feed_client import DnsFeed
 from covey.errors import CoveyError
 from covey.io import netns
 from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.states import EndpointMode, EndpointState
 from tests.support.waiting import wait_until
 

@@ -15,7 +15,7 @@ from covey.client.host import Host
 from covey.images.registry import ResolvedImage
 from covey.io.waiting import cancel_and_wait, poll_until
 from covey.model.images.reference import Reference
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Network
 from covey.model.specs import NetworkSpec, RegistryAuth
 from covey.v1 import control_pb2 as pb

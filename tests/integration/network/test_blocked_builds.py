@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from covey.io import netns
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from gateway.builds.cgroup import BuildCgroup
 from tests.support.networks.network_bed import run_in
 from tests.support.networks.network_traffic import Server

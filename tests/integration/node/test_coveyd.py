@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
-from covey.model import node_config
+from covey.model.nodes import node_config
 from covey.v1 import node_pb2
 from covey.wire.services import NodeDaemonService
 from tests.support.hosts.coveyd_host import ADDRESS, Host

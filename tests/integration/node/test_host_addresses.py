@@ -13,7 +13,7 @@ from agent.network.io.netlink import NetlinkChannel
 from covey.errors import InvalidArgument
 from covey.io import netns
 from covey.io.interfaces import address_to_dial
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from node import addresses, host_addresses
 from node.host_addresses import Wanted
 from node.membership import HostMembership

@@ -16,8 +16,8 @@ from agent.proxy.io.haproxy_process import HaproxyProcess
 from agent.proxy.traffic import route_families
 from covey import limits
 from covey.errors import Unavailable
-from covey.model import conditions
 from covey.model.networks.tables import PeerRow
+from covey.model.nodes import conditions
 from covey.model.specs import RouteSettings
 from tests.support.routes.proxy_bed import ProxyBed, route, table_of
 from tests.support.routes.route_clients import ask, echoes, posting

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from covey.errors import Unavailable
 from covey.model import store_access
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Task
 from covey.model.store_access import StoreAccess
 from covey.v1 import control_pb2

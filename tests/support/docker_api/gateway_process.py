@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.docker_api.unix_http import ask
 from tests.support.waiting import wait_until

@@ -16,6 +16,7 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.ids import new_id
 from covey.model.assignments import ReportedVolume
 from covey.model.missing_data import gave_up_lost_data
+from covey.model.nodes.past_agents import has_reported_volumes
 from covey.model.objects import (
     Cluster,
     Network,
@@ -27,7 +28,6 @@ from covey.model.objects import (
     Task,
     TaskStatus,
 )
-from covey.model.past_agents import has_reported_volumes
 from covey.model.reasons import with_reason
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec, Platform, Resources, ServiceSpec
 from covey.model.states import Availability, NodeState, TaskState

@@ -4,7 +4,7 @@ import pytest
 
 from agent.session.clock_offset import CLOCK_SAMPLES, ClockOffset
 from agent.session.messages import Alive
-from covey.model.conditions import EFFECT_RANK_LAST
+from covey.model.nodes.conditions import EFFECT_RANK_LAST
 from manager.dispatcher.clock_offsets import ClockOffsets
 
 SECOND_NS = 1_000_000_000

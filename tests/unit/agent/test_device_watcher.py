@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from agent.device_watcher import DeviceWatcher
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Task
 from covey.model.specs import GenericResource, ResourceRequirements, Resources, ServiceSpec, TaskSpec
 from tests.support.planners.planner_cluster import PlannerCluster

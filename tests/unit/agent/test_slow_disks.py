@@ -7,7 +7,7 @@ import pytest
 
 from agent import disk_watcher
 from agent.disk_watcher import HANGING_SYNC_MS, DiskWatcher
-from covey.model.conditions import for_planners
+from covey.model.nodes.conditions import for_planners
 from covey.model.objects import NodeDescription
 
 

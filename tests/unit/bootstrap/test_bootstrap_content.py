@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from covey.errors import Corrupt, FailedPrecondition
 from covey.model import bootstrap, recovery
 from covey.model.bootstrap import ClusterBootstrap, content_of
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import KINDS, Cluster, Network, Node, NodeDescription, Object, SwitchRecord, Task
 from covey.model.recovery import RecoveryOrder
 from covey.model.specs import NodeSpec

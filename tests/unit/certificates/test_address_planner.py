@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument, Unavailable
-from covey.model.conditions import PROXY_FAILED
+from covey.model.nodes.conditions import PROXY_FAILED
 from covey.model.objects import AddressRecords, Cluster, Node, NodeCondition, NodeStatus, PublishedName
 from covey.model.routing.address_records import (
     WantedAddresses,

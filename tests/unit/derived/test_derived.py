@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from covey.derived.copy_state import CopyState, copy_state
 from covey.derived.objects_by_id import ObjectsById
-from covey.model.conditions import EFFECT_UNREACHABLE
+from covey.model.nodes.conditions import EFFECT_UNREACHABLE
 from covey.model.objects import (
     Node,
     NodeCondition,

@@ -9,7 +9,7 @@ from covey import limits
 from covey.feature_level import FEATURE_LEVEL
 from covey.io import call_errors
 from covey.io.waiting import cancel_and_wait
-from covey.model.conditions import PATH_BLOCKED
+from covey.model.nodes.conditions import PATH_BLOCKED
 from covey.model.objects import Cluster, Task, VolumeLocation
 from covey.model.problem import ClusterProblem
 from covey.model.specs import ClusterSpec

@@ -15,8 +15,8 @@ import pytest
 from agent.dns import feed_client
 from agent.dns.feed_client import DnsFeed
 from agent.dns.io import predecessor
-from covey.model.conditions import DNS_STALE, EFFECT_EXCLUDE
 from covey.model.networks.tables import NetworkTable
+from covey.model.nodes.conditions import DNS_STALE, EFFECT_EXCLUDE
 from tests.support.waiting import until
 
 # It closes so many connections after reading from them, and appends a byte to a file for each. Then it answers.

@@ -11,7 +11,7 @@ from covey.builds.buildah import BaseRequest
 from covey.builds.cluster_transfers import choose_base
 from covey.errors import CoveyError, InvalidArgument
 from covey.model.cluster_images import ClusterImage
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.specs import RegistryAuth
 from gateway.builds.cgroup import BuildCgroup
 from gateway.builds.context import unpack_context

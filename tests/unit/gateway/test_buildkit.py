@@ -13,7 +13,7 @@ from covey.builds.buildah_output import CACHED_LINE, DONE_LINE
 from covey.client.host import Host, RemoteCaller
 from covey.errors import AlreadyExists, CoveyError, InvalidArgument, Unavailable
 from covey.io.cleanup import temporary_directory
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from gateway.builds.client_inputs import ignore_patterns, may_lack_target, mounted_ids
 from gateway.builds.context import unpack_folder
 from gateway.builds.job import EXPORT_LINE, UNNAMED_LABEL

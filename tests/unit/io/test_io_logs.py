@@ -13,7 +13,7 @@ import pytest
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.io import logs
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 
 
 def run(code: str, *options: str) -> str:

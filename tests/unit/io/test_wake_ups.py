@@ -10,7 +10,7 @@ from agent.host_changes import AddressWatch, report_resources
 from agent.logs.forwarding.forwarder import LogForwarder
 from agent.runtime.oci.io.log_rotation import rotate_logs
 from covey.io.waiting import aligned_s, cancel_and_wait
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.specs import Resources
 
 

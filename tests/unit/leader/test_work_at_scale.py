@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Sequence
 import pytest
 from msgspec.structs import replace
 
-from covey.model.conditions import EFFECT_RANK_LAST
+from covey.model.nodes.conditions import EFFECT_RANK_LAST
 from covey.model.objects import AuditSummary, Node, NodeCondition, Object, Task
 from covey.model.specs import Placement, ServiceMode, ServiceSpec, SpreadPreference, TaskSpec
 from covey.model.states import NodeState, TaskState

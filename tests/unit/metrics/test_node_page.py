@@ -20,7 +20,7 @@ from covey.metrics.family import counter, gauge, histogram
 from covey.metrics.page import MetricsPage
 from covey.metrics.page_server import serving_metrics
 from covey.metrics.timings import Timings
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from gateway.metrics import metrics_server
 from gateway.metrics.metrics_server import MetricsServer
 from gateway.metrics.page import join_pages

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from covey.errors import Corrupt, InvalidArgument
-from covey.model import bootstrap, node_config, recovery
+from covey.model import bootstrap, recovery
+from covey.model.nodes import node_config
 from covey.parse.registry_login import find_login
 
 PACKED = b"\x81\xaacluster_id\xa1\x80"

@@ -13,10 +13,10 @@ from agent import host_changes
 from agent.host_changes import ADDRESS_GRACE_S, AddressWatch, report_resources
 from agent.network.host_problems import gateway_overlaps
 from agent.session.events import ResourcesChanged
-from covey.model import node_config
-from covey.model.address_conditions import address_conditions
-from covey.model.conditions import EFFECT_RANK_LAST, EFFECT_UNREACHABLE
-from covey.model.node_config import NodeConfig
+from covey.model.nodes import node_config
+from covey.model.nodes.address_conditions import address_conditions
+from covey.model.nodes.conditions import EFFECT_RANK_LAST, EFFECT_UNREACHABLE
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.specs import Resources
 from covey.model.states import NodeRole
 from node import moves

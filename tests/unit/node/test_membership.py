@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from agent.session.description import describe
 from covey.errors import Corrupt, FailedPrecondition
 from covey.identity import NodeIdentity, new_key, node_identity
-from covey.model import node_config
+from covey.model.nodes import node_config
 from covey.model.specs import GenericResource, Resources
 from covey.model.states import Availability
 from node import lock, membership

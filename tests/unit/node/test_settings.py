@@ -6,7 +6,7 @@ from click.testing import CliRunner
 
 from covey.errors import InvalidArgument
 from covey.model.images.reference import parse
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.specs import GenericResource, LogConfig
 from node.__main__ import main
 from node.membership import host_config

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.model.conditions import EFFECT_UNREACHABLE
+from covey.model.nodes.conditions import EFFECT_UNREACHABLE
 from covey.model.objects import Node, NodeCondition, Task
 from covey.model.specs import (
     ContainerSpec,

@@ -9,7 +9,7 @@ from agent.paths.path_conditions import path_condition
 from agent.paths.path_monitor import NEW_PATH_ROUNDS, PathMonitor, PathProbe
 from agent.paths.targets import PathKey, Target
 from covey import limits
-from covey.model.conditions import bounded
+from covey.model.nodes.conditions import bounded
 
 PEER = PathKey("n0", encrypted=False)
 Passes = Callable[[PathKey, int], bool]

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from covey.model.conditions import for_planners, in_effect
+from covey.model.nodes.conditions import for_planners, in_effect
 from covey.model.objects import Node, NodeCondition, RouteFault
 from covey.model.specs import EndpointSpec, HttpRoute
 from covey.model.states import NodeState, TaskState

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cli.show.problems import problem_lines
 from covey import limits
-from covey.model.conditions import DISK_FULL, EFFECT_EXCLUDE, PATH_BLOCKED
+from covey.model.nodes.conditions import DISK_FULL, EFFECT_EXCLUDE, PATH_BLOCKED
 from covey.model.objects import JobRun, NodeCondition, ScheduleState
 from covey.model.problem import ClusterProblem, ProblemKind
 from covey.model.reasons import TaskReason

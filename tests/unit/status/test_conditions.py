@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.conditions import PATH_BLOCKED, PATH_MTU, bounded, first_texts, in_effect
+from covey.model.nodes.conditions import PATH_BLOCKED, PATH_MTU, bounded, first_texts, in_effect
 from covey.model.objects import Node, NodeCondition, NodeDescription, NodeNetworking, NodeStatus
 from covey.model.states import NodeState
 from manager.control.diagnostics.explainer import explain

@@ -5,7 +5,7 @@ import pytest
 from covey.client.views import Reachability
 from covey.errors import ResourceExhausted
 from covey.io.process import ProcessResult
-from covey.model.conditions import LOG_DISK_FULL
+from covey.model.nodes.conditions import LOG_DISK_FULL
 from covey.model.objects import Node, NodeCondition, NodeDescription, NodeStatus
 from covey.model.states import NodeState
 from covey.problems.manager_facts import ClusterFacts, ManagerInfo

@@ -9,7 +9,7 @@ from covey import limits
 from covey.derived.known_copies import KnownCopies
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.assignments import ReportedTrash, TrashReport
-from covey.model.conditions import DISK_LOW
+from covey.model.nodes.conditions import DISK_LOW
 from covey.model.objects import BackupSeries, BackupSource, Meta, Node, NodeCondition, SpareCopy
 from covey.model.states import NodeState
 from covey.v1 import standbys_pb2 as pb

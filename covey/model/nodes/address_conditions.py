@@ -2,8 +2,8 @@
 
 from collections.abc import Callable
 
-from covey.model.conditions import ADDRESS_GONE, EFFECT_RANK_LAST, EFFECT_UNREACHABLE
-from covey.model.node_config import NodeConfig
+from covey.model.nodes.conditions import ADDRESS_GONE, EFFECT_RANK_LAST, EFFECT_UNREACHABLE
+from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import NodeCondition
 from covey.model.states import NodeRole
 

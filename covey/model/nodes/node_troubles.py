@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from .objects import Node, NodeCondition, RouteFault
-from .states import NodeState
+from covey.model.objects import Node, NodeCondition, RouteFault
+from covey.model.states import NodeState
 
 DOWN = "down"
 

@@ -4,7 +4,7 @@ These are no gates, and stay when a level is no longer supported. A node that is
 however old, and that level is the only record of what lies on its disks.
 """
 
-from .objects import Node
+from covey.model.objects import Node
 
 
 def has_reported_volumes(node: Node) -> bool:
