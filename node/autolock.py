@@ -18,7 +18,7 @@ from covey.errors import Corrupt, InvalidArgument, Unauthenticated
 from covey.identity import node_identity
 from covey.identity.unlock_keys import WrappedKey, parse_unlock_key
 from covey.io import files, host_key, text_files
-from covey.model import bootstrap, store_access
+from covey.model.cluster import bootstrap, store_access
 
 from . import membership
 

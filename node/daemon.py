@@ -18,14 +18,14 @@ from covey.identity import NodeIdentity, make_token, node_identity, parse_token
 from covey.io import call_errors, files, host_key, process
 from covey.io.interfaces import address_to_dial, source_towards
 from covey.io.state_disks import OF_AGENT, missing_disk
-from covey.model import bootstrap, store_access
 from covey.model.address import tell_manager_command
+from covey.model.cluster import bootstrap, store_access
+from covey.model.cluster.store_access import StoreAccess
 from covey.model.nodes.address_conditions import address_conditions
 from covey.model.nodes.node_config import NodeConfig
 from covey.model.nodes.refused_nodes import CLONE_FILE, clone_text
 from covey.model.specs import ClusterSpec
 from covey.model.states import Availability, NodeRole
-from covey.model.store_access import StoreAccess
 from covey.statemachine.backoff import Backoff
 
 from . import (

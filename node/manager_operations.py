@@ -21,10 +21,10 @@ from covey.identity import NodeIdentity, node_identity, root_digest
 from covey.identity.certificates import find_issuer, load_root, split_roots, utc_ns
 from covey.io import files
 from covey.io.waiting import Poll
-from covey.model import bootstrap, recovery, store_access
-from covey.model.recovery import RecoveryOrder
+from covey.model.cluster import bootstrap, recovery, store_access
+from covey.model.cluster.recovery import RecoveryOrder
+from covey.model.cluster.store_access import StoreAccess
 from covey.model.states import NodeRole
-from covey.model.store_access import StoreAccess
 
 from . import addresses, autolock, local_manager, manager_client, membership, moves, new_cluster
 from .daemon import Daemon

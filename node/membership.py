@@ -15,8 +15,8 @@ from covey.identity import NodeIdentity, node_identity
 from covey.io import files
 from covey.io.cleanup import logged_cleanup
 from covey.io.trees import remove_tree
-from covey.model import bootstrap
 from covey.model.address import join_host_port
+from covey.model.cluster import bootstrap
 from covey.model.nodes.node_config import UPGRADE_BACKUP, NodeConfig
 from covey.model.nodes.refused_nodes import CLONE_FILE
 from covey.trash.folders import TrashFolders

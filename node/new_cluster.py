@@ -25,11 +25,11 @@ from covey.identity import (
     sign_request,
 )
 from covey.ids import new_id
-from covey.model.bootstrap import ClusterBootstrap, ClusterContent
+from covey.model.cluster.bootstrap import ClusterBootstrap, ClusterContent
+from covey.model.cluster.root_rotation import certificates_pem, trusted_roots
 from covey.model.networks.addressing import DEFAULT_POOLS, UPPER_POOL
 from covey.model.networks.encryption import protected
 from covey.model.objects import Cluster, JoinSecrets, Network, Node, NodeDescription, RootCa, UnlockKeys
-from covey.model.root_rotation import certificates_pem, trusted_roots
 from covey.model.specs import ClusterSpec, DataWait, IpamConfig, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
 

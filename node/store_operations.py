@@ -17,9 +17,9 @@ from covey.client.views import ClusterStatus
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.identity import NodeIdentity
 from covey.io.waiting import Poll
-from covey.model import store_access
+from covey.model.cluster import store_access
+from covey.model.cluster.store_access import StoreAccess
 from covey.model.states import NodeRole
-from covey.model.store_access import StoreAccess
 from covey.v1 import control_pb2, node_pb2
 from covey.wire.channel import connect_control
 from covey.wire.services import ControlService

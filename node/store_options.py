@@ -5,7 +5,7 @@
 import secrets
 
 from covey.errors import InvalidArgument
-from covey.model.store_access import StoreAccess, check, credential, parse_url
+from covey.model.cluster.store_access import StoreAccess, check, credential, parse_url
 from covey.v1 import node_pb2
 
 _KEY_BYTES = 32  # for AES-256; created once, on the first manager

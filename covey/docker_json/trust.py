@@ -4,8 +4,8 @@ from functools import lru_cache
 
 from msgspec.structs import replace
 
+from covey.model.cluster.root_rotation import RotationPhase, is_awaited, phase_of, target_root, trusted_roots
 from covey.model.objects import Cluster, Node
-from covey.model.root_rotation import RotationPhase, is_awaited, phase_of, target_root, trusted_roots
 
 from .common import DockerPart
 

@@ -69,7 +69,7 @@ class RootCa(Part, frozen=True):
 
 
 class RootRotation(Part, frozen=True):
-    """The last rotation of the root certificate. See `covey.model.root_rotation`.
+    """The last rotation of the root certificate. See `covey.model.cluster.root_rotation`.
 
     `step` is a random name of what nodes must trust now. `next_root` is trusted, but signs nothing yet. `former_roots`
     sign no more, but nodes may still have their certificates. `force_rotate` is the counter of Docker's clients.
@@ -245,7 +245,7 @@ class Cluster(Part, frozen=True):
     """The ids of the nodes that have not reported their volumes since the cluster was restored."""
     backups: Annotated[BackupSettings, Option(since=4)] = BackupSettings()
     is_paused: Annotated[bool, Option(since=4)] = False
-    """Whether it was restored, and nobody has resumed it yet (`covey.model.pause`)."""
+    """Whether it was restored, and nobody has resumed it yet (`covey.model.cluster.pause`)."""
     managers_without_apprise: Annotated[tuple[str, ...], Option(since=4)] = ()
     """The ids of the managers that could send no notifications if they led. Empty while notifications are off."""
     awaited_backups: Annotated[tuple[AwaitedBackup, ...], Option(since=4)] = ()

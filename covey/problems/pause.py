@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from covey.model.pause import pause_words
+from covey.model.cluster.pause import pause_words
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 
 from .facts import ProblemFacts

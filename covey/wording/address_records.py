@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Mapping
 
 from covey import limits
+from covey.model.cluster.pause import RESUME_COMMAND
 from covey.model.names import listed
 from covey.model.objects import AddressRecords, Cluster, NodeAddress, PublishedName
-from covey.model.pause import RESUME_COMMAND
 from covey.model.quantity import duration_text
 from covey.model.routing.address_records import AddressState, WantedAddresses, in_order
 

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.clock import now_ms
+from covey.model.cluster.pause import RESUME_COMMAND
 from covey.model.objects import AddressRecords, Node, PublishedName, StoredFile
-from covey.model.pause import RESUME_COMMAND
 from covey.model.states import FileKind
 from covey.v1 import address_records_pb2 as pb
 from covey.v1 import objects_pb2

@@ -4,9 +4,9 @@ from msgspec.structs import replace
 
 from covey.backups.destination import Repository, read_destination
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument
+from covey.model.cluster.pause import RESUME_COMMAND
 from covey.model.names import listed
 from covey.model.objects import BackupSettings, Cluster, FileContent, StoredFile, content_id
-from covey.model.pause import RESUME_COMMAND
 from covey.model.specs import BackupPolicy, ClusterSpec
 from covey.validation.schedules import check_times
 from manager.store.draft import Draft

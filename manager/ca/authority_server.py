@@ -11,9 +11,9 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.identity import Identity, RootAuthority, node_id_of, read_certificate, sign_request
 from covey.io.logs import RepeatFilter
+from covey.model.cluster.root_rotation import certificates_pem, other_roots
 from covey.model.networks.encryption import protection_of
 from covey.model.objects import Cluster, Node
-from covey.model.root_rotation import certificates_pem, other_roots
 from covey.model.states import Availability
 from covey.v1 import bootstrap_pb2, ca_pb2, types_pb2
 from covey.wire.method import Binding, Caller, bind

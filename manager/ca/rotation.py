@@ -1,4 +1,4 @@
-"""Decides the steps of a rotation of the root certificate. See `covey.model.root_rotation` and the ADR on rotation.
+"""Decides the steps of a rotation of the root certificate. See `covey.model.cluster.root_rotation` and its ADR.
 
 One rule keeps every node connected: each certificate that a node has is by a root that all nodes trust. So a root signs
 only after all nodes have reported that they trust it, and is dropped only after all have reported another certificate.
@@ -13,8 +13,8 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.identity import RootAuthority, create_root, root_digest
 from covey.identity.supplied_root import read_root, read_root_certificate, read_root_key
 from covey.ids import new_id
+from covey.model.cluster.root_rotation import is_awaited, target_root, trusted_roots
 from covey.model.objects import Cluster, JoinSecrets, Node, RootCa
-from covey.model.root_rotation import is_awaited, target_root, trusted_roots
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import View

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from covey.errors import FailedPrecondition, Refused, Unavailable
 from covey.feature_level import needed_by_managers
 from covey.io.waiting import aligned_s
+from covey.model.cluster.root_rotation import progress_text
 from covey.model.objects import Node
-from covey.model.root_rotation import progress_text
 from covey.model.specs import ClusterSpec
 from covey.v1 import control_pb2 as pb
 from covey.version_gate import require

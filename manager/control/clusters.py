@@ -4,11 +4,11 @@ from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, Unavailable
 from covey.identity.unlock_keys import new_unlock_key
+from covey.model.cluster.pause import paused_work
 from covey.model.names import node_name
 from covey.model.networks.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND
 from covey.model.nodes.refused_nodes import nodes_ahead
 from covey.model.objects import Cluster, Node, UnlockKeys
-from covey.model.pause import paused_work
 from covey.model.specs import ClusterSpec, RouteSettings
 from covey.validation.errors import check_bounds, check_labels, invalid
 from covey.validation.routes import check_route_settings

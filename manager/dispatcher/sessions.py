@@ -10,12 +10,12 @@ from functools import partial
 
 from covey import limits
 from covey.model.assignments import TaskReport
+from covey.model.cluster.root_rotation import wanted_trust
 from covey.model.names import node_name
 from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Node, NodeTrust
 from covey.model.reasons import NodeReason
 from covey.model.released_texts import node_reason
-from covey.model.root_rotation import wanted_trust
 from covey.model.states import NodeState
 from covey.statemachine import StateMachine, Tick
 from covey.supported_releases import UPGRADE_HOST, is_refused, is_too_old, too_old_text

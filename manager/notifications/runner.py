@@ -15,8 +15,8 @@ from covey.errors import Conflict, CoveyError, FailedPrecondition, ResourceExhau
 from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.io.waiting import aligned_s, within
+from covey.model.cluster.pause import pause_words
 from covey.model.objects import Cluster
-from covey.model.pause import pause_words
 from covey.model.problem import ClusterProblem
 from covey.model.specs import StoredFileSpec
 from covey.problems.manager_facts import ManagerInfo

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
 from covey.io.waiting import cancel_and_wait
-from covey.model import bootstrap
+from covey.model.cluster import bootstrap
 from covey.model.objects import (
     KINDS,
     ClientCertificate,

@@ -23,8 +23,8 @@ from covey.client.manager_connection import open_manager
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.io import encrypted_file, files
 from covey.io.text_files import read_text
+from covey.model.cluster.pause import RESUME_COMMAND, pause_words
 from covey.model.names import listed
-from covey.model.pause import RESUME_COMMAND, pause_words
 from covey.model.quantity import data_size
 
 F = TypeVar("F", bound=Callable[..., Any])

@@ -16,9 +16,9 @@ from covey.client.retry import retry_on_conflict
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.io.text_files import decode_text
 from covey.io.waiting import Poll
+from covey.model.cluster.root_rotation import progress_text, target_root
 from covey.model.objects import Cluster
 from covey.model.quantity import duration_ns
-from covey.model.root_rotation import progress_text, target_root
 
 ROTATION_POLL_S = 0.5
 

@@ -26,8 +26,8 @@ from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.errors import InvalidArgument
 from covey.feature_level import STRICT_REVISIONS
 from covey.model.backups import policy_text
+from covey.model.cluster.pause import pause_words
 from covey.model.objects import AuditSummary, Cluster
-from covey.model.pause import pause_words
 from covey.model.quantity import age, duration_ns, duration_text, elapsed_text, wait_text
 from covey.model.routing.routes import proxy_protocol_subnets, route_settings
 from covey.model.specs import BackupPolicy, DataWait, ProxyProtocol, RouteSettings

@@ -46,11 +46,11 @@ from covey.client.retry import retry_on_conflict
 from covey.errors import Unavailable
 from covey.gotemplate import Template
 from covey.model.address import tell_manager_command
+from covey.model.cluster.root_rotation import is_awaited
 from covey.model.names import node_name
 from covey.model.nodes.conditions import ConditionInEffect, in_effect
 from covey.model.objects import Cluster, Node, Task
 from covey.model.quantity import duration_ns
-from covey.model.root_rotation import is_awaited
 from covey.model.routing.address_records import dns_address_setting
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole, TaskState

@@ -14,8 +14,8 @@ from cli.show.templates import ListTemplate
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.route_certificates import RouteCertificates
+from covey.model.cluster.pause import pause_words
 from covey.model.objects import AcmeSettings
-from covey.model.pause import pause_words
 from covey.model.route_certificates import AcmeRegistration, DnsChallenges
 from covey.parse import routes
 from covey.wording import text

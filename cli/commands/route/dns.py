@@ -17,9 +17,9 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.waiting import Poll
+from covey.model.cluster.pause import pause_words
 from covey.model.names import listed
 from covey.model.objects import AddressRecords, PublishedName
-from covey.model.pause import pause_words
 from covey.model.route_certificates import minute_text
 from covey.model.routing.address_records import WantedAddresses, unpublished_nodes, wanted_addresses
 from covey.parse import routes

@@ -6,10 +6,10 @@ from covey import limits
 from covey.client.views import Reachability
 from covey.identity.certificates import load_root, utc_ns
 from covey.model.address import tell_manager_command
+from covey.model.cluster.root_rotation import progress_text
 from covey.model.names import listed
 from covey.model.objects import Cluster, Node, Revision, Task
 from covey.model.quantity import duration_text
-from covey.model.root_rotation import progress_text
 from covey.model.states import NodeState, TaskState
 from covey.problems.manager_facts import ClusterFacts
 from manager.store.lookup import find_cluster

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.bootstrap import ClusterContent, content_of
+from covey.model.cluster.bootstrap import ClusterContent, content_of
+from covey.model.cluster.recovery import FORMER_MANAGER
 from covey.model.objects import Cluster, Meta, Node, NodeDescription, NodeStatus, Object
 from covey.model.reasons import NodeReason
-from covey.model.recovery import FORMER_MANAGER
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
 from manager.backups.cluster_restore import data_to_await
@@ -53,7 +53,7 @@ def restored_content(
     """Give the content of a cluster restored on the host that is its node `node_id`, new or known from the backup.
 
     Objects keep the time they were created at. They lose their versions, which are indexes of the old log. The cluster
-    is paused (`covey.model.pause`), and has the feature level of its only manager.
+    is paused (`covey.model.cluster.pause`), and has the feature level of its only manager.
     """
     kept = [item for item in objects if not isinstance(item, Cluster)]
     nodes = [sole_manager(item, node_id) for item in kept if isinstance(item, Node)]

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
 from covey.io import files
-from covey.model import bootstrap, recovery
+from covey.model.cluster import bootstrap, recovery
 from covey.model.objects import Cluster, Object
 from manager.store.draft import Draft
 from manager.store.kinds import ObjectKind

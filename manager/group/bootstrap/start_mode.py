@@ -3,10 +3,10 @@
 from msgspec import Struct
 
 from covey.errors import FailedPrecondition
-from covey.model import bootstrap, recovery
-from covey.model.bootstrap import Bootstrap
+from covey.model.cluster import bootstrap, recovery
+from covey.model.cluster.bootstrap import Bootstrap
+from covey.model.cluster.recovery import RecoveryOrder
 from covey.model.nodes.node_config import NodeConfig
-from covey.model.recovery import RecoveryOrder
 
 
 class StartNewCluster(Struct, frozen=True):

@@ -9,9 +9,9 @@ from collections.abc import Awaitable, Callable
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io import host_key
 from covey.io.logs import RepeatFilter
-from covey.model import store_access
+from covey.model.cluster import store_access
+from covey.model.cluster.store_access import StoreAccess
 from covey.model.nodes.node_config import NodeConfig
-from covey.model.store_access import StoreAccess
 from manager.store.log.etcd import EtcdLog
 from manager.store.log.etcd.history import LogPosition
 from manager.store.log.etcd.io.position_file import save_position

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import Protocol
 
-from covey.model import store_access
+from covey.model.cluster import store_access
 from covey.model.nodes.node_config import NodeConfig
 from covey.wire.method import Binding
 from covey.wire.tls import LoadIdentity

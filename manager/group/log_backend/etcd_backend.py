@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.logs import RepeatFilter
-from covey.model import store_access
+from covey.model.cluster import store_access
 from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Node
 from covey.model.states import NodeRole

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.model import store_access
+from covey.model.cluster import store_access
 from devcluster import members, namespaces, nodes, queries
 from devcluster.fabric import filter_rules
 from devcluster.paths import FABRIC, REGISTRY, address_of

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from covey.identity import NodeIdentity, node_identity
+from covey.model.cluster.root_rotation import RotationPhase, phase_of
 from covey.model.objects import Cluster
-from covey.model.root_rotation import RotationPhase, phase_of
 from devcluster import members, nodes, queries
 from devcluster.paths import address_of
 from tests.support.clusters.elsewhere import Elsewhere

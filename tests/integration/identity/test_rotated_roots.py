@@ -15,8 +15,8 @@ from agent.session.manager_streams import send_membership
 from agent.session.messages import NodeMembership
 from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
 from covey.identity import NodeIdentity, create_request, new_key
+from covey.model.cluster.root_rotation import wanted_trust
 from covey.model.objects import Node, NodeTrust
-from covey.model.root_rotation import wanted_trust
 from covey.model.states import Availability, NodeRole
 from covey.v1 import ca_pb2, node_pb2
 from covey.wire import services

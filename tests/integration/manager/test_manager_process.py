@@ -21,7 +21,7 @@ from covey.client.host import Host
 from covey.errors import Bug, CoveyError
 from covey.identity import NodeIdentity, RootAuthority, create_request, new_key, sign_request
 from covey.identity import node_identity as identity_store
-from covey.model import bootstrap
+from covey.model.cluster import bootstrap
 from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Cluster
 from covey.model.specs import ClusterSpec, ContainerSpec, ServiceSpec, TaskSpec

@@ -7,7 +7,7 @@ from itertools import count
 import pytest
 
 from covey.errors import FailedPrecondition, Unavailable
-from covey.model import bootstrap
+from covey.model.cluster import bootstrap
 from covey.v1 import node_pb2
 from covey.wire.channel import connect_unix
 from covey.wire.services import NodeDaemonService

@@ -8,10 +8,10 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import Unavailable
-from covey.model import store_access
+from covey.model.cluster import store_access
+from covey.model.cluster.store_access import StoreAccess
 from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Task
-from covey.model.store_access import StoreAccess
 from covey.v1 import control_pb2
 from covey.wire.channel import connect_unix
 from covey.wire.services import ControlService

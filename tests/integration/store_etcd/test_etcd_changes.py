@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Interrupted, LogFailed, NotLeader, Unavailable
-from covey.model.store_access import Credential, StoreAccess
+from covey.model.cluster.store_access import Credential, StoreAccess
 from manager.store.log.etcd import EtcdLog, layout, open_etcd
 from manager.store.log.etcd.failures import NoSpace
 from manager.store.log.etcd.io.etcd_client import EtcdClient

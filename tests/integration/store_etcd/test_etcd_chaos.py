@@ -11,7 +11,7 @@ import pytest
 
 from covey import errors
 from covey.errors import CoveyError, Interrupted, Unavailable
-from covey.model.store_access import StoreAccess
+from covey.model.cluster.store_access import StoreAccess
 from manager.store.log.etcd import EtcdLog
 from manager.store.log.etcd.io.etcd_client import EtcdClient
 from manager.store.log.etcd.layout import ETCD_VALUE_BYTES_MAX, EtcdKeys, LogHead, ManagerAddress

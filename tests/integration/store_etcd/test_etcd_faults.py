@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from covey import errors, limits
 from covey.errors import FailedPrecondition, NotLeader, Unavailable
-from covey.model.store_access import Credential, StoreAccess
+from covey.model.cluster.store_access import Credential, StoreAccess
 from manager.store.log.etcd import layout as layouts
 from manager.store.log.etcd import ping
 from manager.store.log.etcd.io.etcd_client import EtcdClient

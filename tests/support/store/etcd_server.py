@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from covey.model.store_access import StoreAccess
+from covey.model.cluster.store_access import StoreAccess
 from manager.store.log.etcd import EtcdLog, open_etcd
 from manager.store.log.etcd.io.etcd_client import EtcdClient
 from manager.store.log.log import LeaderStatus

@@ -13,8 +13,8 @@ from covey.backups.selection import choose_backups
 from covey.errors import CoveyError, FailedPrecondition
 from covey.images.archives.writing import archive_stream
 from covey.model.backups import IMAGES, STATE, Backup, SeriesEntry, is_overdue, series_name
+from covey.model.cluster.pause import paused_work
 from covey.model.objects import BackupSeries, BackupSettings, Cluster, ClusterImage, ImageBlob, StoredFile
-from covey.model.pause import paused_work
 from covey.model.specs import BackupPolicy
 from covey.parse.backup import backup_policy
 from manager.backups.destination import clear_destination

@@ -9,7 +9,7 @@ import pytest
 from covey.errors import Corrupt, InvalidArgument
 from covey.identity.node_identity import load_or_create_key
 from covey.io.encrypted_file import Encryptor, decrypt, is_encrypted
-from covey.model.bootstrap import ClusterContent
+from covey.model.cluster.bootstrap import ClusterContent
 from covey.model.objects import Revision, Service, StoredFile, Task
 from covey.model.specs import (
     ClusterSpec,

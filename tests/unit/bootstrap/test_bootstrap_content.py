@@ -8,11 +8,11 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import Corrupt, FailedPrecondition
-from covey.model import bootstrap, recovery
-from covey.model.bootstrap import ClusterBootstrap, content_of
+from covey.model.cluster import bootstrap, recovery
+from covey.model.cluster.bootstrap import ClusterBootstrap, content_of
+from covey.model.cluster.recovery import RecoveryOrder
 from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import KINDS, Cluster, Network, Node, NodeDescription, Object, SwitchRecord, Task
-from covey.model.recovery import RecoveryOrder
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
 from manager.group.bootstrap import ForceNewCluster, Join, Restart, StartNewCluster, start_mode

@@ -14,6 +14,13 @@ from covey import docker_json
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.feature_level import FEATURE_LEVEL
 from covey.identity import new_key
+from covey.model.cluster.root_rotation import (
+    RotationPhase,
+    phase_of,
+    progress_text,
+    trusted_roots,
+    wanted_trust,
+)
 from covey.model.objects import (
     ClientCertificate,
     Cluster,
@@ -23,7 +30,6 @@ from covey.model.objects import (
     NodeTrust,
     RootCa,
 )
-from covey.model.root_rotation import RotationPhase, phase_of, progress_text, trusted_roots, wanted_trust
 from covey.model.states import Availability, NodeRole, NodeState
 from manager.api.status.advice import notes_on_root
 from manager.ca.admission import join_token

@@ -6,8 +6,8 @@ import msgspec
 
 from agent.session.manager_streams import decode
 from covey.feature_level import FEATURE_LEVEL
-from covey.model import bootstrap
 from covey.model.assignments import ProxyCertificates
+from covey.model.cluster import bootstrap
 from covey.model.objects import (
     Cluster,
     ClusterVersion,

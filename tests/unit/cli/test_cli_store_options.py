@@ -10,7 +10,7 @@ from click.testing import CliRunner
 from cli.store_options import etcd_options, store_options
 from covey.client.daemon import StoreOptions
 from covey.errors import FailedPrecondition
-from covey.model.store_access import credential
+from covey.model.cluster.store_access import credential
 from manager.store.log.etcd.io.etcd_client import load_rpc
 
 

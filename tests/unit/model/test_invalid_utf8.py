@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from covey.errors import Corrupt, InvalidArgument
-from covey.model import bootstrap, recovery
+from covey.model.cluster import bootstrap, recovery
 from covey.model.nodes import node_config
 from covey.parse.registry_login import find_login
 

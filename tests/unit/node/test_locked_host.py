@@ -29,10 +29,10 @@ from covey.identity import (
 )
 from covey.identity.unlock_keys import new_unlock_key, parse_unlock_key
 from covey.io import host_key
-from covey.model import bootstrap, store_access
+from covey.model.cluster import bootstrap, store_access
+from covey.model.cluster.store_access import Credential, StoreAccess
 from covey.model.specs import ClusterSpec
 from covey.model.states import Availability, NodeRole
-from covey.model.store_access import Credential, StoreAccess
 from manager.raft.entry import PersistentState
 from manager.raft.io.member_files import open_files, read_state
 from manager.raft.io.sqlite_log import SqliteLog

@@ -6,7 +6,7 @@ import pytest
 from covey import limits
 from covey.errors import Corrupt, InvalidArgument
 from covey.identity import new_key, parse_token, root_digest
-from covey.model import bootstrap
+from covey.model.cluster import bootstrap
 from covey.model.states import Availability, NodeRole
 from manager.ca.admission import join_token
 from node.new_cluster import NewCluster, cluster_spec, create_cluster, pools_beside

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import CoveyError, FailedPrecondition, Interrupted, Unavailable
-from covey.model.store_access import Credential, StoreAccess
+from covey.model.cluster.store_access import Credential, StoreAccess
 from manager.store.log.etcd.failures import NoSpace, error_of
 from manager.store.log.etcd.history import Continuity, LogPosition, StoredLog
 from manager.store.log.etcd.layout import LogHead

@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import Corrupt, FailedPrecondition, InvalidArgument
-from covey.model import store_access
-from covey.model.store_access import Credential, StoreAccess, check, credential, parse_url
+from covey.model.cluster import store_access
+from covey.model.cluster.store_access import Credential, StoreAccess, check, credential, parse_url
 from manager.store.log.etcd.layout import (
     BEGINS,
     ENDS,

@@ -7,7 +7,7 @@ import pytest
 from covey.client.volume_copies import VolumeCopies, status
 from covey.client.volumes import NodeAnswers
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model.bootstrap import ClusterContent
+from covey.model.cluster.bootstrap import ClusterContent
 from covey.model.missing_data import left_data, waits_for_ever
 from covey.model.objects import KINDS, Cluster, Node, Object, VolumeLocation
 from covey.model.specs import ClusterSpec

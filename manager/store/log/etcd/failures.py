@@ -13,7 +13,7 @@ from covey.errors import (
 )
 from covey.identity.certificates import validity_of
 from covey.identity.validity import date_text
-from covey.model.store_access import Credential, StoreAccess
+from covey.model.cluster.store_access import Credential, StoreAccess
 
 _NEEDS_LOGIN = (
     "invalid auth token",

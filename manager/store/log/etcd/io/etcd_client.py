@@ -21,7 +21,7 @@ from msgspec import Struct
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Interrupted
 from covey.io.waiting import cancel_and_wait
-from covey.model.store_access import StoreAccess
+from covey.model.cluster.store_access import StoreAccess
 
 from ..failures import Compacted, error_of, logins_are_off, needs_login
 from ..paging import ETCD_PAGE_TIMEOUT_S_MAX

@@ -10,7 +10,7 @@ import msgspec
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Interrupted, LogFailed, NotLeader, Unavailable
 from covey.io.waiting import Broadcast, cancel_and_wait, within
-from covey.model.store_access import StoreAccess
+from covey.model.cluster.store_access import StoreAccess
 
 from ...log import CommittedRecord, LeaderStatus, Snapshot
 from .. import layout

@@ -14,8 +14,8 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition
-from covey.model import store_access
-from covey.model.store_access import StoreAccess
+from covey.model.cluster import store_access
+from covey.model.cluster.store_access import StoreAccess
 
 from .. import layout
 from ..history import LogPosition, StoredLog

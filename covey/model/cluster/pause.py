@@ -4,7 +4,7 @@ A restored cluster may be a drill, beside the one that serves. So it does nothin
 resumes it. Whatever the pause holds back reads `is_paused`, and has a line in `paused_work`.
 """
 
-from .objects import Cluster
+from covey.model.objects import Cluster
 
 RESUME_COMMAND = "covey cluster resume"
 

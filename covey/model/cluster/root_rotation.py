@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Sequence
 from enum import IntEnum
 
-from .names import node_name
-from .objects import Cluster, Node, NodeTrust, RootCa
-from .states import NodeState
+from covey.model.names import node_name
+from covey.model.objects import Cluster, Node, NodeTrust, RootCa
+from covey.model.states import NodeState
 
 _NAMED_NODES_MAX = 5
 
