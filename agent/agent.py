@@ -54,7 +54,7 @@ from covey.io.clock import now_ms
 from covey.io.logs import RepeatFilter
 from covey.io.waiting import aligned_s
 from covey.metrics.family import MetricFamily
-from covey.model.audit import AuditReport, summary
+from covey.model.diagnosis.audit import AuditReport, summary
 from covey.model.objects import ClusterVersion, Revision
 from covey.model.updates.error_limits import RouteAnswers
 from covey.wire.channel import Channel

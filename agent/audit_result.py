@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 
 
 @dataclass(frozen=True, slots=True)

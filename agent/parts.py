@@ -19,7 +19,7 @@ from agent.runtime.runtime import Runtime
 from agent.session.messages import NodeMembership
 from agent.tasks.io.database import Database
 from agent.tunnels.tunnels import Tunnels
-from covey.model.host_files import HostFile
+from covey.model.diagnosis.host_files import HostFile
 from covey.model.images.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import Resources
 from covey.wire.channel import Channel

@@ -20,7 +20,7 @@ from agent.session.messages import AuditAnswer, AuditQuestion
 from covey import limits
 from covey.errors import CoveyError
 from covey.io import call_errors
-from covey.model.audit import AuditReport
+from covey.model.diagnosis.audit import AuditReport
 
 from . import findings
 from .known_tasks import KnownTasks, container_processes

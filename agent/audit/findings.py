@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from agent.audit_result import AuditResult
 from agent.runtime.runtime import ObservedContainer
 from covey import limits
-from covey.model.audit import AuditReport, Finding, counts
+from covey.model.diagnosis.audit import AuditReport, Finding, counts
 
 from .known_tasks import KnownTasks
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from hashlib import blake2b
 
 from agent.audit_result import AuditResult
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 from covey.model.networks.tables import NetworkTable
 
 from .codec import Records

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from covey import limits
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 
 from . import names, ops
 from .ops import NetworkOperation

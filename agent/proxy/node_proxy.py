@@ -17,7 +17,7 @@ from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io.waiting import Poll, aligned_s, cancel_and_wait, within
 from covey.model.assignments import ProxyCertificates
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 from covey.model.networks.tables import NetworkTable
 from covey.model.nodes import conditions
 from covey.model.objects import NodeCondition

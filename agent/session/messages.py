@@ -13,8 +13,8 @@ from covey.model.assignments import (
     TaskReport,
     VolumeReport,
 )
-from covey.model.audit import AuditReport
-from covey.model.host_files import HostFile
+from covey.model.diagnosis.audit import AuditReport
+from covey.model.diagnosis.host_files import HostFile
 from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import ClusterVersion, NodeDescription, NodeTrust, Part
 from covey.model.services.autoscaling import UsageSample

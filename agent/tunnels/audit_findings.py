@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 
 from . import names, plan
 from .desired import TUNNEL_KEEPALIVE_S

@@ -22,7 +22,7 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.clock import now_ms
 from covey.io.waiting import Broadcast, aligned_s
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 from covey.model.networks.tables import PeerRow
 from covey.model.networks.tunnels import tunnel_address, tunnel_prefix
 from covey.model.objects import NetworkRepair, TunnelKey

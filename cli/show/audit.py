@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from covey.client.views import AuditedNode, ClusterAudit
-from covey.model.audit import AuditReport, Finding
+from covey.model.diagnosis.audit import AuditReport, Finding
 from covey.model.quantity import counted, size_text
 from covey.wording.text import table
 

@@ -16,7 +16,7 @@ from covey.client.views import (
     ServiceDetail,
     StoredKind,
 )
-from covey.model.host_files import REMOVED
+from covey.model.diagnosis.host_files import REMOVED
 from covey.model.names import node_name
 from covey.model.objects import Node, Task
 from covey.model.quantity import size_text

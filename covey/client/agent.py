@@ -2,7 +2,7 @@
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Interrupted, Unreachable
-from covey.model.audit import AuditReport
+from covey.model.diagnosis.audit import AuditReport
 from covey.v1 import dispatcher_pb2
 from covey.wire.codec import from_message
 from covey.wire.services import NodeAgentService

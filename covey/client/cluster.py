@@ -8,8 +8,8 @@ from covey import limits
 from covey.derived.known_copies import KnownCopy
 from covey.errors import Unavailable
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.audit import AuditReport
-from covey.model.host_files import HostFile
+from covey.model.diagnosis.audit import AuditReport
+from covey.model.diagnosis.host_files import HostFile
 from covey.model.objects import (
     Cluster,
     ClusterVersion,

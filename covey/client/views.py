@@ -4,9 +4,9 @@ from enum import IntEnum
 
 from msgspec import field
 
-from covey.model.audit import AuditReport
+from covey.model.diagnosis.audit import AuditReport
+from covey.model.diagnosis.host_files import HostFile
 from covey.model.difference import FieldChange
-from covey.model.host_files import HostFile
 from covey.model.objects import (
     AuditSummary,
     Cluster,

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from covey import limits
 from covey.errors import CoveyError
-from covey.model.host_files import HostFile, redact
+from covey.model.diagnosis.host_files import HostFile, redact
 from covey.model.nodes import node_config
 from covey.version import VERSION
 

@@ -18,7 +18,7 @@ from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
 from covey.errors import InvalidArgument, Refused
-from covey.model.host_files import redact
+from covey.model.diagnosis.host_files import redact
 from covey.v1 import control_pb2, node_calls_pb2
 
 from .authorization import VIEWER_NODE_CALLS

@@ -14,7 +14,7 @@ from covey import limits
 from covey.errors import CoveyError, NotLeader, ResourceExhausted
 from covey.ids import new_id
 from covey.io.waiting import Poll
-from covey.model.audit import AuditReport, Finding, counts, summary
+from covey.model.diagnosis.audit import AuditReport, Finding, counts, summary
 from covey.model.nodes.conditions import ConditionInEffect, in_effect
 from covey.model.objects import AuditSummary, Node, Task
 from covey.model.states import NodeState

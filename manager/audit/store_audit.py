@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from random import Random
 
-from covey.model.audit import AuditReport, Finding
+from covey.model.diagnosis.audit import AuditReport, Finding
 from covey.model.networks.tables import NetworkTable
 from covey.model.objects import KINDS, ClusterVersion, Network, Task
 from covey.model.states import TaskState

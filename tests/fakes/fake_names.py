@@ -6,7 +6,7 @@ from agent.audit_result import AuditResult
 from agent.dns.feed import Resolver
 from agent.dns.names import Names
 from covey.errors import FailedPrecondition, Unavailable
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 from covey.model.networks.tables import NetworkTable
 
 

@@ -10,7 +10,7 @@ from agent.network.desired.task import uses_gateway
 from agent.network.networks import NO_PROCESSES, Networks, Sandbox
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Network, NetworkRepair, Subnet
 

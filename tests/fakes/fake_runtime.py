@@ -32,7 +32,7 @@ from agent.runtime.runtime import (
 from agent.volumes.node_volumes import volume_names
 from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unavailable
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 from tests.fakes.fake_volumes import EmptyTrash, FakeVolume, FakeVolumes
 
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from agent.audit_result import AuditResult
 from covey.io.netns import PinnedProcess
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 
 from .. import names
 from ..audit_findings import audit_findings, count_elements

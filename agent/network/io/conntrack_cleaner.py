@@ -7,7 +7,7 @@ from functools import partial
 from typing import Protocol, TypeVar
 
 from agent.audit_result import AuditResult, merge_results
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 
 from .. import stale_flows
 from ..desired import NetworkFacts

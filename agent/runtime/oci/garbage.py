@@ -23,7 +23,7 @@ from msgspec import Struct
 from agent.audit_result import AuditResult
 from agent.mounts import mount_table, unescape
 from covey.ids import LENGTH
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 from covey.trash.folders import TRASH
 
 from . import cgroups

@@ -33,7 +33,7 @@ from covey.client.host import Host, Staleness
 from covey.client.views import AuditedNode, ClusterDescription, Explanation, ServiceDetail
 from covey.errors import CoveyError, FailedPrecondition, PermissionDenied
 from covey.io.host_description import describe_host
-from covey.model.host_files import redact
+from covey.model.diagnosis.host_files import redact
 from covey.model.nodes import node_config
 from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Task

@@ -9,7 +9,7 @@ import pytest
 import covey.wire  # noqa: F401  before grpc
 from agent.session.messages import AuditAnswer
 from covey.errors import Unavailable
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 from covey.model.objects import AuditCount
 from covey.v1 import dispatcher_pb2
 from covey.wire.channel import connect_unix

@@ -15,7 +15,7 @@ from agent.runtime.oci.garbage import mounted_images
 from agent.tasks.lifecycle import ContainerPhase, Goal
 from agent.tasks.task_record import TaskRecord
 from covey.errors import Unavailable
-from covey.model.audit import Finding
+from covey.model.diagnosis.audit import Finding
 from covey.model.objects import Task, TaskStatus
 from covey.model.states import TaskState
 from devcluster.images.oci_layout import LayerEntry

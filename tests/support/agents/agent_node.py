@@ -18,7 +18,7 @@ from agent.session.messages import NodeMembership
 from agent.tasks.io.database import Database
 from agent.tasks.node_tasks import NodeTasks
 from covey.errors import FailedPrecondition
-from covey.model.host_files import HostFile
+from covey.model.diagnosis.host_files import HostFile
 from covey.model.objects import NodeDescription
 from covey.model.states import NodeRole
 from covey.wire.channel import connect_control

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import NotFound, NotLeader, ResourceExhausted
-from covey.model.audit import AuditReport, Finding
+from covey.model.diagnosis.audit import AuditReport, Finding
 from covey.model.objects import (
     KINDS,
     AuditCount,

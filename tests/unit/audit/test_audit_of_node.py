@@ -17,7 +17,7 @@ from agent.tasks.lifecycle import ActionKind, ContainerPhase, Goal
 from agent.tasks.task_record import TaskRecord
 from covey import limits
 from covey.errors import Unavailable
-from covey.model.audit import AuditReport, Finding, summary
+from covey.model.diagnosis.audit import AuditReport, Finding, summary
 from covey.model.objects import AuditCount, Task, TaskStatus
 from covey.model.states import TaskState
 from tests.fakes.fake_images import FakeImages

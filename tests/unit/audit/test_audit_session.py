@@ -12,7 +12,7 @@ from agent.session.events import (
 )
 from agent.session.manager_session import ManagerSession
 from agent.session.messages import AuditAnswer, AuditQuestion, SessionStarted
-from covey.model.audit import AuditReport
+from covey.model.diagnosis.audit import AuditReport
 from covey.model.objects import AuditCount, AuditSummary, ClusterVersion, NodeDescription
 from covey.statemachine import Tick
 

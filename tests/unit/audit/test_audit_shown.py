@@ -2,7 +2,7 @@
 
 from cli.show.audit import audit_text, is_clean, is_complete
 from covey.client.views import AuditedNode, ClusterAudit
-from covey.model.audit import AuditReport, Finding
+from covey.model.diagnosis.audit import AuditReport, Finding
 from covey.model.objects import AuditCount
 
 CLEAN = ClusterAudit(

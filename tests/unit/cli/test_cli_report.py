@@ -13,7 +13,7 @@ from cli.show.report import ReportFacts, services_json, summary_text
 from covey.client.host import Host
 from covey.client.views import AuditedNode, ClusterAudit, ClusterDescription, ClusterStatus, ServiceDetail
 from covey.errors import FailedPrecondition
-from covey.model.host_files import HostFile
+from covey.model.diagnosis.host_files import HostFile
 from covey.model.objects import Node, NodeDescription, NodeStatus, Revision, Service, Task, TaskStatus
 from covey.model.specs import (
     ContainerSpec,

@@ -1,6 +1,6 @@
 import pytest
 
-from covey.model.host_files import redact
+from covey.model.diagnosis.host_files import redact
 
 TOKEN = "COVEY-1-" + "a1" * 25 + "-" + "s" * 25
 
