@@ -7,7 +7,6 @@ import msgspec
 from msgspec import Struct, field
 
 from covey.client.views import ObjectChange, StateChange, StoredObject
-from covey.derived.objects_by_id import ObjectsById
 from covey.model.objects import (
     Cluster,
     ClusterImage,
@@ -20,6 +19,7 @@ from covey.model.objects import (
     StoredFile,
     Task,
 )
+from covey.model.objects_by_id import ObjectsById
 
 Member = TypeVar("Member", Task, Endpoint)
 

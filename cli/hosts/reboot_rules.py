@@ -7,12 +7,12 @@ from msgspec.structs import replace
 
 from covey.client.views import ClusterStatus, NodePlan, ServiceDetail
 from covey.derived.database_servers import database_server
-from covey.derived.objects_by_id import ObjectsById
 from covey.derived.server_programs import data_directory
 from covey.errors import FailedPrecondition
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, Task
+from covey.model.objects_by_id import ObjectsById
 from covey.model.services.members import serving_slots
 from covey.model.services.serving import serves
 from covey.model.specs import Mount, ServiceSpec

@@ -4,9 +4,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from covey.backups.dumped_files import saved_mounts
-from covey.derived.objects_by_id import ObjectsById
 from covey.model.names import node_name, place_name
 from covey.model.objects import AwaitedBackup, Cluster, Node, Object, Revision, Service, Task, VolumeLocation
+from covey.model.objects_by_id import ObjectsById
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 from covey.model.updates.stable_revision import stable_revision

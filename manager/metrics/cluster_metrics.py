@@ -6,7 +6,6 @@ from types import MappingProxyType
 from typing import Any, cast
 
 from covey import limits
-from covey.derived.objects_by_id import ObjectsById
 from covey.metrics.family import MetricFamily, gauge
 from covey.model.backups import overdue_at_ns
 from covey.model.missing_data import awaited_data, counted_state
@@ -25,6 +24,7 @@ from covey.model.objects import (
     Task,
     VolumeLocation,
 )
+from covey.model.objects_by_id import ObjectsById
 from covey.model.services.service_counts import count_tasks
 from covey.model.states import FileKind, NodeRole, NodeState, TaskState, UpdateState
 from covey.model.updates.canaries import canary_count

@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping
 
-from covey.derived.objects_by_id import ObjectsById
 from covey.model.objects import Task
+from covey.model.objects_by_id import ObjectsById
 from manager.store.tables import Tables
 from manager.store.transaction import Commit, Transaction
 

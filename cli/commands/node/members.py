@@ -4,10 +4,10 @@ from collections.abc import AsyncIterator
 
 from cli.app import print_warnings
 from covey.client.cluster import ClusterClient
-from covey.derived.objects_by_id import ObjectsById
 from covey.io.waiting import poll_until
 from covey.model.names import node_name
 from covey.model.objects import Node, Service, Task
+from covey.model.objects_by_id import ObjectsById
 from covey.model.quantity import duration_text
 from covey.model.services.members import drain_warning, lacks_other_member, running_on, serving_slots
 from covey.model.specs import ServiceSpec

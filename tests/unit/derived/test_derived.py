@@ -4,7 +4,6 @@ import pytest
 from msgspec.structs import replace
 
 from covey.derived.copy_state import CopyState, copy_state
-from covey.derived.objects_by_id import ObjectsById
 from covey.model.nodes.conditions import EFFECT_UNREACHABLE
 from covey.model.objects import (
     Node,
@@ -19,6 +18,7 @@ from covey.model.objects import (
     VolumeClaim,
     VolumeLocation,
 )
+from covey.model.objects_by_id import ObjectsById
 from covey.model.services.serving import is_healthy, serves
 from covey.model.specs import Canary, ServiceSpec
 from covey.model.states import HealthState, NodeState, SilenceState, TaskState
