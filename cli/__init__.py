@@ -13,6 +13,9 @@ for commands and flags of Docker that Covey lacks (`docker_words`, `compose_word
 packages of its own: `deploy` for stacks, `projects` for Compose, and `hosts`, which installs the package through ssh.
 None of these imports `commands`.
 
+`compose` reads stack files, and `migration` imports a Docker Swarm; neither knows the commands. `source_archive` packs
+the source from which hosts build their package.
+
 `app` has the command tree, the exit codes, and the one place where errors become messages. Other packages add
 commands (such as `covey dev`) by entry points of the group `covey.commands`; nothing of them is imported here.
 `help_layout` and `option_headings` arrange the help, and `completion` answers the Tab key.

@@ -6,13 +6,13 @@ agents never import each other; they share only the packages here.
 
 * `covey.model`: the data model. Frozen structs for specs (what people ask for), objects and their status (what
   exists), and what managers send to agents (assignments and network tables).
-* `covey.derived`: what follows from those objects, such as whether a task serves.
+* `covey.derived`: where the data of volumes is, and how to get it back.
 * `covey.option` and `covey.feature_level`: what the model's fields declare, and which release a value needs.
   `covey.version_gate` refuses what not all hosts know yet.
-* `covey.version`: the version that all programs report. `cli.source_archive`: the source of that version.
+* `covey.version`: the version that all programs report.
 * `covey.usage_metrics`: what the usage history records.
 * `covey.parse`, `covey.validation` and `covey.limits`: read values as people write them, and check specs.
-* `cli.compose`, `covey.docker_json` and `covey.gotemplate`: stack files, Docker's JSON, and Go's templates.
+* `covey.docker_json` and `covey.gotemplate`: Docker's JSON, and Go's templates.
 * `covey.wire`: gRPC. One codec maps structs to the protobuf messages in `covey.v1` by field name; channels and
   servers enforce the TLS rules.
 * `covey.identity`: certificates, join tokens, and the roles they prove.
@@ -21,7 +21,7 @@ agents never import each other; they share only the packages here.
 * `covey.io`: access to the operating system that several programs need (namespaces, processes, files, logs).
 * `covey.trash`: how a node stores removed data.
 * `covey.archives` and `covey.images`: tar archives of files; registries, and archives of images.
-* `covey.client` and `cli`: the asynchronous API client, and the command that uses it.
+* `covey.client`: the asynchronous API client. The command that uses it is the package `cli`.
 * `covey.wording`: what the command and the dashboard tell people, in the same words.
 
 `covey.v1` is generated from `proto/`. It is committed, and a test checks that it is current.

@@ -12,8 +12,8 @@ it knows is in the store, and everything it does starts and ends there:
 
 The packages are layers, and each imports only those below it (`pyproject.toml` has the contract):
 
-    api                           answers the other calls: logs, the feed, audits, backups, status
-    standbys                      which node keeps the standby of a volume
+    address_records | audit | encryption | feature_levels | standbys       subjects with a loop on the leader
+    api                           answers the other calls: logs, the feed, status, calls to nodes
     control                       the control API, with `--plan` and `service why`
     ca | group | metrics          certificates of nodes; the group of managers; metrics and traces
     leader | dispatcher           what only the leader does: it plans, and serves the agents
@@ -26,6 +26,9 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
     notifications                 which problems people are told of, and when
     timeline                      records when each task reached each step
     store, raft                   the state, and the log that makes it durable
+
+`backups`, `ca`, `certificates`, `images` and `notifications` are low, because the control API uses their rules. Each has
+its loop for the leader, with the requests about it, in a `runner`, which belongs to the top layer.
 
 A cluster has one or several managers. Only the leader decides and serves agents. The others have the whole store as
 well: they answer reads, and `manager.api.forwarding` passes everything else on to the leader.

@@ -13,28 +13,29 @@ revision, and its slot or node.
 
 Begin with the first row. The other modules are pure functions and small types that several programs share.
 
-| subject | modules |
+| subject | modules and packages |
 |---|---|
-| the types | `specs`, `objects`, `states`, `assignments`, `tables`, `stored_objects` |
+| the types | `specs`, `objects`, `states`, `assignments`, `stored_objects`, `objects_by_id` |
+| what calls on services take or return | `difference`, `stacks`, `one_offs` |
+| what other calls take or return | `cluster_images`, `route_certificates`, `problem` |
 | names, numbers and reasons | `names`, `quantity`, `address`, `reasons`, `released_texts` |
-| services | `replicas`, `service_counts`, `autoscaling`, `dependencies`, `stacks`, `compose_client`, `project_data` |
-| updates | `task_changes`, `difference`, `history`, `canaries`, `error_limits`, `lingering` |
-| jobs | `jobs`, `schedules`, `cron`, `one_offs` |
-| placement | `constraint`, `placement_rules`, `generic`, `rebalancing`, `sidecars` |
-| containers | `capability`, `seccomp`, `signals`, `node_access`, `swarm_labels`, `timeline` |
-| templates and secrets | `template`, `expansion`, `file_template`, `secret_variables`, `credentials` |
-| logs | `log_drivers`, `log_limits`, `log_origin` |
-| images | `reference`, `registries`, `platforms`, `cluster_images`, `image_copies` |
-| volumes | `volumes`, `missing_data`, `volume_moves`, `volume_doubts`, `standbys` |
+| services, jobs and their tasks | `services` |
+| updates, canaries and releases | `updates` |
+| placement | `placement` |
+| containers | `containers` |
+| templates and secrets | `templates` |
+| logs | `logs` |
+| images | `images` |
+| networks | `networks` |
+| routes, and who may connect | `routing` |
+| nodes | `nodes` |
+| the cluster | `cluster` |
+| diagnosis | `diagnosis` |
+| volumes | `volumes`, `missing_data`, `volume_moves`, `volume_doubts`, `standbys`, `project_data` |
 | backups | `backups`, `chosen_backups` |
 | volumes of several tasks | `volume_sharing`, `database_files` |
 | where files are kept, and what a change does to them | `storage`, `risks`, `rewinds` |
-| networks | `addressing`, `network_options`, `predefined`, `fixed_addresses`, `tunnels`, `encryption`, `changes` |
-| routes | `routes`, `route_certificates`, `route_logins`, `route_faults`, `access`, `address_records` |
-| nodes | `node_config`, `conditions`, `address_conditions`, `node_troubles`, `refused_nodes` |
-| the cluster | `bootstrap`, `recovery`, `pause`, `store_access`, `root_rotation` |
-| diagnosis | `problem`, `audit`, `host_files` |
 
-Programs import the types that `tests/compat/surface.txt` lists, so these stay in their modules. All else is
-private. Put a new private module beside its users, or into `covey.derived`, unless the model itself needs it.
+Programs import the types that `tests/compat/surface.txt` lists, so their modules are never moved or renamed. All else is
+private. Put a new module beside its users if one program needs it, and else into the package of its subject.
 """

@@ -4,7 +4,7 @@ The root's key and the secrets of the two join tokens are in the `Cluster` objec
 
 * `admission`: which role a token gives, which node and identity a request leads to, and how tokens are rotated.
 * `own_certificate`: a manager signs its own certificate anew when that is not valid.
-* `rotation`: the steps by which another root replaces the cluster's.
+* `rotation`: the steps by which another root replaces the cluster's. `runner` takes them on the leader.
 * `rate_limit`: how often one address, and all addresses together, may ask on the bootstrap port.
 * `authority_server`: the RPCs. `Bootstrap` has a port of its own, for hosts without a certificate; `NodeCa` is on the
   control port, for nodes that renew theirs.

@@ -9,7 +9,7 @@ All waits are short.
 * `current_problems`: has `covey.problems` judge these facts and the store, and reads only the services that changed.
 * `advice`: the notes, which are no problems.
 * `status_server`: serves `GetClusterStatus`.
-* `feature_levels` raises the cluster's level once all managers have it; `log_room` keeps room for the log on full disks.
+* `log_room`: keeps room for the log on full disks.
 """
 
 from .status_server import StatusServer
