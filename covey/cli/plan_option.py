@@ -13,7 +13,7 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import NodePlan, Plan, ServiceDetail, StackStep
 from covey.model.specs import NodeSpec, ServiceSpec
-from covey.wording.hidden_values import HiddenValues
+from covey.wording.hidden_values import HiddenValues, without_values
 from covey.wording.plan import describe_node_plan, only_a_plan, plan_text
 
 from .app import print_warnings, run
@@ -51,13 +51,16 @@ def shows_values() -> bool:
 
 
 def shown_steps(
-    steps: Sequence[StackStep], specs: Iterable[ServiceSpec], variables: Iterable[tuple[str, str]] = ()
+    steps: Sequence[StackStep],
+    specs: Iterable[ServiceSpec] = (),
+    variables: Iterable[tuple[str, str]] | None = None,
 ) -> tuple[StackStep, ...]:
-    """Return the steps of a stack's plan without values, unless asked. One service's value is hidden in all."""
+    """Return the steps of a stack's plan without values, unless asked. `specs` and `variables` are the files'."""
     if shows_values():
         return tuple(steps)
-    hidden = HiddenValues(specs, (change for step in steps for change in step.changes), variables)
-    return tuple(replace(step, changes=hidden.in_changes(step.changes)) for step in steps)
+    changes = (change for step in steps for change in step.changes)
+    hide = without_values if variables is None else HiddenValues(specs, changes, variables).in_changes
+    return tuple(replace(step, changes=hide(step.changes)) for step in steps)
 
 
 async def request_and_print_plan(
@@ -78,7 +81,7 @@ def print_plan(plan: Plan, spec: ServiceSpec) -> None:
     """Print the plan for a service."""
     print_warnings(plan.warnings)
     if not shows_values():
-        plan = replace(plan, changes=HiddenValues([spec], plan.changes).in_changes(plan.changes))
+        plan = replace(plan, changes=without_values(plan.changes))
     echo(plan_text(plan, spec.name, spec.mode.kind))
 
 

@@ -43,6 +43,7 @@ from .specs import (
 from .states import MeshMode, PublishMode, ServiceModeKind
 
 HIDDEN: Final = "(hidden)"
+NO_CHECK: Final = "(no check)"
 _IMAGE, _DIGEST = "image", "image-digest"
 
 
@@ -91,7 +92,7 @@ def flat(spec: ServiceSpec, networks: Mapping[str, str] | None = None) -> dict[s
 
 
 def _hidden(spec: ServiceSpec) -> dict[str, object]:
-    """Return what has credentials, by path: those of the registry, and the options of volumes."""
+    """Return what has credentials, by path: those of the registry, and the options and labels of volumes."""
     container = spec.task.container
     mounts = {f"mount {mount.target}": mount for mount in container.mounts}
     return {"with-registry-auth": container.registry_auth, **mounts}
@@ -166,7 +167,7 @@ def _attachment_text(attachment: NetworkAttachmentSpec) -> str:
 def _test_text(test: tuple[str, ...]) -> str:
     kind, *words = test
     if kind == "NONE":
-        return "(no check)"
+        return NO_CHECK
     return words[0] if kind == "CMD-SHELL" and len(words) == 1 else shlex.join(words)
 
 
@@ -196,7 +197,10 @@ def _mount(mount: Mount) -> tuple[str, str]:
     parts = [mount.kind.name.lower(), *([mount.source] if mount.source else [])]
     parts += [word for word, given in (("read-only", mount.read_only), ("no-copy", mount.no_copy)) if given]
     parts += [mount.propagation] if mount.propagation else []
-    parts += [f"{key}={text}" for key, text in sorted(mount.labels.items())]
+    parts += [
+        f"{key}={text if key.startswith('com.docker.') else HIDDEN}"
+        for key, text in sorted(mount.labels.items())
+    ]
     options = shown_options(mount.volume_options)
     parts += [f"{key}={options[key]}" for key in sorted(options, key=lambda key: (key != "type", key))]
     parts += [f"subpath {mount.subpath}"] if mount.subpath else []

@@ -1,19 +1,19 @@
 """Hides the values of variables in plans and histories, which get pasted into reviews and logs. Pure.
 
-Specs do not say which of their texts came from a variable. So the values that variables have are looked for in free
-texts such as commands, and passwords are also recognized by their place: in a URL, or after a name that marks one.
+Specs do not say which of their texts came from a variable. So free texts, such as commands, are hidden as a whole. Only
+a deploy has the files: it looks for the values of their variables, and also recognizes passwords by their place, in a
+URL or after a name that marks one.
 """
 
 import re
 import shlex
 from collections.abc import Iterable, Iterator
-from difflib import SequenceMatcher
 from urllib.parse import quote
 
 from msgspec.structs import replace
 
 from covey.model.credentials import names_credential
-from covey.model.difference import HIDDEN, FieldChange
+from covey.model.difference import HIDDEN, NO_CHECK, FieldChange
 from covey.model.specs import ServiceSpec
 
 _FREE_TEXTS = ("entrypoint", "args", "health-cmd", "backup-command", "label", "container-label", "log-opt")
@@ -27,13 +27,31 @@ _BEARER = re.compile(r"\bBearer ([^\s'\"$]+)")
 _BY_NAME = re.compile(
     r"""(?<![\w.-])(?=(?:([\w.-]++)(?:=|: )|(-[\w.-]++) (?!-))(?!["']?\$[A-Za-z_({])('[^']+'|"[^"]+"|[^\s'"]+))"""
 )
-_SPACES = re.compile(r"(\s+)")
+_WORD = re.compile(r"\S+")
 
 
 def may_hold_values(path: str) -> bool:
     """Return whether the field of a change is a variable, or a text into which people put those."""
     field, _, key = path.partition(" ")
     return field == "env" or (field in _FREE_TEXTS and not key.startswith("com.docker."))
+
+
+def without_values(changes: Iterable[FieldChange]) -> tuple[FieldChange, ...]:
+    """Return changes without any text that may hold a value. That one is new, empty or removed is still shown."""
+    return tuple(
+        replace(each, before=_as_a_whole(each.path, each.before), after=_as_a_whole(each.path, each.after))
+        for each in changes
+    )
+
+
+def _is_value(path: str) -> bool:
+    field, _, key = path.partition(" ")
+    return field == "env" or names_credential(key)
+
+
+def _as_a_whole(path: str, text: str) -> str:
+    is_switch = not _is_value(path) and (text == NO_CHECK or _SWITCH.fullmatch(text))
+    return text if text in ("", _EMPTY) or is_switch or not may_hold_values(path) else HIDDEN
 
 
 class HiddenValues:
@@ -65,7 +83,7 @@ class HiddenValues:
                 values.update((value, value.replace("'", "'\"'\"'"), quote(value, safe="", errors="replace")))
 
     def in_changes(self, changes: Iterable[FieldChange]) -> tuple[FieldChange, ...]:
-        """Return changes without the values. That a value is new, empty or removed is still shown."""
+        """Return the changes that the files make, without the values."""
         return tuple(map(self._in_change, changes))
 
     def in_message(self, text: str) -> str:
@@ -74,14 +92,11 @@ class HiddenValues:
         return _without(text, _spans(text, credentials, _UNIQUE_IN_MESSAGE_CHARS))
 
     def _in_change(self, change: FieldChange) -> FieldChange:
-        (field, _, key), sides = change.path.partition(" "), (change.before, change.after)
-        if not may_hold_values(change.path):
-            return change
-        if field == "env" or names_credential(key):
-            before, after = (text if text in ("", _EMPTY) else HIDDEN for text in sides)
-        else:
-            before, after = map(self._in_text, sides)
-            before = _without_replaced(before, after)
+        (whole,) = without_values([change])
+        if _is_value(change.path) or not may_hold_values(change.path):
+            return whole
+        after = self._in_text(change.after)
+        before = _only_words_of(after, change.before) if whole.before == HIDDEN else whole.before
         return replace(change, before=before, after=after)
 
     def _in_text(self, text: str) -> str:
@@ -125,15 +140,8 @@ def _without(text: str, spans: Iterable[tuple[int, int]]) -> str:
     return "".join((*pieces, text[at:]))
 
 
-def _without_replaced(before: str, after: str) -> str:
-    """Hide the words that a hidden value takes the place of. The files no longer know a variable's earlier value."""
-    if HIDDEN not in after:
-        return before
-    pieces, new = _SPACES.split(before), after.split()
-    for kind, start, end, first, last in SequenceMatcher(None, pieces[::2], new).get_opcodes():
-        if kind == "replace" and any(HIDDEN in word for word in new[first:last]):
-            for at in range(2 * start, 2 * end, 2):
-                if pieces[at] and HIDDEN not in pieces[at]:
-                    name = new[first].partition(HIDDEN)[0]
-                    pieces[at] = name + HIDDEN if pieces[at].startswith(name) else HIDDEN
-    return "".join(pieces)
+def _only_words_of(after: str, before: str) -> str:
+    """Hide the words that the new text does not show. The files no longer know the earlier variables."""
+    shown = set(after.split())
+    hidden = _WORD.sub(lambda word: word[0] if word[0] in shown else HIDDEN, before)
+    return re.sub(rf"{re.escape(HIDDEN)}(\s+{re.escape(HIDDEN)})+", HIDDEN, hidden)

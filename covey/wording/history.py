@@ -9,7 +9,7 @@ from covey.model.difference import FieldChange, changes
 from covey.model.history import rollback_target
 from covey.model.objects import Revision
 
-from .hidden_values import HiddenValues
+from .hidden_values import without_values
 from .plan import changes_text
 from .text import ago, date, table
 
@@ -52,8 +52,7 @@ def entries(
         found.append(HistoryEntry(revision, mark, tuple(changed), before is None and revision.number > 1))
     if shows_values:
         return found
-    hidden = HiddenValues((each.spec for each in ordered), (each for e in found for each in e.changed))
-    return [replace(entry, changed=hidden.in_changes(entry.changed)) for entry in found]
+    return [replace(entry, changed=without_values(entry.changed)) for entry in found]
 
 
 def history_table(found: Sequence[HistoryEntry], now_ns: int) -> str:

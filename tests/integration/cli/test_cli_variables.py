@@ -102,3 +102,39 @@ def test_plans_and_histories_hide_values_unless_asked(
     check_hidden(cluster, "compose", "rollback", "--plan", "--to=1", "--take-over")
     for words in (("stack", "history", "shop"), ("compose", "history", "--show-values")):
         assert "env URL" in covey(cluster, *words)[0]
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        'healthcheck: {test: [CMD, "true", -a, "${CACHE_PW}"]}',
+        'command: ["--license=${CACHE_PW}"]',
+        'labels: {a: "${CACHE_PW}"}',
+        'deploy: {labels: {a: "${CACHE_PW}"}}',
+    ],
+)
+def test_a_value_that_only_the_files_know_as_a_variable_is_hidden(
+    cluster: FakeCluster, file: str, tmp_path: Path, keys: str
+) -> None:
+    (tmp_path / "compose.yaml").write_text(f"name: shop\nservices: {{app: {{image: web, {keys}}}}}")
+    for password in ("old-sesame", "new-sesame"):
+        set_password(tmp_path, password)
+        covey(cluster, "stack", "deploy", file, "-d")
+    check_hidden(cluster, "service", "history", "shop_app")
+    check_hidden(cluster, "service", "history", "--format=json", "shop_app")
+    check_hidden(cluster, "service", "rollback", "--plan", "shop_app")
+    check_hidden(cluster, "stack", "rollback", "--plan", "--to=1", "shop")
+    (tmp_path / "compose.yaml").write_text("name: shop\nservices: {app: {image: web}}")
+    assert "sesame" not in "".join(covey(cluster, "stack", "deploy", file, "--plan"))
+
+
+def test_a_plan_hides_the_labels_of_a_volume(cluster: FakeCluster, file: str, tmp_path: Path) -> None:
+    (tmp_path / "compose.yaml").write_text(
+        "name: shop\nservices: {app: {image: web, volumes: ['da:/d']}}\nvolumes: {da: {labels: {k: $CACHE_PW}}}"
+    )
+    set_password(tmp_path, "old-sesame")
+    covey(cluster, "stack", "deploy", file, "-d")
+    set_password(tmp_path, "new-sesame")
+    said = "".join(covey(cluster, "stack", "deploy", file, "--plan"))
+    assert "mount /d: (hidden)" in said
+    assert "sesame" not in said

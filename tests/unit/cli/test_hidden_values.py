@@ -4,7 +4,7 @@ import pytest
 
 from covey.model.difference import FieldChange
 from covey.model.specs import ContainerSpec, ServiceSpec, TaskSpec
-from covey.wording.hidden_values import HiddenValues
+from covey.wording.hidden_values import HiddenValues, without_values
 
 ENV = (
     "DB_PASSWORD=it's/me",
@@ -47,7 +47,7 @@ def test_of_a_variable_only_an_empty_value_is_shown() -> None:
 )
 def test_values_are_hidden_in_free_texts(path: str, text: str, hidden: str) -> None:
     assert shown(path, "", text) == ("", hidden)
-    assert shown(path, text, "") == (hidden, "")
+    assert shown(path, text, "") == ("(hidden)", "")
 
 
 @pytest.mark.parametrize(
@@ -69,9 +69,36 @@ def test_the_earlier_value_of_a_variable_of_the_files_is_hidden_too() -> None:
     assert shown(
         "args", "run -n 1 -x old-one --y=old-one", "run -n 2 -x new-one --y=new-one", X="new-one"
     ) == (
-        "run -n 1 -x (hidden) (hidden)",
+        "run -n (hidden) -x (hidden)",
         "run -n 2 -x (hidden) --y=(hidden)",
     )
+
+
+def test_an_earlier_value_is_hidden_when_the_files_no_longer_have_its_variable() -> None:
+    assert shown("args", "run -x old-one -v", "run -v") == ("run (hidden) -v", "run -v")
+
+
+def test_without_the_files_free_texts_are_hidden_as_a_whole() -> None:
+    for path in (
+        "args",
+        "entrypoint",
+        "health-cmd",
+        "backup-command",
+        "label a",
+        "container-label a",
+        "log-opt a",
+    ):
+        changes = [FieldChange(path, "run same-one", "run same-one -v"), FieldChange(path, "", "new-one")]
+        assert [(each.before, each.after) for each in without_values(changes)] == [
+            ("(hidden)", "(hidden)"),
+            ("", "(hidden)"),
+        ]
+    readable = (
+        FieldChange("image", "web:1", "web:2"),
+        FieldChange("label traefik.enable", "true", "false"),
+        FieldChange("health-cmd", "", "(no check)"),
+    )
+    assert without_values(readable) == readable
 
 
 def test_a_message_loses_only_credentials() -> None:

@@ -24,7 +24,6 @@ from covey.derived.releases import numbered
 from covey.errors import NotFound
 from covey.feature_level import RELEASES
 from covey.model.objects import Release
-from covey.model.stacks import stack_of
 from covey.wording.releases import target_text
 
 from .wait import wait_for_stack
@@ -66,8 +65,7 @@ def rollback(host: Host, name: str, to: int | None, planned: bool, detach: bool,
             print_warnings(done.warnings)
             if planned:
                 services = await cluster.services()
-                specs = (e.revision.spec for e in services if stack_of(e.revision.spec.labels) == name)
-                echo(rollback_plan_text(name, replace(done, steps=shown_steps(done.steps, specs)), services))
+                echo(rollback_plan_text(name, replace(done, steps=shown_steps(done.steps)), services))
             elif lines := done.notes if quiet else rollback_lines(name, done):
                 echo("\n".join(lines), err=quiet)
             return done, last
