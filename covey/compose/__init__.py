@@ -16,6 +16,7 @@ files) → `read_service` and its neighbours (`stack`, the typed form) → `merg
 
 `manager_checks` runs the managers' validation early, and finds the key for what it refuses.
 `guesses` refuses a deploy that would guess a value that matters.
+`dropped_keys` finds what protected a network or a volume until a later file replaced it.
 `stray_limits` finds allow lists, logins, backups and the like in places where they have no effect.
 `bridge_options` honours or refuses the options of bridge networks that protect.
 For `covey compose`, `project` finds the files, and `load_project` reads them by Compose's rules where these differ;

@@ -11,7 +11,7 @@ from .problems import Path, Problems
 from .stack import DEFAULT_NETWORK, ComposeNetwork, ComposeService, Stack
 
 _PREFIX = "com.docker.network.bridge."
-_HOST_BINDING, _ICC, _MASQUERADE = (
+HOST_BINDING, ICC, MASQUERADE = (
     _PREFIX + name for name in ("host_binding_ipv4", "enable_icc", "enable_ip_masquerade")
 )
 _TRUE = ("1", "t", "true")
@@ -26,7 +26,7 @@ def with_bridge_options(stack: Stack, problems: Problems) -> Stack:
         networks[name] = replace(network, driver_opts=options)
         for key in (key for key in network.driver_opts if key not in options and name in used):
             path = ("networks", name, "driver_opts", key)
-            if key == _HOST_BINDING:
+            if key == HOST_BINDING:
                 bindings[name] = _address(network.driver_opts[key], path, problems)
             else:
                 _check_option(network, path, problems)
@@ -51,9 +51,9 @@ def _address(text: str, path: Path, problems: Problems) -> str:
 def _check_option(network: ComposeNetwork, path: Path, problems: Problems) -> None:
     key, place = path[-1], problems.place_of(path)
     is_off = network.driver_opts[key].lower() not in _TRUE
-    if key not in (_ICC, _MASQUERADE):
+    if key not in (ICC, MASQUERADE):
         problems.ignore(place, path)
-    elif is_off and key == _ICC:
+    elif is_off and key == ICC:
         remedy = "leave this out, and give the services networks of their own"
         problems.refuse(place, path, f"services on a network always reach each other; {remedy}")
     elif is_off and not network.internal:

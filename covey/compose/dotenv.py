@@ -34,7 +34,7 @@ class VariableLine(Struct, frozen=True):
 
     place: Place
     used: tuple[NamedValue, ...] = ()
-    unset: tuple[str, ...] = ()
+    lacks_credential: bool = False
     fault: str = ""
 
 
@@ -68,7 +68,7 @@ def parse_dotenv(
             continue
         found[key] = filled.text
         lines[key, filled.text] = VariableLine(
-            place, filled.used, filled.unset, _UNSET if filled.unset else ""
+            place, filled.used, bool(filled.unset_credentials), _UNSET if filled.unset else ""
         )
         if filled.unset:
             problems.warn(place, (key,), _UNSET)

@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.model.credentials import names_credential
-from covey.parse.labelled_options import LABELLED_OPTIONS, PROTECTING_OPTIONS, ROUTE_LOGIN
+from covey.parse.labelled_options import LABELLED_OPTIONS, PROTECTING_OPTIONS, ROUTE, ROUTE_LOGIN
 
 from .layers import Layer, Layers
 from .problems import Path, Place, Problem, Problems, StackError, in_order
@@ -29,8 +29,8 @@ _MATTERING: Mapping[str, Sequence[Path]] = {
         *((key,) for key in ("volumes", "tmpfs", "secrets", "configs", "volumes_from", "volume_driver")),
         *((key,) for key in ("user", "read_only", "cap_drop", "security_opt", "no_new_privileges")),
         *((key,) for key in ("userns_mode", "network_mode", "runtime")),
-        *((each.key,) for each in PROTECTING_OPTIONS),
-        *(("deploy", "labels", each.label) for each in PROTECTING_OPTIONS),
+        *((each.key,) for each in (*PROTECTING_OPTIONS, ROUTE)),
+        *(("deploy", "labels", each.label) for each in (*PROTECTING_OPTIONS, ROUTE)),
     ),
     "volumes": (("name",), ("external",), ("driver",), ("driver_opts",)),
     "networks": (
@@ -41,7 +41,7 @@ _MATTERING: Mapping[str, Sequence[Path]] = {
     "secrets": (("name",), ("external",), ("file",), ("content",)),
     "configs": (("name",), ("external",), ("file",)),
 }
-"""What runs, ports, mounts and protections. An empty text opens these, or chooses another program or other data."""
+"""What runs, ports, routes, mounts and protections. An empty text opens these, or chooses other programs or data."""
 
 
 class DeployScope(Struct, frozen=True):
@@ -113,6 +113,9 @@ class Guesses:
             self._check_source(variable, matters=False)
         for key, service in services.items():
             self._check_env_files(key, service)
+        self._variables.warn_of_readings(
+            {each for one in services.values() for each in one.environment.items()}
+        )
 
     def _objects(self, services: Iterable[ComposeService]) -> Iterator[tuple[str, str]]:
         """Yield the networks, volumes, secrets and configs that are deployed with these services."""
@@ -126,14 +129,14 @@ class Guesses:
     def _check_value(self, path: Path, node: FilledNode) -> None:
         section, at, key = path[0], path[2:], ".".join(path)
         if at[:1] == ("build",):
-            for name in filter(names_credential, node.filled.unset):
+            for name in node.filled.unset_credentials:
                 self._of_builds.append((node.place, path, unset_warning(name)))
             return
         matters = _is_within(at, _MATTERING[section]) or (
             at[:-1] in (*_LISTS_OF_PAIRS, ("logging", "options")) and names_credential(at[-1])
         )
         for name in node.filled.unset:
-            if matters or names_credential(name):
+            if matters or name in node.filled.unset_credentials:
                 self._unset.setdefault(name, Problem(node.place, key, f"the variable {name} is not set"))
         if node.filled.braces_differ:
             self._others[Problem(node.place, key, BRACES_DIFFER)] = None
@@ -150,7 +153,7 @@ class Guesses:
             if (line := self._variables.lines.get(entry[0])) is None:
                 continue
             matters = matters or names_credential(name)
-            if line.fault and (matters or any(map(names_credential, line.unset))):
+            if line.fault and (matters or line.lacks_credential):
                 self._others[Problem(line.place, name, line.fault)] = None
             todo += {(each, matters) for each in line.used} - seen
 

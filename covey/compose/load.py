@@ -14,6 +14,7 @@ from covey.errors import InvalidArgument, Refused
 
 from .bridge_options import with_bridge_options
 from .check import check_stack, with_usable_settings
+from .dropped_keys import refuse_dropped_keys
 from .files import STANDARD_INPUT, ReadFile
 from .guesses import DeployScope, Guesses
 from .items import StackItem, texts
@@ -25,7 +26,7 @@ from .project import FILE_NAMES, Project
 from .read_objects import network, stack_file, volume
 from .read_service import service
 from .sidecars import with_owners_by_service
-from .stack import ComposeBuild, ComposeService, Stack
+from .stack import DEFAULT_NETWORK, ComposeBuild, ComposeService, Stack
 from .stray_limits import report_stray_keys
 from .tree import YamlNode
 from .variable_sources import VariableSources
@@ -163,11 +164,15 @@ def _loaded(
     """Read and check the definitions of all files."""
     sections = layers.sections
     services, left_out = _services(sections["services"], profiles, problems, variables.as_compose)
+    joined = {
+        n for each in services.values() if not each.network_mode for n in each.networks or (DEFAULT_NETWORK,)
+    }
+    mounted = {mount.source for each in services.values() for mount in each.volumes}
     stack = Stack(
         name=name,
         services=services,
-        networks=_objects(sections["networks"], network),
-        volumes=_objects(sections["volumes"], volume),
+        networks=_objects(sections["networks"], network, joined),
+        volumes=_objects(sections["volumes"], volume, mounted),
         secrets=_objects(sections["secrets"], stack_file),
         configs=_objects(sections["configs"], stack_file),
     )
@@ -185,7 +190,9 @@ def _loaded(
     )
 
 
-def _objects(section: Mapping[str, Sequence[Layer]], read: Callable[[StackItem], T]) -> dict[str, T]:
+def _objects(
+    section: Mapping[str, Sequence[Layer]], read: Callable[[StackItem], T], used: Collection[str] = ()
+) -> dict[str, T]:
     """Read networks, volumes, secrets or configs. The last definition replaces the others; Compose merges them."""
     found = dict[str, T]()
     for name, layers in section.items():
@@ -195,6 +202,8 @@ def _objects(section: Mapping[str, Sequence[Layer]], read: Callable[[StackItem],
             item = replace_field(item, node=reduce(YamlNode.under, nodes))
         with item.problems.collect(item.place, item.path):
             found[name] = read(item)
+        if name in used:
+            refuse_dropped_keys(item, layers)
     return found
 
 

@@ -131,7 +131,7 @@ class _Merge:
             at = (*path, key)
             if self._is_docker and found.get(key) and not value:
                 if value is not None:
-                    self._note_empty(at)
+                    self._note_empty(at, is_entry=True)
             else:
                 found[key] = self.values(found[key], value, at) if key in found else value
         return found
@@ -164,7 +164,7 @@ class _Merge:
             case _:
                 return bool(new.target == old.target)
 
-    def _note_empty(self, path: Path, *, is_joined: bool = False) -> None:
+    def _note_empty(self, path: Path, *, is_joined: bool = False, is_entry: bool = False) -> None:
         """Refuse an empty value that the later file has at this path, as it does not take back the earlier one.
 
         One that a variable gives only gets a warning. So does a list, which Compose joins too, unless ports stay open.
@@ -175,5 +175,6 @@ class _Merge:
         siblings = (text for at, text in problems.variables.items() if at[:-1] == path[:-1])
         is_variable = path in problems.variables or any(text.startswith(f"{path[-1]}=") for text in siblings)
         note = problems.warn if is_joined or is_variable else problems.refuse
-        remedy = f"to replace it, write `{path[-1]}: !override VALUE`, or else leave this out"
+        form = f" in {path[-2]}, which must be a map for that" if is_entry else ""  # lists take no tags
+        remedy = f"to replace it, write `{path[-1]}: !override VALUE`{form}, or else leave this out"
         note(place, path, f"this leaves the earlier value in effect, as in Docker's stacks; {remedy}")

@@ -283,6 +283,18 @@ def _text_or_truth(item: StackItem) -> str:
     return str(item.node.value).lower() if isinstance(item.node.value, bool) else text(item)
 
 
+def _no_switch(read: Reader, example: str, off: str = "none") -> Reader:
+    """Return the reader of a key that people take for a switch. In quotes, `false` would be a name or a command."""
+
+    def reader(item: StackItem) -> Any:
+        said = str(item.node.value).lower()
+        if item.node.value is True or said in {"false", "off", "no"} - {off}:
+            raise InvalidArgument(f"{said} is not a value of this key; write {example}, or {off}")
+        return read(item)
+
+    return reader
+
+
 def _gpus(item: StackItem) -> int:
     if isinstance(item.node.value, list):
         wanted = each(lambda entry: device(entry, ("gpu",)))(item)
@@ -403,24 +415,30 @@ _ELSEWHERE: Mapping[str, Reader] = {
     "mem_reservation": size,
     "pids_limit": number,
     "gpus": _gpus,
-    VOLUME_SHARING.key: checked(VOLUME_SHARING.parse),
-    DATA_WAIT.key: checked(DATA_WAIT.parse),
+    VOLUME_SHARING.key: _no_switch(checked(VOLUME_SHARING.parse), "shared or separate", "auto"),
+    DATA_WAIT.key: _no_switch(checked(DATA_WAIT.parse), "a duration or forever", "default"),
     DRAIN_TIME.key: checked(DRAIN_TIME.parse),
     LINGER.key: checked(LINGER.parse),
     AUTOSCALE.key: checked(AUTOSCALE.parse, settings),
-    SCHEDULE.key: checked(SCHEDULE.parse),
+    SCHEDULE.key: _no_switch(checked(SCHEDULE.parse), "a schedule such as '30 2 * * *'"),
     TIME_LIMIT.key: checked(TIME_LIMIT.parse),
     UNHEALTHY_ACTION.key: checked(UNHEALTHY_ACTION.parse),
-    BACKUP.key: checked(BACKUP.parse),
-    BACKUP_COMMAND.key: checked(BACKUP_COMMAND.parse),
-    BACKUP_DATABASE.key: checked(BACKUP_DATABASE.parse),
+    BACKUP.key: _no_switch(checked(BACKUP.parse), "a schedule such as '30 2 * * *'"),
+    BACKUP_COMMAND.key: _no_switch(checked(BACKUP_COMMAND.parse), "a command"),
+    BACKUP_DATABASE.key: _no_switch(checked(BACKUP_DATABASE.parse), "a database such as postgres"),
     STANDBY.key: checked(STANDBY.parse, _text_or_truth),
     CANARY.key: checked(CANARY.parse),
     MAX_ERRORS.key: checked(MAX_ERRORS.parse),
     PLACE.key: checked(PLACE.parse),
-    ALLOW_FROM.key: checked(ALLOW_FROM.parse, lambda item: ",".join(texts(item))),
-    ROUTE_LOGIN.key: checked(ROUTE_LOGIN.parse),
-    ROUTE.key: checked(ROUTE.parse, lambda item: ",".join(texts(item)) or "none"),
+    ALLOW_FROM.key: _no_switch(
+        checked(ALLOW_FROM.parse, lambda item: ",".join(texts(item))),
+        "addresses or subnets",
+        "any to admit everybody",
+    ),
+    ROUTE_LOGIN.key: _no_switch(checked(ROUTE_LOGIN.parse), "the name of a secret"),
+    ROUTE.key: _no_switch(
+        checked(ROUTE.parse, lambda item: ",".join(texts(item)) or "none"), "a host name", "off"
+    ),
 }
 """Keys whose values belong to fields with other names. Most are those of plain Compose files."""
 

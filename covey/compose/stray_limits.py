@@ -6,15 +6,21 @@ A key that is meant for Covey is refused. One that may be an anchor, data or ano
 
 import re
 from collections.abc import Container, Iterable, Iterator
+from contextlib import suppress
 from difflib import get_close_matches
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from covey.errors import InvalidArgument
+from covey.model.cron import next_instant_ns
 from covey.parse.labelled_options import (
     ALLOW_FROM,
+    BACKUP,
+    DATA_WAIT,
     PROTECTING_OPTIONS,
     ROUTE,
     ROUTE_LOGIN,
+    STANDBY,
+    VOLUME_SHARING,
     LabelledOption,
     option_like,
 )
@@ -25,6 +31,15 @@ from .tree import YamlNode
 _PREFIX = re.compile(r"x-|covey[.-]", re.IGNORECASE)
 _OWN_PREFIX = re.compile(r"(x-)?covey\b", re.IGNORECASE)
 _BY_NAME = {each.name: each for each in (ALLOW_FROM, ROUTE_LOGIN)}
+_BY_WORD = {
+    "backup": BACKUP,
+    "standby": STANDBY,
+    "allow": ALLOW_FROM,
+    "whitelist": ALLOW_FROM,
+    "datawait": DATA_WAIT,
+    "volumesharing": VOLUME_SHARING,
+}
+"""Words that give a key away if it also has a value of the option. Logins and commands take any value."""
 _LISTS_OF_PAIRS = ("labels", "environment", "annotations")
 _SERVICE_LABELS = (("labels",), ("deploy", "labels"))
 _SECTIONS = ("services", "networks", "volumes", "secrets", "configs")
@@ -62,8 +77,8 @@ def find_stray_keys(tree: YamlNode) -> Iterator[StrayKey]:
             continue  # it is judged where a service has it
         written = list(_written_after(node, place))
         is_data = isinstance(node.value, dict) or any(each.has_anchor for each in written)
-        would_work = path[:2] in routed if meant is ROUTE_LOGIN else _takes(meant, node)
-        is_ours = _is_ours(path, meant, is_data=is_data, would_work=would_work)
+        would_work = path[:2] in routed if meant is ROUTE_LOGIN else bool(_parsed(meant, path, node))
+        is_ours = _is_ours(path, meant, node, is_data=is_data, would_work=would_work)
         if is_ours or place in counting or used.isdisjoint(each.place for each in written):
             yield StrayKey(place, path, _remedy(path, meant), is_ours)
 
@@ -76,7 +91,7 @@ def report_stray_keys(keys: Iterable[StrayKey], problems: Problems) -> None:
             note(place, path, f"this has no effect; {remedy}")
 
 
-def _is_ours(path: Path, meant: LabelledOption, *, is_data: bool, would_work: bool) -> bool:
+def _is_ours(path: Path, meant: LabelledOption, node: YamlNode, *, is_data: bool, would_work: bool) -> bool:
     """Tell whether a stray key is meant for Covey. The less it is spelled like Covey's, the more else must fit.
 
     `is_data`: it holds an anchor, or a map, which none of these options takes. `would_work`: the right key would.
@@ -88,17 +103,32 @@ def _is_ours(path: Path, meant: LabelledOption, *, is_data: bool, would_work: bo
         return True
     if is_data or "environment" in above:
         return False
+    if _PREFIX.match(key) and _by_word_and_value(path, node):
+        return True
     is_misspelled = key.startswith("x-") and bool(get_close_matches(key, [meant.key], 1, 0.85))
     is_in_place = path[0] == "services" and above in ((), ("deploy",))
     return is_misspelled or any(map(_OWN_PREFIX.match, (*above, key))) or (is_in_place and would_work)
 
 
-def _takes(option: LabelledOption, node: YamlNode) -> bool:
+def _parsed(option: LabelledOption, path: Path, node: YamlNode) -> Any:
+    """Return what an option makes of the value of a key, or None if it does not take it."""
     values = node.value if isinstance(node.value, list) else [node]
     try:
-        return bool(option.parse(",".join(each.source for each in values)))
+        return option.parse(",".join(each.source for each in values).removeprefix(f"{path[-1]}="))
     except InvalidArgument:
-        return False
+        return None
+
+
+def _by_word_and_value(path: Path, node: YamlNode) -> LabelledOption | None:
+    """Return the option whose word is in a key, and that the value would turn on: `x-volume-backup: "@daily"`."""
+    letters = re.sub("[-_.]", "", path[-1].lower())
+    for word, option in _BY_WORD.items():
+        if word in letters and (value := _parsed(option, path, node)):
+            with suppress(InvalidArgument):
+                if option is BACKUP:  # its parser leaves the times to the managers
+                    next_instant_ns(value.schedule, 0)
+                return option
+    return None
 
 
 def _entries(node: YamlNode, path: Path, names: Container[str]) -> Iterator[_Entry]:
@@ -106,7 +136,7 @@ def _entries(node: YamlNode, path: Path, names: Container[str]) -> Iterator[_Ent
     for key, place, child in _children(node, path):
         at = (*path, key)
         is_name = key in names and bool(path) and path[-1] not in names
-        yield (entry := _Entry(at, place, child, None if is_name else _meant(at)))
+        yield (entry := _Entry(at, place, child, None if is_name else _meant(at, child)))
         if entry.meant is None:
             yield from _entries(child, at, names)
 
@@ -120,17 +150,18 @@ def _children(node: YamlNode, path: Path) -> Iterator[tuple[str, Place, YamlNode
             yield (has_pairs and each.source.partition("=")[0]) or str(number), each.place, each
 
 
-def _meant(path: Path) -> LabelledOption | None:
+def _meant(path: Path, node: YamlNode) -> LabelledOption | None:
     key, in_service = path[-1], path[2:-1] if path[0] == "services" and len(path) > 2 else None
     if not (prefix := _PREFIX.match(key)):
         # Elsewhere such a key is an error, or a variable.
         is_free = any(each == "labels" or each.startswith("x-") for each in path)
         return _BY_NAME.get(key.replace("_", "-")) if is_free else None
-    option = option_like(key[prefix.end() :])
+    like = option_like(key[prefix.end() :])
+    option = like if like and key in (like.key, like.label) else _by_word_and_value(path, node) or like
     if option is None or option not in PROTECTING_OPTIONS or (in_service == () and key == option.key):
         return None
     is_checked_later = in_service in _SERVICE_LABELS and key.lower().startswith(("covey", "x-covey"))
-    return None if is_checked_later else option
+    return None if is_checked_later and like else option
 
 
 def _written_after(node: YamlNode, key: Place) -> Iterator[YamlNode]:

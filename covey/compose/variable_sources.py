@@ -1,6 +1,6 @@
 """Where variables come from: the shell, `.env` files, the name of the stack, and the env files of services."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from copy import copy
 from posixpath import join
 
@@ -123,24 +123,30 @@ class VariableSources:
         self.lines.update(lines)
         return found
 
+    def warn_of_readings(self, given: Container[NamedValue]) -> None:
+        """Warn of the variables that Compose reads otherwise, if services are `given` them as an env file has them."""
+        names = dict[Place, list[str]]()
+        for variable, (place, _) in self.other_readings.items():
+            if variable in given:
+                names.setdefault(place, []).append(variable[0])
+        for place, own in names.items():
+            self._warn_of_compose(place, f"reads other values for {listed(own, 20)}")
+
     def _compare_with_compose(self, text: str, path: str, ours: Mapping[str, str]) -> None:
         try:
             theirs = parse_dotenv(text, path, self._value, Problems())
         except StackError as error:
-            outcome = f"refuses line {error.problems[0].place.line}"
-        else:
-            names = [name for name, value in ours.items() if theirs.get(name) != value]
-            self.other_readings.update(
-                {(name, ours[name]): (Place(path), theirs[name]) for name in names if name in theirs}
-            )
-            names += (name for name in theirs if name not in ours)
-            if not names:
-                return
-            # The further lines of a quoted value look like names here, and can be a key.
-            known = [name for name in names if name in theirs]
-            outcome = f"reads other values for {listed(known, 20)}" if known else "reads other variables"
+            self._warn_of_compose(Place(path), f"refuses line {error.problems[0].place.line}")
+            return
+        for name, value in ours.items():
+            if theirs.get(name, value) != value:
+                self.other_readings[name, value] = (Place(path), theirs[name])
+        if ours.keys() != theirs.keys():  # not named: the further lines of a quoted value can be a key
+            self._warn_of_compose(Place(path), "reads other variables")
+
+    def _warn_of_compose(self, place: Place, outcome: str) -> None:
         self._problems.warn(
-            Place(path),
+            place,
             (),
             "in an env_file, quotes, comments and $ are a part of the value, as in Docker's stacks, but Compose "
             f"{outcome}; write values as the program should get them, or confirm that they are with format: raw",

@@ -34,6 +34,7 @@ _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _OPERATOR = re.compile(r":?[-?+]")
 _DOCKER_BRACES, _COMPOSE_BRACES = re.compile(r"\$\{|\}"), re.compile(r"\{|\}")
 _BARE_BRACE = re.compile(r"(?<!\$)\{")
+_URL_PASSWORD = re.compile(r"://[^\s:/@]*+:([^\s/@]*+)@")
 _COMMANDS = ("command", "entrypoint")
 _ESCAPE = "write $$ for a dollar sign"
 
@@ -45,6 +46,8 @@ class FilledText(Struct, frozen=True):
     unset: tuple[str, ...]
     used: tuple[NamedValue, ...]
     braces_differ: bool
+    unset_credentials: tuple[str, ...] = ()
+    """Those of `unset` that are named like a credential, or stand for the password of a URL."""
 
 
 class FilledNode(YamlNode, kw_only=True):
@@ -109,6 +112,18 @@ def fill_in(
 
 def substitute(text: str, lookup: VariableLookup, *, as_compose: bool = False) -> FilledText:
     """Fill in the variables of a text. Raises `InvalidArgument` for a missing required one, and for a wrong `${`."""
+    filled = _substitute(text, lookup, as_compose)
+    passwords = ""
+    if filled.unset and "@" in filled.text:
+        marks = {name: f"\0{name}\0" for name in filled.unset}
+        with suppress(InvalidArgument):  # the marks chose a `${NAME:+...}` that cannot be filled in
+            marked = _substitute(text, lambda name: marks.get(name) or lookup(name), as_compose)
+            passwords = " ".join(_URL_PASSWORD.findall(marked.text))
+    credentials = (name for name in filled.unset if names_credential(name) or f"\0{name}\0" in passwords)
+    return replace(filled, unset_credentials=tuple(credentials))
+
+
+def _substitute(text: str, lookup: VariableLookup, as_compose: bool) -> FilledText:
     docker = _Substitution(lookup, _DOCKER_BRACES)
     filled, differs = docker.fill(text), False
     if _BARE_BRACE.search(text):

@@ -3,20 +3,31 @@
 import re
 
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
-_CREDENTIAL = re.compile(
-    r".*(password|passwd|passphrase|secret|token)|(api|auth|access|secret|master|private|encryption)?keys?"
-    r"|(db|root|admin|user|require)?(pass|pwd?)|passwords|secrets|credentials?|masterauth"
+_PASSWORD = re.compile(
+    r".*(password|passwd|passphrase)|passwords|(db|root|admin|user)?pwd?"
+    r"|(?!(by|com|encom|over|sur|under|low|high|band|multi|ask)pass).*pass"
 )
-_NOT_SECRET = re.compile(r"allow|enable|disable|use|no|skip|random|generate|pub|public|publishable|min|max")
-"""Before the word, these make the name a switch, a number or something public: `ALLOW_EMPTY_PASSWORD`."""
-_OTHER_MEANING = re.compile(r"(cache|routing|sort|partition|site) keys?")
+_CREDENTIAL = re.compile(
+    rf"{_PASSWORD.pattern}|.*(secret|token)|(api|auth|access|secret|master|private|encryption)?keys?"
+    r"|secrets|credentials?|masterauth|psk"
+)
+_AS_LAST_WORD = ("auth", "salt")
+"""Elsewhere these name a topic: `AUTH_PROXY`, `SALT_MASTER`."""
+_NOT_SECRET = re.compile(
+    r"\b(allow|enable|disable|use|skip|generate) .*|\b(no|random|min|max)( root| api| basic)? \w+$"
+    r"|\b(pub|public|publishable) .*(keys?|token)$"
+    r"|\b((cache|routing|sort|partition|site) keys?|(proxy|fastcgi|uwsgi|grpc) pass|(smtp|mail) auth)$"
+)
+"""In the words up to that one, these mean a switch, a number, something public or another thing: `NO_PASSWORD`."""
 _PROPERTY = re.compile(
-    r"(file|filename|path|dir|directory|folder|location|volume|vol|url|uri|endpoint|host|domain|port|provider|backend"
-    r"|id|name|user|username|env|header|prefix|type|format|algorithm|alg|method|mode|policy|version|issuer|audience"
+    r"(file|filename|path|dir|directory|folder|location|volume|vol|url|uri|port"
+    r"|id|name|username|env|header|prefix|type|format|algorithm|alg|method|mode|policy|version|issuer|audience"
     r"|scope|ttl|timeout|lifetime|duration|validity|age|interval|second|minute|hour|day|length|size|bit|count|limit"
-    r"|round|iteration|required|reset|public|pub|region|store|storage)s?|expir.*|(en|dis)abled?"
+    r"|round|iteration|required|reset|public|pub)s?|expir.*|(en|dis)abled?"
 )
 """After the word, these name something about the credential: `PASSWORD_FILE`, `TOKEN_TTL`."""
+_SOURCE = re.compile(r"(endpoint|host|domain|provider|backend|region|store|storage)s?")
+"""These say where keys or tokens come from: `SECRETS_BACKEND`. After a password they say whose it is."""
 
 
 def names_credential(name: str) -> bool:
@@ -24,10 +35,12 @@ def names_credential(name: str) -> bool:
     if name.lower().endswith("auth.users"):  # the logins of a proxy
         return True
     words = [word.lower() for word in _WORD.findall(name.rpartition(".")[2])]
-    at = max((at for at, word in enumerate(words) if _CREDENTIAL.fullmatch(word)), default=None)
+    marks = [at for at, word in enumerate(words) if _CREDENTIAL.fullmatch(word)]
+    if not marks and not (words and words[-1] in _AS_LAST_WORD):
+        return False
+    at = max(marks, default=len(words) - 1)
     return not (
-        at is None
-        or any(map(_NOT_SECRET.fullmatch, words[:at]))
+        _NOT_SECRET.search(" ".join(words[: at + 1]))
         or any(map(_PROPERTY.fullmatch, words[at + 1 :]))
-        or _OTHER_MEANING.fullmatch(" ".join(words[max(at - 1, 0) : at + 1]))
+        or (any(map(_SOURCE.fullmatch, words[at + 1 :])) and not _PASSWORD.fullmatch(words[at]))
     )

@@ -212,6 +212,7 @@ _WORDS_FOR_LIMITS: Final = {
     r"|ipfilter|(only|accept|permit)from": ALLOW_FROM,
     r"(route|http)?(basic)?(auth|authbasic|authentication|login|htpasswd|password)s?"
     r"|route(user|login|auth|cred).*": ROUTE_LOGIN,
+    r"backups?(schedule|cron|crontab)|scheduledbackups?": BACKUP,
 }
 """What people and other tools call these, without hyphens. Similarity would not do: `logging` is nearly `login`."""
 

@@ -11,6 +11,7 @@ _KEYS = {
     "cron_tz": "zone",
     "overlap": "overlap",
 }  # crontabs have the two others
+_SWITCHES = ("true", "false", "on", "off", "yes", "no")
 _OVERLAPS = {each.name.lower(): each for each in Overlap}
 
 
@@ -29,7 +30,7 @@ def schedule(text: str) -> Schedule | None:
             )
         elif settings.setdefault(name, value) != value:
             raise InvalidArgument(f"{text!r} has {name} twice; give it once")
-    if not fields:
+    if not fields or " ".join(fields).lower() in _SWITCHES:
         raise InvalidArgument(f"{text!r} has no schedule; write it like '30 2 * * *' or @daily, or none")
     if (overlap := _OVERLAPS.get(settings.get("overlap", "skip").lower())) is None:
         raise InvalidArgument(

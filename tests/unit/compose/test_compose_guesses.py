@@ -55,6 +55,9 @@ both = pytest.mark.parametrize("deploy", [as_stack, as_project])
         web("volumes: ['data:/data']", "volumes: {data: {name: 'data${X}'}}"),
         web("secrets: [key]", "secrets: {key: {content: 'a${X}'}}"),
         web("user: $X"),
+        web("x-route: 'a.test/${X}'"),
+        web("deploy: {labels: ['covey.route=a.test/${X}']}"),
+        web("environment: {URL: 'postgres://${U:-app}:${X}@db'}"),
         web("network_mode: $X"),
         web("x-allow-from: ['10.0.0.0/8', $X]"),
         web("deploy: {labels: ['covey.allow-from=${X}']}"),
@@ -80,6 +83,7 @@ def test_an_unset_variable_is_refused_where_it_matters(deploy, text: str) -> Non
         [web("command: 'run ${PW:-} ${PW-} $$PW ${EMPTY}'")],
         [web("environment: [DB_PASSWORD, API_KEY=, 'TOKEN=${EMPTY}']")],
         [web("environment: {A: $KEYCLOAK_URL, TOKEN_TTL: $TOKEN_TTL}, labels: {a: $DOMAIN}")],
+        [web("environment: {URL: 'postgres://${U}:${P:-}@${H}:${N}/a@b', PROXY_PASS: $PROXY_PASS}")],
         [web("healthcheck: {test: 'pg_isready -U $DB_USER'}")],
         [web("x-other: {password: $PASSWORD}, expose: [$TOKEN]", "x-unused: {command: $X}")],
         ["services: {web: {image: web}, debug: {image: a, profiles: [debug], command: $X}}"],
@@ -141,6 +145,7 @@ def test_a_credential_of_a_build_counts_only_if_something_is_built() -> None:
     [
         ("environment: [PW]", "PW=ab$hunter"),
         ("environment: {URL: $URL}", "URL=db://app:${DB_PASSWORD}@db"),
+        ("environment: {URL: $URL}", "URL=db://app:${P}@db"),
         ("ports: ['${BIND}:80']", "ADDRESS=${IP}\nBIND=${ADDRESS}:80"),
         ("environment: {PW: '${PW:-default}'}", "PW=ab${hunter"),
     ],
@@ -180,6 +185,14 @@ def test_each_deploy_warns_of_quotes_that_only_an_env_file_has() -> None:
     assert warning.is_risk
 
 
+def test_no_warning_names_a_variable_that_environment_replaces() -> None:
+    files, later = {".env": 'PW="a word"'}, "services: {db: {environment: [PW]}}"
+    assert not as_stack(TWO_READERS % (", environment: [PW]", "{}"), files=files).warnings
+    assert not as_stack(TWO_READERS % ("", "{}"), later, files=files).warnings
+    (warning,) = as_stack(TWO_READERS % ("", "{}"), later, files={".env": 'PW="a"\nB="b"'}).warnings
+    assert "other values for B;" in warning.message
+
+
 def test_braces_in_a_default_are_read_as_by_compose_or_refused() -> None:
     text, shell = web("environment: {A: '${JSON:-{}}'}"), {"JSON": "[]"}
     assert as_project(text, shell=shell).stack.services["web"].environment == {"A": "[]"}
@@ -207,10 +220,12 @@ def test_problems_quote_no_password() -> None:
 
 CREDENTIALS = """PW DB_PASS MYSQL_PWD PGPASSWORD WEBPASSWORD SECRET_KEY_BASE AWS_SECRET_ACCESS_KEY TS_AUTHKEY apiKey
     CF_API_TOKEN DB_PASSWORD_PROD PASSWORD_HASH TOKEN2 --requirepass splunk-token spring.datasource.password
-    traefik.http.middlewares.a.basicauth.users"""
+    traefik.http.middlewares.a.basicauth.users NO_REPLY_PASSWORD DB_PASSWORD_USER DB_PASSWORD_BACKEND
+    PUBLIC_DB_PASSWORD REDIS_AUTH BASIC_AUTH PGPASS SMTPPASS WG_PSK HASH_SALT PROXY_PASSWORD"""
 OTHERS = """KEYCLOAK_URL TOKEN_TTL PASSWORD_FILE PUBLIC_KEY KEYBOARD BYPASS_CACHE PASSENGER_APP_ENV MONKEY SECRETS_DIR
     ALLOW_EMPTY_PASSWORD ACCESS_TOKEN_EXPIRE_MINUTES AWS_ACCESS_KEY_ID PASSWORD_MIN_LENGTH SSH_KEY_PATH CACHE_KEY
-    MAX_TOKENS TOKENIZER RECAPTCHA_SITE_KEY traefik.http.routers.secret.rule"""
+    MAX_TOKENS TOKENIZER RECAPTCHA_SITE_KEY traefik.http.routers.secret.rule PROXY_PASS NO_PASSWORD COMPASS SMTP_AUTH
+    MYSQL_RANDOM_ROOT_PASSWORD NEXT_PUBLIC_STRIPE_KEY SECRETS_BACKEND AUTH_URL BASIC_AUTH_USER ENABLE_AUTH SALT_ROUNDS"""
 
 
 def test_whole_words_mark_credentials() -> None:

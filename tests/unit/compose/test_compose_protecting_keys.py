@@ -5,10 +5,12 @@ from collections.abc import Callable
 import pytest
 
 from covey.compose import LoadedStack, StackError, convert, write_stack
+from covey.errors import InvalidArgument
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import GRANTS
 from covey.model.states import RestartCondition
-from tests.support.stacks.stack_files import load, reader
+from covey.parse.labelled_options import BACKUP, PROTECTING_OPTIONS, STANDBY, LabelledOption
+from tests.support.stacks.stack_files import load, problems, reader
 from tests.unit.compose.test_compose_project_keys import project
 
 Load = Callable[..., LoadedStack]
@@ -39,6 +41,14 @@ def web_of(loaded: LoadedStack) -> ServiceSpec:
         (web("x-ip-whitelist: [192.0.2.1]"), 3, "did you mean x-allow-from?"),
         (web("x-route: a.test, x-basic-auth: 'ada:x'"), 3, "did you mean x-route-login?"),
         (web("x-covey: {allow_from: a}"), 3, "did you mean x-allow-from"),
+        (web("x-backup-schedule: '0 2 * * *'"), 3, "did you mean x-backup?"),
+        (web("x-backup-cron: '0 2 * * *'"), 3, "did you mean x-backup?"),
+        (web("x-scheduled-backup: '@daily'"), 3, "did you mean x-backup?"),
+        (web("x-volume-backup: '0 2 * * * keep-daily=7'"), 3, "did you mean x-backup?"),
+        (web("x-standby-interval: 1m"), 3, "did you mean x-standby?"),
+        (web("x-ingress-allow: [192.0.2.0/24]"), 3, "did you mean x-allow-from?"),
+        (web("deploy: {labels: [covey.volume-backup=@daily]}"), 3, "did you mean x-backup"),
+        (web("", "volumes: {data: {x-backup-at: '@daily'}}"), 4, "x-backup, in each service"),
         (web("x-standbi: 5s"), 3, "did you mean x-standby?"),
         (web("deploy: {x-schedule: '@daily'}"), 3, "write it beside deploy and image"),
         (web("", "x-allow-from: 192.0.2.1"), 4, "write it in each service"),
@@ -111,6 +121,10 @@ def test_anchors_and_the_keys_of_others_pass(read: Load, file: str) -> None:
         web("", network("enable_ip_masquerade: 'false'", "internal: true")),
         web("", network("enable_icc: 'false'").replace("default", "unused")),
         web("", "---\n# nothing\n"),
+        web(
+            "x-backup-target: /srv, x-backup-note: 'ask the team', x-standby-host: db2, x-gpu-sharing: shared"
+        ),
+        web("x-allow-from: *at", db="x-office-allow: &at 192.0.2.1"),
     ],
 )
 def test_a_key_whose_outcome_is_the_same_gets_no_word(read: Load, file: str) -> None:
@@ -161,3 +175,74 @@ def test_a_later_file_of_a_stack_does_not_seem_to_take_something_back(key: str) 
 def test_a_later_key_without_a_value_of_its_own_passes(key: str) -> None:
     first = web("ports: ['80:80'], environment: {DEBUG: 1}")
     assert web_of(load(first, web(key))) == web_of(load(first))
+
+
+def test_the_remedy_for_an_empty_entry_of_a_list_asks_for_a_map() -> None:
+    first = web("environment: [A=b]")
+    with pytest.raises(StackError, match="`A: !override VALUE` in environment, which must be a map"):
+        web_of(load(first, web("environment: [A=]")))
+    assert web_of(load(first, web("environment: {A: !override ''}"))).task.container.env == ("A=",)
+
+
+@pytest.mark.parametrize(
+    "option", [each for each in PROTECTING_OPTIONS if each is not STANDBY], ids=lambda e: e.key
+)
+@pytest.mark.parametrize("value", ["false", "'false'", "off", "true"])
+def test_a_switch_is_told_the_word_that_works(option: LabelledOption, value: str) -> None:
+    (said,) = problems(web(f"{option.key}: {value}"))
+    word = said.rpartition(", or ")[2].split()[0]
+    assert not option.parse(word)
+    web_of(load(web(f"{option.key}: {word}")))
+
+
+def test_a_switch_in_a_label_is_no_schedule() -> None:
+    with pytest.raises(InvalidArgument, match="or none"):
+        BACKUP.labelled({BACKUP.label: "false"})
+
+
+def with_object(section: str, definition: str) -> str:
+    return web(
+        "networks: [it], volumes: ['it:/it']",
+        "".join(
+            f"{each}: {{it: {definition if each == section else ''} }}\n" for each in ("networks", "volumes")
+        ),
+    )
+
+
+@pytest.mark.parametrize("later", ["", "{labels: [a=b]}"])
+@pytest.mark.parametrize(
+    ("section", "first"),
+    [
+        ("networks", "{internal: true}"),
+        ("networks", "{driver_opts: {encrypted: }}"),
+        ("networks", "{driver_opts: [encrypted]}"),
+        ("networks", f"{{driver_opts: {{{BRIDGE}.host_binding_ipv4: 127.0.0.1}}}}"),
+        ("volumes", "{external: true}"),
+        ("volumes", "{name: old}"),
+        ("volumes", "{driver_opts: {type: none, o: bind, device: /srv}}"),
+    ],
+)
+def test_a_later_definition_drops_no_protection_in_silence(section: str, first: str, later: str) -> None:
+    base = with_object(section, first)
+    with pytest.raises(StackError, match=rf"2\.yml:[45]:.*{section}\.it: .* at 1\.yml:[45].*`it: !override`"):
+        web_of(load(base, with_object(section, later)))
+    assert web_of(load(base, base)) == web_of(load(base))
+    web_of(load(base, with_object(section, f"!override {later}")))
+
+
+@pytest.mark.parametrize(
+    ("section", "first", "later"),
+    [
+        ("networks", "{internal: true}", "{internal: false}"),
+        ("networks", "{internal: true}", "{external: true}"),
+        ("networks", "{internal: false, driver: bridge}", "{driver: overlay}"),
+        ("volumes", "{name: old}", "{external: true}"),
+        ("volumes", "{external: true}", "{external: false}"),
+    ],
+)
+def test_a_later_definition_may_say_otherwise(section: str, first: str, later: str) -> None:
+    web_of(load(with_object(section, first), with_object(section, later)))
+
+
+def test_an_unused_network_has_nothing_to_drop() -> None:
+    web_of(load(web("", "networks: {a: {internal: true}}"), "networks: {a: }"))
