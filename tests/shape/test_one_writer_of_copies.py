@@ -14,7 +14,6 @@ THE_WRITER = ROOT / "manager/volumes/copies.py"
 FIELDS = set(VolumeLocation.__struct_fields__) - {"id", "meta", "name", "node_id"}
 ALLOWED = {
     "dispatcher_server.py: volume": "a `ReportedVolume`",
-    "inventory.py: each": "a `ReportedVolume`",
     "known_series.py: other.source": "a `BackupSource`",
     "known_series.py: series.source": "a `BackupSource`",
     "planner.py: old.source": "a `BackupSource`",

@@ -95,10 +95,7 @@ def roll_back_stack(
     warnings = rollback_warnings(
         draft, [each.spec for each in restored], [each.current.spec for each in plan.services]
     )
-    if is_unfit(target):
-        warnings.append(
-            f"release {target.number} did not complete when it was made, and its jobs do not run again"
-        )
+    warnings += _warnings_on_target(target)
     before = [each.service for each in plan.services]
     record_rollback(draft, releases, before, restores=to, notes=plan.notes, author=author, now_ns=now_ns)
     risks = (*of_range, *other_images, *map(_later_image_text, plan.later_images))
@@ -166,6 +163,11 @@ def _left_nothing(view: View, undone: Sequence[Release]) -> bool:
 def _notes_on_range(undone: Sequence[Release]) -> Iterator[str]:
     if (failed := deploys_in(undone) - 1) > 0:
         yield f"This also undoes {counted(failed, 'deploy')} before the last one, which did not complete"
+
+
+def _warnings_on_target(target: Release) -> Iterator[str]:
+    if is_unfit(target):
+        yield f"release {target.number} did not complete when it was made, and its jobs do not run again"
 
 
 def _risks_of_range(undone: Sequence[Release]) -> Iterator[str]:

@@ -15,6 +15,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from covey.feature_level import FEATURE_LEVEL
 from covey.identity import create_request, new_key
 from covey.images.registry import ResolvedImage
 from covey.io.clock import now_ms
@@ -173,6 +174,7 @@ class GrowingCluster:
             token=str(join_token(get_cluster(self.store), NodeRole.WORKER)),
             signing_request_pem=create_request(new_key()).decode(),
             hostname="new",
+            feature_level=FEATURE_LEVEL,
         )
 
     async def join(self, request: bootstrap_pb2.IssueNodeCertificateRequest) -> None:

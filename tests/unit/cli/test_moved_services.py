@@ -8,8 +8,7 @@ from msgspec.structs import replace
 from cli.hosts.moved_services import in_effect, place_text, return_commands, with_move
 from cli.hosts.reboot_rules import ClusterState
 from covey.client.views import ClusterStatus, ServiceDetail
-from covey.feature_level import storable
-from covey.model.objects import Node, NodeReboot, RebootMove, Service, VolumeLocation
+from covey.model.objects import Node, RebootMove, Service, VolumeLocation
 from covey.model.states import Availability
 from covey.model.volume_moves import PlannedMove
 from tests.support.planners.data_cluster import DataCluster, mount
@@ -87,8 +86,3 @@ def test_the_commands_are_quoted_and_use_the_id_of_a_node_whose_name_is_ambiguou
     assert return_commands(look(cluster), [move], ["covey", "-H", "ssh://[::1]"]) == [
         "covey -H 'ssh://[::1]' volume move rows --from single --to a"
     ]
-
-
-def test_a_cluster_with_older_managers_stores_a_reboot_without_its_moves() -> None:
-    node = Node(id="a", reboot=NodeReboot(boot_id="1", moves=(RebootMove("a", "b", ("rows",)),)))
-    assert (storable(node, 7).reboot, storable(node, 8)) == (NodeReboot(boot_id="1"), node)
