@@ -12,8 +12,8 @@ from ..state import FORWARDING, NODE
 from . import dump, sysctl
 from .netns_channels import NetnsChannels
 
-# By falling precedence, as in sysctl.d(5).
-_FOLDERS = ("etc/sysctl.d", "run/sysctl.d", "usr/local/lib/sysctl.d", "usr/lib/sysctl.d", "lib/sysctl.d")
+# By falling precedence, as in sysctl.d(5). What is in /run comes from programs, such as Podman, and not from the owner.
+_FOLDERS = ("etc/sysctl.d", "usr/local/lib/sysctl.d", "usr/lib/sysctl.d", "lib/sysctl.d")
 _LAST_FILES = ("etc/sysctl.conf", "etc/ufw/sysctl.conf")
 _ASSIGNMENT = re.compile(r"^[ \t]*-?(net[./][^\s=]+)[ \t]*=[ \t]*(\d+)", re.MULTILINE)
 _OF_LINK = re.compile(r"net/ipv([46])/conf/([^/]+)/forwarding")
