@@ -29,34 +29,45 @@ trap 'exit 1' HUP INT PIPE TERM
 umask 077
 cat >"$file.new" || exit
 [ "$(sha256sum <"$file.new")" = "$1  -" ] || {{ echo "the copy is not complete" >&2; exit 1; }}
-sync "$file.new" && mv "$file.new" "$file" && sync "$state" && printf '\\n{_MARK}%s\\n' "$file"
+[ -n "$2" ] && [ -e "$file" ] || {{ sync "$file.new" && mv "$file.new" "$file" && sync "$state"; }} || exit
+printf '\\n{_MARK}%s\\n' "$file"
 """
 
 
-async def keep_on_managers(managers: Sequence[RemoteHost], backup: bytes, *, is_encrypted: bool) -> None:
-    """Replace the earlier backup on each manager, and say how to restore it on the last one."""
+async def keep_on_managers(
+    managers: Sequence[RemoteHost], backup: bytes, *, is_encrypted: bool, is_resumed: bool
+) -> None:
+    """Replace the earlier backup on each manager, and say how to restore it on the last one.
+
+    If the upgrade `is_resumed` after a manager has been changed, the earlier one stays: only that leads back.
+    """
     if not managers:
         raise FailedPrecondition(
             f"no manager that can keep the backup is among the logins; add a reachable one, or {_ELSEWHERE}"
         )
-    files = [await _save(each, backup) for each in managers]
+    files = [await _save(each, backup, keeps=is_resumed) for each in managers]
     infos = [await each.info() for each in managers]
     last = infos[-1]
     restore = ["covey", "cluster", "restore", "--advertise-addr", last.advertise_address]
     if last.data_address != last.advertise_address:
         restore += ["--data-path-addr", last.data_address]
-    protection = "encrypted with the unlock key as its passphrase" if is_encrypted else "for root alone"
-    echo(f"The cluster is backed up on {listed([each.node_name for each in infos])}, {protection}.")
+    protection, first = "for root alone", ""
+    if is_encrypted:
+        protection = "encrypted with the unlock key as its passphrase"
+        first = "save that key while a manager can tell it (`covey unlock-key -q > KEY`), "
+        restore += ["--passphrase-file", "KEY"]
+    earlier = " A backup from an earlier run stays." if is_resumed else ""
+    echo(f"The cluster is backed up on {listed([each.node_name for each in infos])}, {protection}.{earlier}")
     echo(
-        f"To restore it, run `covey leave --force` on each manager, last on {last.node_name}, and then there:\n"
+        f"To restore it, {first}run `covey leave --force` on each manager, last on {last.node_name}, and then there:\n"
         f"    {shlex.join([*restore, files[-1]])}\n"
         "Then join the other managers again. All become new nodes, so choose their volumes (`covey cluster status`)."
     )
 
 
-async def _save(remote: RemoteHost, backup: bytes) -> str:
+async def _save(remote: RemoteHost, backup: bytes, *, keeps: bool) -> str:
     """Return the path of the file."""
-    script = _SAVE, hashlib.sha256(backup).hexdigest()
+    script = _SAVE, hashlib.sha256(backup).hexdigest(), "keep" if keeps else ""
     async with started_script(remote.login, script, PIPE, limits.host_install_timeout_s) as ssh:
         output, errors = await ssh.communicate(backup)
         done = script_result(remote.login, await ssh.wait(), output, errors)

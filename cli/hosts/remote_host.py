@@ -46,7 +46,10 @@ echo "covey:unit_state=$(systemctl show --value --property ActiveState coveyd)"
 echo "covey:unit_command=$(systemctl show --value --property ExecStart coveyd)"
 echo "covey:installation=$(readlink /usr/lib/covey/current)"
 echo "covey:program=$(tr '\\0' '\\n' <"/proc/$(systemctl show --value --property MainPID coveyd)/cmdline" | sed 1q)"
-echo "covey:forwarding_setting=$(cat /etc/sysctl.d/*.conf | grep '^ *net.ipv4.ip_forward *=' | tail -n 1 | grep '= *1')"
+echo "covey:forwarding_setting=$(cat /usr/lib/sysctl.d/*.conf /etc/sysctl.d/*.conf /etc/sysctl.conf /etc/ufw/sysctl.conf |
+    grep '^ *net.ipv4.ip_forward *=' | tail -n 1 | grep '= *1')"
+echo "covey:own_links=$(ip -o address show scope global | tr -s ' ' | cut -d' ' -f2 | sort -u |
+    grep -cvE '^(covey|docker|br-|virbr)')"
 echo "covey:block_subnet_setting=$(grep -m 1 '^ *block-subnet *=' /etc/covey/coveyd.toml)"
 cd /var/lib/covey && [ -e identity/certificate.pem ] || exit 0
 echo "covey:stored_cluster_id=$(grep -o '"cluster_id": *"[^"]*' node.json | cut -d'"' -f4)"
@@ -145,7 +148,7 @@ class RemoteHost:
     state directory, which outlasts the package. `installation` is the name of the package's newest folder, and
     `program` the path of what the unit runs, which is in such a folder. `ssh_address` is the host's end of the login, and
     `ssh_client` ours, as the host sees it. The settings are the lines of its files that turn forwarding on, and that set
-    `block-subnet`.
+    `block-subnet`. `own_links` counts those with an address, except the bridges of containers and virtual machines.
     """
 
     login: RemoteAddress
@@ -164,6 +167,7 @@ class RemoteHost:
     ssh_client: str = ""
     boot_id: str = ""
     forwarding_setting: str = ""
+    own_links: str = ""
     block_subnet_setting: str = ""
 
     @classmethod

@@ -19,6 +19,7 @@ from covey.model.states import PublishMode
 from covey.option import option_of
 
 from .remote_host import RemoteHost
+from .upgrade_networks import why_not_encrypted
 
 CHANGED_IN = "0.9.0.dev0"
 """The first version with these changes."""
@@ -26,9 +27,10 @@ _LEVEL = 9
 
 
 class BeforeUpgrade(NamedTuple):
-    """A cluster, the nodes that are to be upgraded with their hosts, and its services and single containers."""
+    """A cluster, its nodes, those that are to be upgraded with their hosts, and its services and single containers."""
 
     cluster: Cluster
+    nodes: Sequence[Node]
     hosts: Sequence[tuple[Node, RemoteHost]]
     specs: Sequence[ServiceSpec]
     stays_plain: bool = False
@@ -68,14 +70,20 @@ def _choose(before: BeforeUpgrade, setting: str, flag: str) -> str:
 
 
 def _encryption(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
-    if before.cluster.spec.encrypt_networks is None and not before.stays_plain:
-        yield UpgradeChange(
+    if before.cluster.spec.encrypt_networks is not None or before.stays_plain:
+        return
+    if len(before.nodes) == 1:
+        what = "The traffic with nodes that join later is encrypted"
+    elif reason := why_not_encrypted(before.nodes):
+        what = f"Unless all nodes are in a VPN, the status reports that their traffic stays plain: {reason}"
+    else:
+        what = (
             "At the end, the traffic between nodes is encrypted, which pauses it for a moment, and costs throughput. "
             f"Open {limits.tunnel_port}/udp and {limits.tunnel_port + 1}/udp between all nodes, and in a host's own "
             f"firewall {before.cluster.spec.vxlan_port}/udp on the interfaces covey_t*. If all nodes are in a VPN, the "
-            "traffic is confined to that instead",
-            "add --plain-networks to this command",
+            "traffic is confined to that instead"
         )
+    yield UpgradeChange(what, "add --plain-networks to this command")
 
 
 def _ingress(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
@@ -96,7 +104,10 @@ def _confinement(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
 
 
 def _forwarding(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
-    if names := [node_name(node) for node, remote in before.old_hosts if not remote.forwarding_setting]:
+    at_risk = (
+        node for node, each in before.old_hosts if each.own_links != "1" and not each.forwarding_setting
+    )
+    if names := list(map(node_name, at_risk)):
         yield UpgradeChange(
             f"Nodes stop routing between their other links, as a VPN server or a router does ({listed(names)})",
             "write `net.ipv4.ip_forward = 1` (for IPv6: `net.ipv6.conf.all.forwarding = 1`) into "

@@ -185,7 +185,7 @@ def _confirm_changes(
     async def look() -> BeforeUpgrade:
         async with connect(host) as cluster:
             specs = [each.revision.spec for each in await cluster.services()]
-            return BeforeUpgrade(await cluster.cluster(), hosts, specs, stays_plain)
+            return BeforeUpgrade(await cluster.cluster(), await cluster.nodes(), hosts, specs, stays_plain)
 
     if changes := upgrade_changes(run(look)):
         echo(changes_text(changes))
@@ -209,12 +209,16 @@ async def _secure(
         if local:
             await save_backup(host, *local)
         elif any(is_manager(node, status) for node in restarting):
-            await _back_up_on_managers(host, hosts, status)
+            managers = [
+                upgrades[node.id] for node in _pending(upgrades, nodes, status) if is_manager(node, status)
+            ]
+            is_resumed = any(each.remote.has(each.package) for each in managers)
+            await _back_up_on_managers(host, hosts, status, is_resumed=is_resumed)
     return len(nodes)
 
 
 async def _back_up_on_managers(
-    host: Host, hosts: Sequence[tuple[Node, RemoteHost]], status: ClusterStatus
+    host: Host, hosts: Sequence[tuple[Node, RemoteHost]], status: ClusterStatus, *, is_resumed: bool
 ) -> None:
     managers = [
         remote
@@ -224,7 +228,7 @@ async def _back_up_on_managers(
     async with connect(host) as cluster:
         key = await cluster.unlock_key()
         backup = b"".join([piece async for piece in encrypted(cluster.backup(), key)])
-    await keep_on_managers(managers, backup, is_encrypted=bool(key))
+    await keep_on_managers(managers, backup, is_encrypted=bool(key), is_resumed=is_resumed)
 
 
 async def _prepare(

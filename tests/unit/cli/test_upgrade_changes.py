@@ -15,7 +15,7 @@ SET = {"forwarding_setting": "net.ipv4.ip_forward = 1", "block_subnet_setting": 
 def before(level: int, *specs: ServiceSpec, spec: ClusterSpec = CHOSEN, **settings: str) -> BeforeUpgrade:
     node = Node(description=NodeDescription(hostname="m1", feature_level=level))
     hosts = [(node, RemoteHost(parse_login("m1"), **settings))]
-    return BeforeUpgrade(Cluster(spec=spec, feature_level=level), hosts, specs)
+    return BeforeUpgrade(Cluster(spec=spec, feature_level=level), [node, Node()], hosts, specs)
 
 
 def container(name: str, mode: PublishMode, *, as_docker: bool = True) -> ServiceSpec:
@@ -66,6 +66,20 @@ def test_encryption_is_announced_unless_somebody_has_chosen() -> None:
     (change,) = upgrade_changes(plain)
     assert ("4793/udp" in change.what, "--plain-networks" in change.to_keep) == (True, True)
     assert upgrade_changes(plain._replace(stays_plain=True)) == []
+    (alone,) = upgrade_changes(plain._replace(nodes=plain.nodes[:1]))
+    assert ("join later" in alone.what, "udp" in alone.what) == (True, False)
+    slow = Node(
+        description=NodeDescription(hostname="w1", networking=NodeNetworking(encryption="wireguard-go"))
+    )
+    (stays,) = upgrade_changes(plain._replace(nodes=[*plain.nodes, slow]))
+    assert "stays plain: the kernel of w1 lacks WireGuard" in stays.what
+
+
+def test_only_a_host_with_several_links_can_stop_routing() -> None:
+    counts = [
+        len(upgrade_changes(before(8, **SET | {"forwarding_setting": "", "own_links": n}))) for n in "12"
+    ]
+    assert counts == [0, 1]
 
 
 def test_an_upgrade_does_not_switch_with_a_node_that_is_down_or_slow() -> None:
