@@ -3,7 +3,8 @@
 * `covey.validation` checks specs by themselves.
 * `feasible` refuses services that cannot run on the nodes that exist.
 * `dryrun` shows what a change would do; `diagnostics` explains what services wait for.
-* `node_recovery` plans the switches and restores for a lost node, and `recovery_choice` says which of them is the newer.
+* `lost_nodes` finds a lost node and the slots that had data there. `node_recovery` plans their switches and restores, and
+  `recovery_choice` says which of them is the newer.
 * `visible` takes keys and credentials out of the objects that callers get.
 * `clusters`, `nodes` and `rebalancing` change a draft of the store as a request asks. `control_server` serves these
   requests, on the control port and on the local socket.

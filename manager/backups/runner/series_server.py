@@ -44,14 +44,8 @@ from manager.backups.known_series import (
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
 from manager.control.files.changes import check_unused, update_file
-from manager.control.node_recovery import (
-    LostNode,
-    find_lost_node,
-    find_lost_service,
-    lost_switches,
-    plan_recovery,
-    wanted_series,
-)
+from manager.control.lost_nodes import LostNode, find_lost_node, find_lost_service
+from manager.control.node_recovery import lost_switches, plan_recovery, wanted_series
 from manager.control.paging import split_pages
 from manager.control.volumes.switch_plan import awaits_retirement
 from manager.control.volumes.switch_records import with_ids

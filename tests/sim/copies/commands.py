@@ -10,7 +10,7 @@ from covey.v1.node_calls_pb2 import NodeCallResponse
 from manager.backups.known_series import live_series, with_losses, without_earlier_series
 from manager.backups.restore_plan import RestoredVolume, RestorePlan, plan_restore
 from manager.backups.runner.restorer import Restorer
-from manager.control import node_recovery
+from manager.control import lost_nodes, node_recovery
 from manager.control.services.changes import start_service, stop_service
 from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.other_copy import use_volume
@@ -68,11 +68,7 @@ async def plan_recovery(
     """Do what `manager/backups/runner/series_server.py` does."""
     leader, equal_at = world.leading, dict[str, int]()
     view = leader.view
-    lost = (
-        node_recovery.find_lost_service(view, service)
-        if service
-        else node_recovery.find_lost_node(view, node)
-    )
+    lost = lost_nodes.find_lost_service(view, service) if service else lost_nodes.find_lost_node(view, node)
     for move in (each.move for each in node_recovery.lost_switches(view, lost, {})):
         if not node_fault(view, move.to_node_id):
             each, job = leader.chores.find(move.from_node_id, move.volumes[0])

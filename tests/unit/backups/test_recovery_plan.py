@@ -16,7 +16,8 @@ from covey.model.states import NodeState
 from covey.parse.backup import backup_policy
 from covey.wording.node_recovery import plan_text, to_do_text
 from manager.backups.restore_plan import note_loaded, note_written, plan_restore, set_awaits_dump
-from manager.control.node_recovery import find_lost_node, plan_recovery
+from manager.control.lost_nodes import find_lost_node
+from manager.control.node_recovery import plan_recovery
 from manager.control.nodes import remove_node
 from manager.control.services.changes import start_service
 from manager.control.volumes.empty_start import start_empty

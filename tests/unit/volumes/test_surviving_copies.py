@@ -15,7 +15,8 @@ from covey.model.states import NodeState
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.standbys_pb2 import PromoteStandbys
-from manager.control.node_recovery import find_lost_node, find_lost_service, lost_switches, plan_recovery
+from manager.control.lost_nodes import find_lost_node, find_lost_service
+from manager.control.node_recovery import lost_switches, plan_recovery
 from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
 from manager.standbys.sets import node_fault

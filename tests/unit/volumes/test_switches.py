@@ -13,13 +13,8 @@ from covey.model.states import Availability, MountKind, NodeState
 from covey.model.volume_moves import PlannedMove
 from covey.v1.standbys_pb2 import HeldStandby, StandbyList
 from covey.wording.node_recovery import plan_text, switch_warnings, to_do_text
-from manager.control.node_recovery import (
-    find_lost_node,
-    find_lost_service,
-    lost_switches,
-    plan_recovery,
-    wanted_series,
-)
+from manager.control.lost_nodes import find_lost_node, find_lost_service
+from manager.control.node_recovery import lost_switches, plan_recovery, wanted_series
 from manager.control.nodes import remove_node
 from manager.control.volumes.move_plan import plan_drain, plan_moves, plan_standby_moves
 from manager.standbys.planner import StandbyPlanner
