@@ -6,7 +6,8 @@
 * `known_series`: corrects the destination's list of series by what the store knows, such as backups that are missing.
 * `restore_target`: the slot and the node that get a restore.
 * `restore_warnings`: what a restore cannot close, hold back or undo.
-* `restore_plan`: where the backups that people have chosen go, and what the store notes before and after.
+* `restore_plan`: where the backups that people have chosen go.
+* `restore_progress`: what the store notes before, during and after a restore.
 * `cluster_restore`: the data that a restored cluster waits for.
 
 Invariants:

@@ -28,10 +28,8 @@ from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes
 from covey.wire.codec import to_message
 from manager.backups.planner import record_restore_error
-from manager.backups.restore_plan import (
-    RestoredVolume,
-    RestorePlan,
-    check_no_shared_storage,
+from manager.backups.restore_plan import RestoredVolume, RestorePlan, check_no_shared_storage
+from manager.backups.restore_progress import (
     failed_loads,
     note_loaded,
     note_written,

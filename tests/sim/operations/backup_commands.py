@@ -16,7 +16,8 @@ from covey.model.objects import BackupSeries, Node, Service
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from manager.backups.planner import request_backups
-from manager.backups.restore_plan import note_written, plan_restore
+from manager.backups.restore_plan import plan_restore
+from manager.backups.restore_progress import note_written
 from manager.control import clusters, nodes, services
 from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.other_copy import use_volume

@@ -21,7 +21,8 @@ from covey.problems.facts import ProblemFacts
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from manager.api.status.current_problems import StoreView
 from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success, request_backups
-from manager.backups.restore_plan import RestorePlan, note_loaded, note_written, plan_restore, set_awaits_dump
+from manager.backups.restore_plan import RestorePlan, plan_restore
+from manager.backups.restore_progress import note_loaded, note_written, set_awaits_dump
 from manager.backups.runner.restorer import Restorer
 from manager.control.files.changes import create_file
 from manager.control.services import update_service

@@ -15,7 +15,8 @@ from covey.model.specs import Mount
 from covey.model.states import NodeState
 from covey.parse.backup import backup_policy
 from covey.wording.node_recovery import plan_text, to_do_text
-from manager.backups.restore_plan import note_loaded, note_written, plan_restore, set_awaits_dump
+from manager.backups.restore_plan import plan_restore
+from manager.backups.restore_progress import note_loaded, note_written, set_awaits_dump
 from manager.control.lost_nodes import find_lost_node
 from manager.control.node_recovery import plan_recovery
 from manager.control.nodes import remove_node

@@ -20,14 +20,8 @@ from covey.model.states import MountKind, NodeState
 from covey.parse.backup import backup_policy
 from manager.backups.known_series import live_series, with_losses, without_earlier_series
 from manager.backups.planner import reads_data, record_check, record_damage, request_backups
-from manager.backups.restore_plan import (
-    RestorePlan,
-    check_no_shared_storage,
-    failed_loads,
-    note_written,
-    plan_restore,
-    set_awaits_dump,
-)
+from manager.backups.restore_plan import RestorePlan, check_no_shared_storage, plan_restore
+from manager.backups.restore_progress import failed_loads, note_written, set_awaits_dump
 from manager.backups.sources import lacks_its_dump
 from manager.control.volumes.empty_start import start_empty
 from manager.volumes.inventory import write_inventory

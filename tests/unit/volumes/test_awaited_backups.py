@@ -12,7 +12,8 @@ from covey.model.objects import KINDS, BackupSeries, BackupSettings, Cluster, St
 from covey.model.states import NodeState
 from covey.parse.backup import backup_policy
 from manager.backups.planner import BackupAttempt, BackupPlanner, request_backups
-from manager.backups.restore_plan import note_loaded, note_written, plan_restore, set_awaits_dump
+from manager.backups.restore_plan import plan_restore
+from manager.backups.restore_progress import note_loaded, note_written, set_awaits_dump
 from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
 from manager.group.bootstrap.content import restored_content
