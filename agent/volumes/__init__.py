@@ -6,8 +6,8 @@ containers use a volume. This package starts no container.
 * `volumes.py` has the directories under `STATE/volumes`, and `volume_records.py` what is known of each volume.
   `used_volumes.py` remembers which have had data, so that their loss is noticed, and `volume_stamps.py` has
   the stamps by which older files are noticed.
-* `stored_volumes.py` creates, removes, backs up and restores volumes for people. `io/volume_files.py` reads and writes
-  their files in a process of its own.
+* `stored_volumes.py` creates, removes, backs up and restores volumes for people, and `stages.py` replaces their files.
+  `io/volume_files.py` reads and writes those in a process of its own.
 * `copying_volumes.py` adds copies of folders, and `folder_copies.py` remembers which of those are current.
 * `snapshot_volumes.py` makes subvolumes of volumes. `standbys.py` takes, sends and receives their snapshots, with
   `io/snapshot_folders.py`, `io/snapshot_streams.py` and `io/subvolumes.py`. `io/confined_receive.py` keeps a

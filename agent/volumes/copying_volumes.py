@@ -109,7 +109,7 @@ class CopyingVolumes(StoredVolumes):
 
         size = sum((await measure({f"{folder}/.": folder})).values())
         async with aclosing(pack(Path(folder))) as archive:
-            warnings = await self._unpack(volume, pieces(), stage, size)
+            warnings = await self._stages.fill_from_archive(volume, pieces(), stage, size)
         self._copies.require_undisturbed(volume.name)
         return warnings
 

@@ -1,10 +1,7 @@
 """Implements `NodeVolumes` with directories and mounts of this node.
 
 A volume without options is a directory on the node's disk. A volume with options is mounted, often from a file server.
-
-To replace a volume's files, the new files are first put into a *stage*: a directory on the same file system. Then the
-old and the new files are *exchanged* by renaming (`io/volume_files.py`). The old files go to the trash
-(`io/trash.py`).
+`stages.py` has the steps by which its files are replaced.
 """
 
 # shell: runs the programs that read and write volumes
@@ -21,7 +18,7 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
-from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
+from contextlib import aclosing, asynccontextmanager, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -38,15 +35,14 @@ from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.model.volumes import bound_directory, mounted_type
-from covey.trash.entries import TrashedFiles, TrashKind
-from covey.trash.folders import is_same_mount, names_in
+from covey.trash.entries import TrashKind
+from covey.trash.folders import names_in
 
 from .io.trash import Trash
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
-from .io.volume_program import VolumeFault, digest, measure, pack, unpack, work_on_files
+from .io.volume_program import VolumeFault, digest, measure, pack
 from .io.volume_trash import RemovalTerms, plan_exchange, removal_note, replaced_note, take_away
-from .io.whiteouts import remove_whiteouts
 from .node_trash import Disposal
 from .node_volumes import (
     IMPORT,
@@ -58,8 +54,9 @@ from .node_volumes import (
     check_receives,
     volume_names,
 )
+from .stages import Stages, disk_errors
 from .volume_records import VolumeRecords
-from .volumes import UNWRITTEN, Volumes
+from .volumes import Volumes
 
 _log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -73,6 +70,7 @@ class StoredVolumes:
         self._records = records
         self._mounts = mounts
         self._trash = trash
+        self._stages = Stages(volumes, records, trash, self._change)
         self._busy = dict[str, str]()  # what is being done to a volume, by its name: "restored"
         self._unresumed: set[str] | None = None  # see `_resume`; None until the volumes could be listed
         self._resuming = asyncio.Lock()
@@ -119,7 +117,7 @@ class StoredVolumes:
         if volume is not None and volume.options and volume.restoring:
             try:
                 async with self._mounted(volume) as mounted:
-                    await self._tidy(name, mounted, mounted / STAGE)
+                    await self._stages.tidy(name, mounted, mounted / STAGE)
             except NotMounted:
                 raise
             except CoveyError:
@@ -127,7 +125,7 @@ class StoredVolumes:
                 await self._change(partial(self._records.end_restore, name, completed=False))
                 raise
         elif volume is not None and (volume.restoring or await _exists(self._volumes.stage(name))):
-            await self._tidy(name, directory, self._volumes.stage(name))
+            await self._stages.tidy(name, directory, self._volumes.stage(name))
         if volume is not None and await _exists(aside := directory.with_name("aside")):
             await asyncio.to_thread(self._trash.folders.adopt_set_aside, aside, replaced_note(volume))
 
@@ -148,7 +146,7 @@ class StoredVolumes:
     async def note_directories(self, container: VolumeUser) -> None:
         """See `VolumeRecords.note_directory`."""
         for name in volume_names(container.mounts):
-            with _disk_errors(name, "opened"):
+            with disk_errors(name, "opened"):
                 await self._change(partial(self._records.note_directory, name))
 
     async def _change(self, work: Callable[[], T]) -> T:
@@ -193,7 +191,7 @@ class StoredVolumes:
 
     async def create(self, volume: VolumeRecord) -> VolumeRecord:
         """See `NodeVolumes.create`."""
-        with _disk_errors(volume.name, "created"):
+        with disk_errors(volume.name, "created"):
             await self._resume(volume.name)
             return await self._change(partial(self._records.create, volume))
 
@@ -208,7 +206,7 @@ class StoredVolumes:
     async def accept_files(self, name: str) -> None:
         """See `NodeVolumes.accept_files`."""
         await self._resume(name)
-        with self._as_busy(name, "accepted"), _disk_errors(name, "accepted"):
+        with self._as_busy(name, "accepted"), disk_errors(name, "accepted"):
             await self._change(partial(self._records.accept_files, name))
 
     def uses(self, name: str) -> int:
@@ -231,12 +229,12 @@ class StoredVolumes:
     async def _remove(self, name: str, uses: int, how: RemovalTerms) -> Disposal | None:
         rename = partial(take_away, self._trash, self._volumes, how)
         async with self._closed(name, uses):
-            with _disk_errors(name, "removed"):
+            with disk_errors(name, "removed"):
                 await self._resume(name)
                 if await _exists(
                     stage := self._volumes.stage(name)
                 ):  # after an error, it may have files to keep
-                    await self._rescue(name, self._volumes.named(name), stage)
+                    await self._stages.rescue(name, self._volumes.named(name), stage)
                 return await self._change(partial(self._records.remove, name, rename))
 
     @asynccontextmanager
@@ -256,7 +254,7 @@ class StoredVolumes:
             note = removal_note(self._volumes, volume, "remove") if volume else None
             return Disposal(note, self._trash.refusal(self._records.directory / name, note)) if note else None
 
-        with _disk_errors(name, "read"):
+        with disk_errors(name, "read"):
             return await asyncio.to_thread(preview)
 
     def back_up(self, name: str, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
@@ -273,7 +271,7 @@ class StoredVolumes:
         """Yield what `read` makes of the volume's directory. `what` names the operation in errors: "backed up"."""
         await self._resume(name)
         with self._as_busy(name, what):
-            with _disk_errors(name, what):
+            with disk_errors(name, what):
                 await self._change(partial(self._records.require_data, name))
             volume = await asyncio.to_thread(self._records.read, name)
             if volume is None:
@@ -307,7 +305,7 @@ class StoredVolumes:
             async with self._restore_target(VolumeRecord(name)) as volume:
 
                 async def fill(stage: Path) -> Sequence[str]:
-                    said = await self._unpack(volume, archive, stage, size)
+                    said = await self._stages.fill_from_archive(volume, archive, stage, size)
                     if amend is not None:
                         await amend(stage / "new")
                     return said
@@ -354,7 +352,7 @@ class StoredVolumes:
         """See `NodeVolumes.receive`."""
         with self._as_busy(name, "copied"):
             volume = check_receives(name, await asyncio.to_thread(self._records.read, name))
-            fill = partial(self._unpack, volume, archive, size=size)
+            fill = partial(self._stages.fill_from_archive, volume, archive, size=size)
             return await self._replace_files(volume, fill, uses, "move", is_backup=False, labels=labels)
 
     async def revert(self, name: str, id: int, uses: int | None, *, keep: bool = True) -> Sequence[str]:
@@ -372,7 +370,7 @@ class StoredVolumes:
         return await self._take_back(name, number, uses, "trash-restore")
 
     async def _take_back(self, name: str, number: int, uses: int | None, cause: str | None) -> Sequence[str]:
-        with self._as_busy(name, "restored"), _disk_errors(name, "restored"):
+        with self._as_busy(name, "restored"), disk_errors(name, "restored"):
             async with self._trash.holding(number) as entry:
                 note = entry.note
                 # Under another name, the labels would make it a part of a project, whose `down -v` would remove it.
@@ -385,33 +383,13 @@ class StoredVolumes:
                             f"volume {name} has mount options, so its current files cannot be "
                             "moved to the trash; restore into another volume"
                         )
-                    fill = partial(self._stage_entry, volume, entry)
+                    fill = partial(self._stages.fill_from_trash, volume, entry)
                     labels = note.labels if is_same else None
                     warnings = await self._replace_files(
                         volume, fill, uses, cause, unwritten=note.unwritten, labels=labels
                     )
                 await self._trash.delete(entry, f"copied to volume {name}")  # unless it was renamed
                 return warnings
-
-    async def _stage_entry(self, volume: VolumeRecord, entry: TrashedFiles, stage: Path) -> Sequence[str]:
-        """Put the files of an entry into the stage. From another mount they are copied."""
-        if entry.note.kind is TrashKind.CONTAINER:
-            await asyncio.to_thread(remove_whiteouts, entry.files)
-        if await asyncio.to_thread(is_same_mount, entry.root, stage.parent):
-            await self._change(partial(self._trash.folders.take_back, entry, stage))
-            return ()
-        size = sum((await measure({str(entry.files): entry.id})).values())
-        async with aclosing(pack(entry.files)) as archive:
-            return await self._unpack(volume, archive, stage, size)
-
-    async def _unpack(
-        self, volume: VolumeRecord, archive: AsyncIterator[bytes], stage: Path, size: int
-    ) -> Sequence[str]:
-        if volume.options:  # its files are not on the disk of the volumes, so making room would not help
-            return await unpack(stage, archive)
-        await self._trash.require_room(stage.parent, size)
-        async with aclosing(self._trash.with_room(archive, stage.parent, size)) as pieces:
-            return await unpack(stage, pieces)
 
     async def _replace_files(
         self,
@@ -439,12 +417,12 @@ class StoredVolumes:
         async with self._mounted(volume) as directory:
             # The stage is on the volume's file system, so that the files can be renamed.
             stage = directory / STAGE if volume.options else self._volumes.stage(name)
-            if (left := await self._tidy(name, directory, stage)) and not volume.options:
+            if (left := await self._stages.tidy(name, directory, stage)) and not volume.options:
                 raise Unavailable(f"volume {name} was not changed: {left}; check the disk of the node")
             try:
                 warnings = await fill(stage)
                 async with self._closed(name, uses):
-                    with _disk_errors(name, "restored"):
+                    with disk_errors(name, "restored"):
                         if is_backup:
                             await self._change(partial(self._records.begin_restore, name))
                         warning = await self._change(plan)
@@ -455,53 +433,13 @@ class StoredVolumes:
             except VolumeFault as error:
                 raise InvalidArgument(f"volume {name} was not changed: {error}") from error
             finally:
-                await uncancelled(self._tidy(name, directory, stage))
+                await uncancelled(self._stages.tidy(name, directory, stage))
 
     async def _exchange(
         self, name: str, directory: Path, stage: Path, labels: Mapping[str, str] | None, *, unwritten: bool
     ) -> None:
-        """Exchange the files, and record what comes with the new ones."""
-        await work_on_files("exchange", directory, stage)
-        if unwritten:
-            with suppress(OSError):  # without the marker, the files are only kept longer
-                await asyncio.to_thread(directory.with_name(UNWRITTEN).touch)
-        if labels is not None:
-            with _disk_errors(name, "labelled"):
-                await self._change(partial(self._records.relabel, name, labels))
-
-    async def _tidy(self, name: str, directory: Path, stage: Path) -> str:
-        """Complete an interrupted exchange, note its result in the volume's record, and then remove the stage.
-
-        The order matters, because only the stage shows how the exchange has ended. Returns why the stage could not be
-        removed; empty if it is gone.
-        """
-        volume = await asyncio.to_thread(self._records.read, name)
-        if volume is not None and volume.restoring:
-            completed = True
-            try:
-                await work_on_files("confirm", directory, stage)
-            except VolumeFault as error:
-                completed = False
-                _log.warning("volume %s has not been restored: %s", name, error)
-            with _disk_errors(name, "noted as restored"):
-                await self._change(partial(self._records.end_restore, name, completed=completed))
-        try:
-            if stage == self._volumes.stage(name):
-                await self._rescue(name, directory, stage)
-            await work_on_files("tidy", directory, stage)
-        except (Unavailable, OSError) as error:
-            left = f"cannot remove {stage}, left over from a restore: {error}"
-            _log.warning("volume %s: %s", name, left)
-            return left
-        return ""
-
-    async def _rescue(self, name: str, directory: Path, stage: Path) -> None:
-        """Before the stage is deleted, move the files in it that must be kept to the trash."""
-        if await _exists(stage / "ready"):  # an exchange was interrupted
-            with suppress(VolumeFault):  # `rescue` sees from the stage whether the exchange has succeeded
-                await work_on_files("confirm", directory, stage)
-        volume = await asyncio.to_thread(self._records.read, name) or VolumeRecord(name)
-        await self._change(partial(self._trash.folders.rescue, stage, replaced_note(volume)))
+        """See `Stages.exchange`. `SnapshotVolumes` freezes containers around it."""
+        await self._stages.exchange(name, directory, stage, labels, unwritten=unwritten)
 
     async def set_aside(self, names: Collection[str], *, sizes: bool = False) -> Sequence[SetAside]:
         """See `NodeVolumes.set_aside`."""
@@ -540,7 +478,7 @@ class StoredVolumes:
 
     async def _make_directory(self, name: str) -> bool:
         """See `VolumeRecords.make_directory`: returns whether the directory had vanished."""
-        with _disk_errors(name, "opened"):
+        with disk_errors(name, "opened"):
             return await self._change(partial(self._records.make_directory, name))
 
     @asynccontextmanager
@@ -589,11 +527,3 @@ async def _exists(path: Path) -> bool:
 
 def _mount_of(volume: VolumeRecord) -> Mount:
     return Mount(MountKind.VOLUME, volume.name, volume_options=volume.options)
-
-
-@contextmanager
-def _disk_errors(name: str, what: str) -> Iterator[None]:
-    try:
-        yield
-    except OSError as error:
-        raise Unavailable(f"volume {name} cannot be {what}: {error}; check the disk of the node") from error

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from agent.volumes import stored_volumes
+from agent.volumes import stages
 from agent.volumes.io.volume_program import VolumeFault, work_on_files
 from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.node_volumes import VolumeRecord
@@ -36,7 +36,7 @@ async def interrupt(call: Awaitable[object], how: str, after: str, patch: pytest
             running.cancel()
 
     interrupted = list[str]()
-    patch.setattr(stored_volumes, "work_on_files", work)
+    patch.setattr(stages, "work_on_files", work)
     running = asyncio.ensure_future(call)
     with pytest.raises((asyncio.CancelledError, CoveyError)):
         await running

@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from agent.runtime.runtime import Runtime
-from agent.volumes import stored_volumes, volume_records
+from agent.volumes import stages, volume_records
 from agent.volumes.io.volume_program import work_on_files
 from agent.volumes.node_volumes import NodeVolumes, VolumeRecord
 from covey import limits
@@ -205,7 +205,7 @@ def test_a_restore_counts_after_a_crash_if_its_files_were_exchanged(
             VolumeRecord("data", options=bound(bed.directory / "srv") if mounted else {})
         )
         with monkeypatch.context() as patch:
-            patch.setattr(stored_volumes, "work_on_files", work)
+            patch.setattr(stages, "work_on_files", work)
             with pytest.raises(CrashError):
                 await bed.runtime.volumes.restore("data", pieces(ARCHIVE), None)
         found = await reported(bed.runtime.volumes)
