@@ -4,7 +4,7 @@
 containers use a volume. This package starts no container.
 
 * `volumes.py` has the directories under `STATE/volumes`, and `volume_records.py` what is known of each volume.
-  `used_volumes.py` remembers which have had data, so that their loss is noticed, and `volume_stamps.py` has
+  `used_volumes.py` remembers which have had data, `volume_losses.py` notices their loss, and `volume_stamps.py` has
   the stamps by which older files are noticed.
 * `stored_volumes.py` creates, removes, backs up and restores volumes for people, and `stages.py` replaces their files.
   `io/volume_files.py` reads and writes those in a process of its own.

@@ -4,11 +4,7 @@ Volumes of earlier releases have no such file, and thus no labels and no options
 atomically, by renaming its directory. A directory whose name begins with a dot is a volume that is being created or
 deleted.
 
-A volume is *lost* if it has had data (`used_volumes.py`), and `NAME/data` is gone or is a bare mount point. No container
-gets it until that same directory is back, a restore is complete, the data is given up, or the user accepts files
-copied there: only the user knows when a copy is complete. A directory that is merely empty is no loss: applications may
-delete their files. One that was replaced, or hidden by a mount, is a loss (`_is_replaced`).
-
+No container gets a volume that is *lost* (`volume_losses.py`).
 While a disk of fstab is missing, its volumes are not lost, and all access raises `NotMounted`.
 """
 
@@ -34,7 +30,7 @@ from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArg
 from covey.io import files
 from covey.io.files import sync_directory, write_atomic
 from covey.io.host_mounts import HostMounts, NotMounted, file_system_of, mounted_types
-from covey.io.syscalls import file_identity, swap_paths
+from covey.io.syscalls import swap_paths
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.containers.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.specs import Mount
@@ -43,7 +39,6 @@ from covey.model.volumes import (
     ANONYMOUS_LABEL,
     UNMOUNTED,
     bound_directory,
-    is_in_memory,
     is_shared,
     is_volume_name,
     mounted_type,
@@ -54,6 +49,7 @@ from .io.volume_files import STAGE
 from .node_trash import Disposal
 from .node_volumes import User, VolumeLost, VolumeRecord, is_named
 from .used_volumes import UsedVolumes
+from .volume_losses import VolumeLosses
 from .volume_stamps import VolumeStamps
 from .volumes import DATA_ID, UNFILLED, UNWRITTEN, Volumes
 
@@ -71,9 +67,9 @@ class VolumeRecords:
         self._volumes = volumes
         self.directory = directory
         self._used = UsedVolumes(directory.with_name("agent") / "volumes")
+        self._losses = VolumeLosses(volumes, self._used, self._raise_generation)
         self.stamps = VolumeStamps(directory.with_name("agent") / "stamps")
         self._lost = set[str]()  # as last reported
-        self._seen = set[str]()  # those whose directory this process has noted, or an adopted container has
         self._lock = threading.Lock()
         self._uses = Counter[str]()
         self._closed = set[str]()
@@ -89,7 +85,7 @@ class VolumeRecords:
 
     def adopt(self, names: Collection[str]) -> None:
         """Note the volumes of the containers that kept running while the agent was stopped."""
-        self._seen.update(names)
+        self._losses.adopt(names)
 
     def names(self) -> Sequence[str]:
         """The names of all volumes, also lost ones, sorted. Other directories, such as `lost+found`, are skipped."""
@@ -127,7 +123,7 @@ class VolumeRecords:
                 with self._lock:  # so that no restore begins between reading the record and the files
                     if (volume := self.read(name, host)) is not None:
                         if (reported := self._examine(name, volume, host, types)).lost:
-                            losses.append(str(self._loss(name)))
+                            losses.append(str(self._losses.error(name)))
                         found.append((volume.anonymous, replace(reported, created_ns=volume.created_ns)))
             except (Unavailable, OSError) as error:
                 unreadable[name] = f"cannot update the managers' record of volume {name}: {error}"
@@ -149,7 +145,7 @@ class VolumeRecords:
         self, name: str, volume: VolumeRecord, host: HostMounts, types: Mapping[str, str]
     ) -> ReportedVolume:
         """Describe a volume for the managers, and remember it if it has data."""
-        if self._is_lost(name, volume):
+        if self._losses.is_lost(name, volume):
             return ReportedVolume(name, True, False, volume.restored_ns, volume.emptied_ns, lost=True)
         if (directory := bound_directory(volume.options)) and (missing := host.find_missing(directory)):
             raise NotMounted(missing[1])
@@ -157,20 +153,8 @@ class VolumeRecords:
             volume = self._note_vanished(name, volume)
         reported = self._reported(name, volume, types)
         if reported.used:
-            self._remember(name, volume, types)
+            self._losses.remember(name, volume, types)
         return reported
-
-    def _remember(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> VolumeRecord:
-        """Make the volume's present directory the one that counts. Returns the current record."""
-        if self._is_in_memory(name, volume, types):
-            self._used.forget(name)
-        else:
-            is_mount, identity = self._is_mount(name, types), self._identity(name)
-            if (last := self._used.read(name)) is not None and last.identity != identity:
-                volume = self._raise_generation(name, volume)
-            self._used.remember(name, replace(volume, is_mount=is_mount, identity=identity, is_lost=False))
-            self._seen.add(name)
-        return volume
 
     def _raise_generation(self, name: str, volume: VolumeRecord) -> VolumeRecord:
         """Outdate the volume's earlier directories. The node's copy is written afterwards, so it is never ahead."""
@@ -186,67 +170,15 @@ class VolumeRecords:
         last = self._used.read(name) or volume
         return max(time.time_ns(), volume.generation_ns + 1, last.generation_ns + 1)
 
-    def _identity(self, name: str) -> str:
-        with suppress(FileNotFoundError):
-            return file_identity(self._volumes.named(name))
-        return ""
-
-    def _has_files(self, name: str) -> bool:
-        with suppress(FileNotFoundError), os.scandir(self._volumes.named(name)) as entries:
-            return any(each.name != "lost+found" for each in entries)
-        return False
-
-    def _is_mount(self, name: str, types: Mapping[str, str]) -> bool:
-        return os.path.realpath(self._volumes.named(name)) in types
-
-    def _is_in_memory(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> bool:
-        return is_in_memory(
-            mounted_type(volume.options) or file_system_of(str(self._volumes.named(name)), types)
-        )
-
-    def _is_lost(self, name: str, volume: VolumeRecord) -> bool:
-        """Tell whether a volume is lost, and note it if that has changed. One with options has its files elsewhere."""
-        if volume.options:
-            return False
-        last = self._used.read(name)
-        if not self._directory_of(name).exists() or self._volumes.has_vanished(name):
-            is_lost = last is not None or (
-                bool(volume.used) and not self._is_in_memory(name, volume, mounted_types())
-            )
-        elif last is None:
-            return False
-        elif last.is_lost:
-            is_lost = not last.identity or last.identity != self._identity(name)
-        elif self._is_replaced(name, volume, last):
-            is_lost = True
-        else:
-            is_lost = last.is_mount and not (self._is_mount(name, mounted_types()) or self._has_files(name))
-        if is_lost or last is not None:
-            self._used.remember(name, replace(last or volume, is_lost=is_lost))
-        return is_lost
-
-    def _is_replaced(self, name: str, volume: VolumeRecord, last: VolumeRecord) -> bool:
-        """Tell whether another directory has taken the place of the one that tasks wrote to.
-
-        While the agent and the tasks are stopped, volumes may be moved to another disk. Then it only counts if the
-        directory is of an earlier generation.
-        """
-        if last.identity in ("", identity := self._identity(name)):
-            return False
-        if name in self._seen or volume.generation_ns < last.generation_ns:
-            return True
-        # A disk at `data` shares volume.json with the directory below it. Copying into either would set its ctime.
-        return (
-            bool(identity)
-            and last.is_mount != self._is_mount(name, mounted_types())
-            and self._volumes.named(name).stat().st_ctime_ns < last.generation_ns
-        )
-
     def note_directory(self, name: str) -> None:
         """Remember which directory a container has got. That of a new volume is only made after `use`."""
         with self._lock:
-            if (volume := self.read(name)) is not None and volume.used and not self._is_lost(name, volume):
-                self._remember(name, volume, mounted_types())
+            if (
+                (volume := self.read(name)) is not None
+                and volume.used
+                and not self._losses.is_lost(name, volume)
+            ):
+                self._losses.remember(name, volume, mounted_types())
 
     def faults(self, names: Collection[str]) -> Mapping[str, str]:
         """See `NodeVolumes.faults`."""
@@ -269,8 +201,8 @@ class VolumeRecords:
     def note_replaced(self, name: str) -> None:
         """See `NodeVolumes.note_replaced`."""
         with self._lock:
-            if (volume := self.read(name)) is not None and self._is_lost(name, volume):
-                self._remember(name, volume, mounted_types())
+            if (volume := self.read(name)) is not None and self._losses.is_lost(name, volume):
+                self._losses.remember(name, volume, mounted_types())
                 self.changes += 1
 
     def swap_directory(self, name: str, copy: Path) -> None:
@@ -281,14 +213,14 @@ class VolumeRecords:
                 swap_paths(copy, self._volumes.named(name))
                 sync_directory(self._directory_of(name))
                 if self._used.read(name) is not None:
-                    self._remember(name, volume, mounted_types())
+                    self._losses.remember(name, volume, mounted_types())
 
     def accept_files(self, name: str) -> None:
         """See `NodeVolumes.accept_files`."""
         with self._lock:
             if (volume := self.read(name)) is None:
                 return
-            if (is_lost := self._is_lost(name, volume)) and not self._has_files(name):
+            if (is_lost := self._losses.is_lost(name, volume)) and not self._losses.has_files(name):
                 raise FailedPrecondition(
                     f"volume {name} has no files in {self._volumes.named(name)}; copy them there first, or start "
                     "without them (covey service start --empty SERVICE)"
@@ -299,7 +231,7 @@ class VolumeRecords:
             )  # so the trash gets the standby, which may be newer
             self.stamps.advance(self._directory_of(name), volume)
             if is_lost:
-                self._remember(name, volume, mounted_types())
+                self._losses.remember(name, volume, mounted_types())
 
     def stamp_to_send(self, name: str) -> int:
         """Give a volume a new stamp after its snapshot. Reports stay as they are."""
@@ -317,14 +249,11 @@ class VolumeRecords:
                 self._refuse_lost(name, volume)
 
     def _refuse_lost(self, name: str, volume: VolumeRecord) -> None:
-        is_lost = self._is_lost(name, volume)
+        is_lost = self._losses.is_lost(name, volume)
         if is_lost != (name in self._lost):
             self.changes += 1  # so that the managers are told at once
         if is_lost:
-            raise self._loss(name)
-
-    def _loss(self, name: str) -> VolumeLost:
-        return VolumeLost(name, self._volumes.named(name) if self._has_files(name) else None)
+            raise self._losses.error(name)
 
     def _reported(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> ReportedVolume:
         """Describe a volume for the managers. `types` has the type of file system at each mount point."""
@@ -349,7 +278,7 @@ class VolumeRecords:
 
         This gives up the data of a lost volume. Call this before anything that creates the directory again.
         """
-        if volume.options or not (self._volumes.has_vanished(name) or self._is_lost(name, volume)):
+        if volume.options or not (self._volumes.has_vanished(name) or self._losses.is_lost(name, volume)):
             return volume
         emptied = replace(volume, used=False, emptied_ns=max(time.time_ns(), volume.emptied_ns + 1))
         emptied = replace(emptied, generation_ns=self._next_generation(name, volume))
@@ -366,7 +295,7 @@ class VolumeRecords:
         """
         with self._lock:
             volume, data = self.read(name), self._volumes.named(name)
-            if volume is not None and self._is_lost(name, volume):
+            if volume is not None and self._losses.is_lost(name, volume):
                 self._write(data.parent, volume)
                 vanished = True
             else:
@@ -395,7 +324,7 @@ class VolumeRecords:
                     volume = replace(
                         volume, used=True, restored_ns=max(time.time_ns(), volume.restored_ns + 1)
                     )
-                    volume = self._remember(name, volume, mounted_types())
+                    volume = self._losses.remember(name, volume, mounted_types())
                 self._write(
                     self._directory_of(name), replace(volume, restoring=False), has_new_files=completed
                 )
@@ -408,7 +337,7 @@ class VolumeRecords:
                 if moved != volume:
                     self._write(self._directory_of(name), moved)
                 self.stamps.advance(self._directory_of(name), moved)
-                self._remember(name, moved, mounted_types())
+                self._losses.remember(name, moved, mounted_types())
 
     def free_bytes(self) -> int:
         """The space that is left for volumes without options."""
@@ -450,7 +379,7 @@ class VolumeRecords:
             if self.read(volume.name) is not None:
                 raise AlreadyExists(f"volume {volume.name} has just been created on this node; try again")
             made = self._make(replace(volume, used=False), fill)
-            self._remember(made.name, made, mounted_types())
+            self._losses.remember(made.name, made, mounted_types())
 
     def use(self, container: User) -> User:
         """Create the volumes that a container needs; returns it with their options.
@@ -473,7 +402,7 @@ class VolumeRecords:
     def _check_mount(self, mount: Mount, *, starts_empty: bool) -> None:
         if (found := self.read(mount.source)) is not None and not mount.volume_options:
             require_mounted([replace(mount, volume_options=found.options)])
-            if not starts_empty or self._has_files(mount.source):  # half a copy is not empty
+            if not starts_empty or self._losses.has_files(mount.source):  # half a copy is not empty
                 self._refuse_lost(mount.source, found)
 
     def _use_mount(self, mount: Mount, service: str) -> Mount:
@@ -489,7 +418,7 @@ class VolumeRecords:
             new = VolumeRecord(name, mount.labels, options, used=not mount.read_only, made_for=made_for)
             made = self._make(new, None)
             if made.used:
-                self._remember(name, made, mounted_types())
+                self._losses.remember(name, made, mounted_types())
             return mount
         if stack_of(mount.labels) and (
             project := found.labels.get(OWNER_LABEL)
@@ -502,7 +431,7 @@ class VolumeRecords:
         if now != found or not self._directory_of(name).exists():
             self._write(self._directory_of(name), now)
             if now.used:
-                self._remember(name, now, mounted_types())
+                self._losses.remember(name, now, mounted_types())
         return replace(mount, volume_options=now.options)
 
     def uses(self, name: str) -> int:
