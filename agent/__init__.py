@@ -23,7 +23,7 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
 `disk_watcher.py`, `mount_watcher.py` and `device_watcher.py` probe the host.
 `condition_reporter.py` tells the managers what is wrong
 with the node. `usage_sampler.py` measures tasks for the autoscaler, and `starvation_watcher.py` finds OOM kills and
-CPU throttling. `mounts.py` and `open_in_root.py` serve both the runtime and volumes.
+CPU throttling. `reporters.py` starts all these. `mounts.py` and `open_in_root.py` serve both the runtime and volumes.
 
 `agent.py` has the event loop. It passes each event to the state machines, which decide, and performs the effects that
 they return. `statemachine.py` connects the state machines to each other. `wiring.py` puts the parts together, and

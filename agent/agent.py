@@ -13,6 +13,7 @@ import msgspec
 
 import agent.session.events as session_events
 import agent.tasks.events as task_events
+from agent.audit.audit_answerer import AuditAnswerer
 from agent.audit.auditor import Auditor
 from agent.audit.known_tasks import KnownTasks, container_processes, known_tasks
 from agent.calls.call_answerer import CallAnswerer
@@ -21,24 +22,19 @@ from agent.calls.kept_collector import KeptCollector
 from agent.calls.node_events import NodeEvents
 from agent.calls.node_parts import NodeParts
 from agent.calls.operations import all_operations
-from agent.condition_reporter import KnownConditions, report_conditions
 from agent.health.health_checks import Probe
 from agent.health_ports.active_tasks import ActiveTasks
 from agent.health_ports.health_port_server import HealthPortServer
-from agent.host_changes import report_reboot_need, report_resolv_conf, report_resources
 from agent.images.cluster_blobs import ClusterBlobs
 from agent.images.image_collector import ImageCollector
 from agent.logs.forwarding.forwarder import LogForwarder
 from agent.logs.log_publisher import LogPublisher
-from agent.metrics.agent_metrics import agent_families, read_agent, usage_reader
+from agent.metrics.agent_metrics import agent_families, read_agent
 from agent.parts import Parts
-from agent.proxy.route_watcher import RouteWatcher
-from agent.session.events import RouteFaultsChanged, RoutesAnswered
+from agent.reporters import Reporters
 from agent.session.manager_session import ManagerSession, SessionPhase
 from agent.session.manager_streams import ManagerStreams
-from agent.session.messages import AuditAnswer, AuditQuestion, NodeMembership
-from agent.session.volume_reporter import report_volumes
-from agent.starvation_watcher import StarvationWatcher
+from agent.session.messages import NodeMembership
 from agent.statemachine import AgentStateMachine, Effect, Event
 from agent.tasks import table_queue
 from agent.tasks.container_files import NodeFacts
@@ -47,22 +43,16 @@ from agent.tasks.io.database import KEPT_VOLUMES, SavedAgentState, SavedSession
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate, UpdateRequested
-from agent.usage_sampler import UsageSampler
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
-from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.io.logs import RepeatFilter
-from covey.io.waiting import aligned_s
 from covey.metrics.family import MetricFamily
-from covey.model.diagnosis.audit import AuditReport, summary
 from covey.model.objects import ClusterVersion, Revision
-from covey.model.updates.error_limits import RouteAnswers
 from covey.wire.channel import Channel
 from covey.wire.metadata import relayed_to_leader
 
 from .tasks.io.file_fetcher import FileFetcher
 
-NETWORK_REMARKS_S = 5.0  # how soon managers learn of network problems on a host
 AGENT_EVENTS_PER_TURN = 256
 
 log = logging.getLogger(__name__)
@@ -120,6 +110,7 @@ class Agent:
         self._calls = CallAnswerer(self._connect_for_call, self._spawn, parts.local.calls)
         known = self._known_tasks
         self.auditor = Auditor(parts.runtime, parts.images, parts.networks, parts.names, known, parts.proxy)
+        self._audits = AuditAnswerer(self.auditor, parts.describe_host, self._spawn, post)
         self.collector = ImageCollector(parts.images, parts.collection, self._needed_images)
         parts.images.make_room = self._make_room
         self._events = NodeEvents()
@@ -128,6 +119,9 @@ class Agent:
         parts.runtime.volumes.on_event = self._events.publish_volume
         self._observer = ContainerObserver(tasks, self._events)
         self._health_ports, self._active_tasks = HealthPortServer(), ActiveTasks(tasks.node.node_id)
+        self._reporters = Reporters(
+            parts, session, tasks, self._forwarder, self._health_ports, self._spawn, post
+        )
         self._session_errors, self._logged_session = RepeatFilter(), 0
         self._cancellable: dict[str, asyncio.Task[None]] = {}  # what can be cancelled, by task id
         self._node_parts = self._parts_for_calls()
@@ -142,13 +136,13 @@ class Agent:
         async with self._group:
             self._spawn(self._parts.database.run(), "agent database")
             await self._take_over()
-            self._parts.local.answer_audit = self._audit_for_host
+            self._parts.local.answer_audit = self._audits.for_host
             self._parts.local.calls.operations = {
                 **all_operations(self._node_parts),
                 **self._parts.operations,
             }
             self._spawn(self._kept.run(), "files of single containers")
-            self._spawn(self.auditor.run_periodically(self.session.rng, self._report_audit), "audits")
+            self._spawn(self.auditor.run_periodically(self.session.rng, self._audits.report), "audits")
             trash = self._parts.runtime.trash
             self._spawn(self.collector.run(self.session.rng, trash.collect), "collection of images")
             self._spawn(trash.run(), "trash")
@@ -157,40 +151,9 @@ class Agent:
             if self._cluster_blobs:
                 self._spawn(self._cluster_blobs.run(self._is_connected), "blobs of the cluster's images")
             self._spawn(self._health_ports.run(), "health ports")
-            self._spawn_reporters()
+            self._reporters.start(self._is_connected)
             while True:
                 await self._process_events()
-
-    def _spawn_reporters(self) -> None:
-        """Start what watches the node, and posts what the managers must learn of it."""
-        post = self._inbox.put_nowait
-        self._spawn(self._report_remarks(), "remarks")
-        disks = () if self._parts.disks is None else (self._parts.disks,)
-        proxy = () if self._parts.proxy is None else (self._parts.proxy,)
-        clock = KnownConditions(self.session.clock.conditions)
-        relay = KnownConditions(self.session.check_ins.conditions)
-        sources = (clock, relay, *disks, *proxy, *self._parts.condition_sources, self._forwarder)
-        for source in sources:
-            self._spawn(source.run(self._is_connected), type(source).__name__)
-        self._spawn(report_conditions(sources, post), "conditions")
-        for each in proxy:
-            routes = RouteWatcher(each, self.session.tables.values, self._count_answers)
-            self._spawn(routes.run(lambda faults: post(RouteFaultsChanged(faults))), "routes")
-        if (read := self._parts.read_resources) is not None:
-            told = self.session.description.resources
-            self._spawn(report_resources(told, read, post), "resources")
-        if self._parts.needs_reboot is not None:
-            self._spawn(report_reboot_need(self._parts.needs_reboot, post), "need of a reboot")
-        self._spawn(self._report_tunnel_keys(), "keys of tunnels")
-        self._spawn(report_volumes(self._parts.runtime.volumes, post, lambda: self.session.epoch), "volumes")
-        self._spawn(UsageSampler(self.tasks, post).run(), "samples")
-        self._spawn(StarvationWatcher(self.tasks, usage_reader()).run(post), "limits")
-        self._spawn(report_resolv_conf(self._parts.resolv_conf, post), "resolv.conf")
-
-    def _count_answers(self, answers: tuple[RouteAnswers, ...]) -> None:
-        self._inbox.put_nowait(RoutesAnswered(answers))
-        if self._parts.history:
-            self._parts.history.count_answers(answers)
 
     async def _make_room(self) -> bool:
         """Remove images because there is no space for another one. Returns whether there is more now."""
@@ -343,7 +306,7 @@ class Agent:
             case session_events.ApplyMembership(membership):
                 self._spawn(self._apply_membership(membership), "apply membership")
             case session_events.RunAudit(question):
-                self._spawn(self._audit_for_manager(question), f"audit {question.audit_id}")
+                self._spawn(self._audits.for_manager(question), f"audit {question.audit_id}")
             case session_events.NoteClone(reason):
                 self._parts.note_clone(reason)
             case session_events.ServeCertificates(certificates):
@@ -366,67 +329,12 @@ class Agent:
                 self._perform_task_effect(effect)
         return ()
 
-    async def _audit_for_manager(self, question: AuditQuestion) -> None:
-        """Audit the node because a manager asked for it."""
-        self._inbox.put_nowait(session_events.AuditFinished(await self._run_audit(question)))
-
-    async def _audit_for_host(self, question: AuditQuestion) -> AuditAnswer:
-        """Audit the node for somebody on this host. The audit is finished even if they hang up."""
-        answered: asyncio.Future[AuditAnswer] = asyncio.get_running_loop().create_future()
-
-        async def work() -> None:
-            answer = await self._run_audit(question)
-            if not answered.done():
-                answered.set_result(answer)
-
-        self._spawn(work(), "audit for this host")
-        return await answered
-
-    async def _run_audit(self, question: AuditQuestion) -> AuditAnswer:
-        """Audit the node, and put the counts into its description."""
-        answer = await self.auditor.answer(question)
-        if not answer.refusal:
-            self._report_audit(answer.report)
-        if question.file_bytes > 0:
-            try:
-                files = await asyncio.to_thread(self._parts.describe_host, question.file_bytes)
-            except Exception as error:  # noqa: BLE001
-                call_errors.report("describing this host", error)
-                return AuditAnswer(question.audit_id, refusal=call_errors.INTERNAL_ERROR)
-            answer = msgspec.structs.replace(answer, files=files)
-        return answer
-
-    def _report_audit(self, report: AuditReport) -> None:
-        self._inbox.put_nowait(session_events.SelfAudited(summary(report)))
-
     def _update_health_ports(self) -> None:
         self._health_ports.update(self._active_tasks.by_health_port(self.session.tables.values()))
 
     def _update_proxy(self, network_id: str) -> None:
         if self._parts.proxy is not None:
             self._parts.proxy.set_table(network_id, self.session.tables.get(network_id))
-
-    async def _report_remarks(self) -> None:
-        """Tell the managers of problems of this host, whenever they change."""
-        networks, reported = self._parts.networks, session_events.RemarksChanged(())
-        while True:
-            remarks = networks.remarks() + self._health_ports.remarks() + self._parts.names.remarks()
-            remarks += self._parts.runtime.remarks()
-            snapshots = (standbys := self._parts.standbys) is not None and not await standbys.fault()
-            facts = networks.interfaces(), networks.last_repair(), snapshots
-            unfit = standbys.second_copy.unfit if standbys else ""
-            current = session_events.RemarksChanged(remarks, *facts, unfit)
-            if current != reported:
-                reported = current
-                self._inbox.put_nowait(current)
-            await asyncio.sleep(aligned_s(NETWORK_REMARKS_S))
-
-    async def _report_tunnel_keys(self) -> None:
-        """Tell the managers the public keys of this node's tunnels, whenever they change."""
-        reported = self.session.description.networking.tunnel_keys
-        while True:
-            reported = await self._parts.tunnels.keys(reported)
-            self._inbox.put_nowait(session_events.KeysChanged(reported))
 
     async def _report_table_in_force(self, network_id: str, version: ClusterVersion) -> None:
         """Report that a table is in force once the proxy and the DNS server have it, too.

@@ -16,5 +16,5 @@ A repair asks each part to restore what should be: the networks are reconciled, 
 garbage is removed. Nothing that belongs to a task which has not ended is touched. Then the node is audited once more.
 
 `auditor.py` runs audits: when a manager asks, when root on this host asks (`agent/local_server.py`), and periodically.
-Each time the number of findings goes into the node's description.
+`audit_answerer.py` takes those requests, and each time puts the number of findings into the node's description.
 """
