@@ -8,6 +8,8 @@ from cli.app import SomeFailedError, run
 from cli.dependent_restarts import DependentRestarts, no_restart_option
 from cli.options import example
 from cli.plan_option import plan_option
+from cli.recovery.steps import carry_out, wait_for_switched
+from cli.recovery.switches import watch_earlier
 from cli.risk_option import accept_risk_option
 from covey.client.backups import BackupClient
 from covey.client.cluster import connect
@@ -15,8 +17,7 @@ from covey.client.host import Host
 from covey.derived.recovery_plan import RecoveryPlan
 from covey.errors import FailedPrecondition
 
-from ..node.recover import cancel_recovery, carry_out, confirm_plan, wait_for_switched
-from ..node.switches import cancel_option, watch_earlier
+from ..node.recover import cancel_option, cancel_recovery, confirm_plan
 
 
 @click.command(epilog=example("covey service recover --plan db", "covey service recover db"))

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable, Sequence
 
-import click
 from click import echo
 
 from cli.app import SomeFailedError, print_error, print_notes, print_warnings
@@ -19,10 +18,6 @@ from covey.wording.node_recovery import switched_text
 
 WATCH_POLL_S = 0.2
 LEADER_WAIT_S = 60.0  # for a manager to answer again
-
-cancel_option = click.option(
-    "--cancel", is_flag=True, help="Cancel the switches that are under way, and do nothing else."
-)
 
 
 class SwitchWatch:
