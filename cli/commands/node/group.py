@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from cli import option_headings
 from cli.address_options import address_notes, advertise, data_path, join_address, listen
 from cli.app import for_each, print_notes, print_warnings, run
+from cli.change_roles import change_roles
 from cli.cluster_warnings import warn_of_cluster
 from cli.help_layout import SectionedCommand
 from cli.lazy_group import LazyCommand, LazyGroup
@@ -59,8 +60,6 @@ from covey.parse.pairs import key_value
 from covey.wording import text
 from covey.wording.nodes import availability_text, drain_text, expired_warnings, manager_status, manager_word
 from covey.wording.text import enum_text
-
-from .change_roles import change_roles
 
 DURATION = ParsedType("duration", duration_ns)
 
@@ -337,7 +336,7 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
         return
     moved = list[str]()
     if move_volumes:
-        from ..volume.moves import move_volumes_off
+        from cli.drain.volumes import move_volumes_off
 
         if not drains:
             raise click.UsageError("--move-volumes needs --availability drain")
@@ -356,7 +355,7 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
 
     run(work)
     if move_volumes:
-        from .drained_standbys import move_standbys_off
+        from cli.drain.standbys import move_standbys_off
 
         run(lambda: move_standbys_off(host, name, moved, detach=detach))
 
@@ -364,7 +363,7 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
 async def _change(
     cluster: ClusterClient, host: Host, name: str, changed_spec: Callable[[NodeSpec], NodeSpec], drains: bool
 ) -> Node:
-    from .members import drain_warnings
+    from cli.drain.members import drain_warnings
 
     async def act() -> Node:
         found = await find_node(cluster, host, name)
@@ -379,7 +378,7 @@ async def _change(
 
 async def _follow_drain(cluster: ClusterClient, changed: Node, name: str, detach: bool) -> None:
     """Wait for the services that have data on a drained node, and say what is left."""
-    from .wait_for_drain import services_with_data, wait_for_drain
+    from cli.drain.wait import services_with_data, wait_for_drain
 
     services = [] if detach else await services_with_data(cluster, changed)
     if services:

@@ -1,5 +1,5 @@
 """`covey volume`: the volumes of all nodes.
 
-`group` lists, creates and removes them. `archives` has `backup` and `restore`. `moves` has `move` and `use`, with the
-checks that need the nodes' answers. `folders` has `copy-folder`. `inspection` prints for `inspect`.
+`group` lists, creates and removes them. `archives` has `backup` and `restore`. `moves` has `move` and `use`.
+`folders` has `copy-folder`. `inspection` prints for `inspect`.
 """

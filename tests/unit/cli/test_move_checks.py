@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from cli.commands.volume.moves import Disk, check_sources, unfit_targets
+from cli.moves.plan import Disk, check_sources, unfit_targets
 from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition
 from covey.model.objects import Node
