@@ -10,8 +10,8 @@ A command has four steps, each in its own package:
 The modules here are what several groups of commands share: rows of flags (`*_options`), waiting for a change (`wait_for`,
 `converge`, `last_output`), finding what people name (`nodes`, `find_task`), printing lists (`print_*`), and the hints
 for commands and flags of Docker that Covey lacks (`docker_words`, `compose_words`). Work of many steps has
-packages of its own: `deploy` for stacks, `projects` for Compose, and `hosts`, which installs the package through ssh.
-None of these imports `commands`.
+packages of its own: `deploy` for stacks, `projects` for Compose, `moves` for volumes, `drain` and `recovery` for nodes,
+and `hosts`, which installs and patches through ssh. None of these imports `commands`.
 
 `compose` reads stack files, and `migration` imports a Docker Swarm; neither knows the commands. `source_archive` packs
 the source from which hosts build their package.

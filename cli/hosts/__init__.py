@@ -11,6 +11,7 @@
 * `upgrade_networks` is its last step, the switch to encrypted networks.
 * `manager_backup` keeps the backup from before an upgrade on the managers.
 * `options` has the flags that the commands share.
+* `patch_steps` patches one host after another, with the modules below.
 * `system_updates` lists and installs a host's updates, and tells it to reboot.
 * `reboot_rules` says what stands against a reboot, and what serves. Pure.
 * `standby_moves` moves services to their standbys before a reboot, and back.

@@ -3,56 +3,48 @@
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing, asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
 import click
 from click import echo
 from click.core import ParameterSource
 
-from cli.app import OK, REFUSED, print_notes, print_warnings, run
+from cli.app import OK, REFUSED, print_warnings, run
 from cli.hosts.any_manager import AnyManager
 from cli.hosts.moved_services import place_text, return_commands, return_text
-from cli.hosts.node_logins import find_hosts
-from cli.hosts.node_reboot import POLL_S, Rebooter
+from cli.hosts.node_reboot import Rebooter
 from cli.hosts.options import TIMEOUT, logins_argument, skip_option
+from cli.hosts.patch_steps import (
+    HostPatch,
+    check_cluster,
+    patch_all,
+    patch_order,
+    resume_reboot,
+    survey_all,
+    wait_for_hosts,
+)
 from cli.hosts.reboot_rules import (
-    ClusterState,
     harms_after,
-    lacking_replicas,
     move_text,
     quorum_pauses,
-    serving,
 )
-from cli.hosts.remote_host import RemoteHost
 from cli.hosts.standby_moves import moves_in_effect
-from cli.hosts.system_updates import SystemUpdates, ask_for_reboot, install_updates, list_updates
-from cli.hosts.upgrade_order import in_order, why_not_back
 from cli.interrupts import sigterm_interrupts
 from cli.options import example
 from cli.plan_option import plan_option
 from covey import limits
-from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.node_reboots import plan_reboot, plan_standby_moves
 from covey.client.remote_address import RemoteAddress
 from covey.client.ssh_logins import one_login_per_host
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavailable
-from covey.io.waiting import Poll
+from covey.errors import CoveyError, FailedPrecondition
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, RebootMove
+from covey.model.objects import RebootMove
 from covey.model.quantity import counted
 from covey.model.volume_moves import PlannedMove
-from covey.wording.nodes import unfinished_reboot_text
 
 _LAST_LOOK_S = 10.0  # after an error or Ctrl-C
-
-
-@dataclass(frozen=True, slots=True)
-class _HostPatch:
-    node: Node
-    remote: RemoteHost
-    updates: SystemUpdates
 
 
 @click.command(
@@ -119,19 +111,19 @@ def patch(
     async def work() -> int:
         async with aclosing(AnyManager([host, *others], timeout_ns / 1e9)) as managers:
             rebooter = Rebooter(managers, timeout_ns, accepted_losses, of_all_hosts, moves_back)
-            state = await _check_cluster(rebooter)
+            state = await check_cluster(rebooter)
             begun = next((each for each in state.nodes if each.reboot is not None), None)
             rebooter.moves.extend(begun.reboot.moves if begun and begun.reboot else ())
-            hosts = await _find_hosts(rebooter, logins, skipped, begun)
+            hosts = await wait_for_hosts(rebooter, logins, skipped, begun)
             is_asked = of_all_hosts and not (begun and begun.reboot and begun.reboot.of_all_hosts)
             if planned:
-                return await _print_plan(rebooter, await _survey_all(rebooter, hosts, is_asked=is_asked))
+                return await _print_plan(rebooter, await survey_all(rebooter, hosts, is_asked=is_asked))
             async with _reporting_moves(rebooter, host):
                 if begun is not None:
-                    await _resume(rebooter, begun, hosts)
-                    hosts = await _find_hosts(rebooter, logins, skipped, None)
-                await _patch_all(
-                    rebooter, await _survey_all(rebooter, hosts, is_asked=is_asked), is_asked=is_asked
+                    await resume_reboot(rebooter, begun, hosts)
+                    hosts = await wait_for_hosts(rebooter, logins, skipped, None)
+                await patch_all(
+                    rebooter, await survey_all(rebooter, hosts, is_asked=is_asked), is_asked=is_asked
                 )
             return OK
 
@@ -179,82 +171,12 @@ def _program(given: Host, answering: Host) -> list[str]:
     return ["covey", "-H", str(answering.remote or f"unix://{answering.daemon_socket}")]
 
 
-async def _check_cluster(rebooter: Rebooter) -> ClusterState:
-    state = await rebooter.managers.look()
-    names = await rebooter.managers.call(ClusterClient.service_names)
-    if unknown := sorted(set(rebooter.accepted_losses) - names):
-        raise InvalidArgument(
-            f"--accept-loss: there is no service {listed(unknown)}; `covey service ls` lists them"
-        )
-    return state
-
-
-def _warn_of_lacking(state: ClusterState) -> None:
-    if lacking := lacking_replicas(state):
-        print_warnings(
-            [
-                f"not all replicas serve, and the missing ones are not waited for: {listed(lacking)}; if the updates of "
-                "an earlier run are the cause, correct that before you patch more hosts"
-            ]
-        )
-
-
-async def _find_hosts(
-    rebooter: Rebooter, logins: Sequence[RemoteAddress], skipped: Sequence[str], begun: Node | None
-) -> list[tuple[Node, RemoteHost]]:
-    """Match logins and nodes. If a reboot has `begun`, a host or its coveyd may not be up yet."""
-    poll, told = Poll(limits.ssh_retry_pause_s, rebooter.timeout_ns / 1e9), ""
-    while True:
-        try:
-            return await find_hosts(rebooter.managers.host, logins, skipped)
-        except (Unavailable, FailedPrecondition) as error:
-            if begun is None and isinstance(error, Unavailable):
-                raise Unavailable(
-                    f"{error}; if a host is down, start it, or give --skip NODE in place of its login"
-                ) from error
-            if begun is None or poll.expired:
-                raise
-            if told != str(error):
-                print_notes([f"waiting, because {node_name(begun)} may be rebooting: {(told := str(error))}"])
-        await poll.pause()
-        await rebooter.managers.aclose()
-        await rebooter.managers.call(ClusterClient.cluster)
-
-
-async def _resume(rebooter: Rebooter, begun: Node, hosts: Sequence[tuple[Node, RemoteHost]]) -> None:
-    node, remote = next((each for each in hosts if each[0].id == begun.id), (begun, None))
-    if remote is None:
-        raise FailedPrecondition(unfinished_reboot_text(begun))
-    if node.reboot is not None:
-        echo(f"{node_name(node)}: continuing its reboot")
-        await rebooter.finish(node, remote, node.reboot)
-        echo(f"{node_name(node)}: all serves again")
-
-
-async def _survey_all(
-    rebooter: Rebooter, hosts: Sequence[tuple[Node, RemoteHost]], *, is_asked: bool
-) -> list[_HostPatch]:
-    _warn_of_lacking(await rebooter.managers.look())
-    return [await _survey(node, remote, is_asked=is_asked) for node, remote in hosts]
-
-
-async def _survey(node: Node, remote: RemoteHost, *, is_asked: bool) -> _HostPatch:
-    updates = await list_updates(remote)
-    return _HostPatch(node, remote, updates._replace(needs_reboot=updates.needs_reboot or is_asked))
-
-
-def _in_order(state: ClusterState, patches: Sequence[_HostPatch]) -> list[_HostPatch]:
-    by_id = {each.node.id: each for each in patches}
-    nodes = in_order([state.node(each.node) for each in patches], state.status, ())
-    return [replace(by_id[each.id], node=each) for each in nodes]
-
-
-async def _print_plan(rebooter: Rebooter, patches: Sequence[_HostPatch]) -> int:
+async def _print_plan(rebooter: Rebooter, patches: Sequence[HostPatch]) -> int:
     """Returns `REFUSED` if the command would stop at a reboot that is certain."""
     state, code = await rebooter.managers.look(), OK
     begun = await moves_in_effect(rebooter.managers, rebooter.moves)
     sent = list[RebootMove]()  # what earlier hosts leave on later ones
-    for each in _in_order(state, patches):
+    for each in patch_order(state, patches):
         node, (packages, kept, needs_reboot) = each.node, each.updates
         installs = (
             f"install {counted(len(packages), 'package')} ({listed(packages)})" if packages else "no updates"
@@ -292,47 +214,3 @@ async def _print_plan(rebooter: Rebooter, patches: Sequence[_HostPatch]) -> int:
         echo("\n  ".join([f"{node_name(node)}: {installs}; {reboots}", *lines]))
     echo("This is only a plan; only the hosts' lists of packages were refreshed.")
     return code
-
-
-async def _patch_all(rebooter: Rebooter, patches: Sequence[_HostPatch], *, is_asked: bool) -> None:
-    """Refuse what is known before the first host. Choose each next one anew, because the leader may change."""
-    for each in patches:
-        await _check_ready(rebooter, each.node)
-        if each.updates.needs_reboot:
-            await rebooter.check(each.node, each.remote)
-    for each in patches if is_asked else ():
-        await ask_for_reboot(each.remote)
-    left, reboots = list(patches), 0
-    while left:
-        first, *left = _in_order(await rebooter.managers.look(), left)
-        reboots += await _patch_host(rebooter, first)
-    nodes = (await rebooter.managers.look()).nodes
-    echo(f"Patched {len(patches)} of {counted(len(nodes), 'node')}, with {counted(reboots, 'reboot')}.")
-
-
-async def _check_ready(rebooter: Rebooter, node: Node) -> ClusterState:
-    patience = Poll(POLL_S, limits.converge_reconnect_s)
-    while why := why_not_back((state := await rebooter.managers.look()).node(node), state.status):
-        if not await patience.again():
-            raise FailedPrecondition(
-                f"{node_name(node)} is not patched, because {why}; see `covey cluster status`, or use --skip "
-                f"{node_name(node)}"
-            )
-    return state
-
-
-async def _patch_host(rebooter: Rebooter, each: _HostPatch) -> bool:
-    """Returns whether the host was rebooted."""
-    node, name = each.node, node_name(each.node)
-    before = serving(await _check_ready(rebooter, node))
-    if each.updates.packages:
-        echo(f"{name}: installing {counted(len(each.updates.packages), 'package')}")
-    done = await install_updates(each.remote)
-    if done.kept:
-        print_warnings([f"{name}: apt has kept back {listed(done.kept)}; `apt full-upgrade` there says why"])
-    if done.needs_reboot:
-        await rebooter.reboot(node, await RemoteHost.inspect(each.remote.login), before)
-    elif done.packages:
-        await rebooter.until_serving(node, before)
-    echo(f"{name}: {'all serves again' if done.needs_reboot else 'is up to date'}")
-    return done.needs_reboot
