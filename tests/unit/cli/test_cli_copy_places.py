@@ -2,7 +2,7 @@
 
 import pytest
 
-from cli.commands.container.copy_places import CopyPlace, Existing, parse_place, place_copy
+from cli.copy_places import CopyPlace, Existing, parse_place, place_copy
 from covey.errors import CoveyError, InvalidArgument
 
 NOTHING, FILE, FOLDER = Existing.NOTHING, Existing.FILE, Existing.FOLDER
