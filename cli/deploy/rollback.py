@@ -19,7 +19,6 @@ from covey.client.host import Host
 from covey.client.views import StackAction, StackRollback
 from covey.errors import NotFound
 from covey.model.objects import Release
-from covey.model.stacks import stack_of
 from covey.model.updates.releases import numbered
 from covey.wording.releases import target_text
 
@@ -39,8 +38,7 @@ def roll_back_stack(host: Host, name: str, to: int, *, planned: bool, detach: bo
             print_warnings(done.warnings)
             if planned:
                 services = await cluster.services()
-                specs = (e.revision.spec for e in services if stack_of(e.revision.spec.labels) == name)
-                echo(rollback_plan_text(name, replace(done, steps=shown_steps(done.steps, specs)), services))
+                echo(rollback_plan_text(name, replace(done, steps=shown_steps(done.steps)), services))
             elif lines := done.notes if quiet else rollback_lines(name, done):
                 echo("\n".join(lines), err=quiet)
             return done, last
