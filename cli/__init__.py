@@ -12,7 +12,7 @@ The modules here are what several groups of commands share: rows of flags (`*_op
 for commands and flags of Docker that Covey lacks (`docker_words`, `compose_words`). Work of many steps has
 packages of its own: `deploy` for stacks, `projects` for Compose, `moves` for volumes, `drain` and `recovery` for nodes,
 and `hosts`, which installs and patches through ssh. None of these imports `commands`. Nor does the
-work of single commands: `change_roles`, `task_copy`, `port_forwarder` and `report_contents`.
+work of single commands: `change_roles`, `cluster_backup`, `task_copy`, `port_forwarder` and `report_contents`.
 
 `compose` reads stack files, and `migration` imports a Docker Swarm; neither knows the commands. `source_archive` packs
 the source from which hosts build their package.

@@ -6,6 +6,7 @@
 * `volume_disk` puts the volumes of a new host on Btrfs.
 * `node_logins` finds out which node each login leads to.
 * `node_return` waits until a node is ready, and unlocks it.
+* `upgrade_steps` upgrades the hosts, one after another or together.
 * `upgrade_order` decides which host is next, and whether a manager may restart. Pure.
 * `upgrade_changes` lists what an upgrade changes in a cluster. Pure.
 * `upgrade_networks` is its last step, the switch to encrypted networks.

@@ -1,8 +1,7 @@
 """`covey cluster backup` and `restore`."""
 
-import asyncio
 import sys
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -12,6 +11,7 @@ from click import echo
 from cli import option_headings
 from cli.address_options import advertise, data_path
 from cli.app import print_warnings, run
+from cli.cluster_backup import save_backup
 from cli.help_layout import SectionedCommand
 from cli.options import ParsedType, example, given_options, stale
 from cli.store_options import etcd_options, store_options
@@ -20,12 +20,11 @@ from covey.client.cluster_images import ClusterImages
 from covey.client.daemon import connect_daemon
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
-from covey.io import encrypted_file, files
+from covey.errors import CoveyError, InvalidArgument
+from covey.io import encrypted_file
 from covey.io.text_files import read_text
 from covey.model.cluster.pause import RESUME_COMMAND, pause_words
 from covey.model.names import listed
-from covey.model.quantity import data_size
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -87,36 +86,6 @@ def backup(host: Host, file: Path, passphrase: str | None, unencrypted: bool) ->
     """
     chosen = choose_passphrase(passphrase, unencrypted=unencrypted)
     run(lambda: save_backup(host, file, chosen))
-
-
-async def save_backup(host: Host, file: Path, passphrase: str) -> None:
-    """Write a backup of the cluster, and say so."""
-    path = file.absolute()  # noqa: ASYNC240  it reads nothing
-    async with connect(host) as manager:
-        try:
-            with files.replace_file(path) as written:
-                async for piece in encrypted(manager.backup(), passphrase):
-                    await asyncio.to_thread(written.write, piece)
-                size = data_size(written.tell())
-        except OSError as error:
-            raise FailedPrecondition(f"cannot write {file}: {error.strerror or error}") from error
-    if passphrase:
-        echo(
-            f"{file}: {size}, encrypted. It contains the keys of the cluster. Keep the passphrase in another place."
-        )
-        return
-    echo(f"{file}: {size}, readable only by its owner. It contains the keys of the cluster.")
-
-
-async def encrypted(pieces: AsyncIterator[bytes], passphrase: str) -> AsyncIterator[bytes]:
-    """Give the pieces of a backup, encrypted if there is a passphrase."""
-    encryptor = await asyncio.to_thread(encrypted_file.Encryptor, passphrase) if passphrase else None
-    if encryptor is not None:
-        yield encryptor.start()
-    async for piece in pieces:
-        yield encryptor.add(piece) if encryptor is not None else piece
-    if encryptor is not None:
-        yield encryptor.finish()
 
 
 @click.command(
