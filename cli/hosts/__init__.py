@@ -6,11 +6,13 @@
 * `volume_disk` puts the volumes of a new host on Btrfs.
 * `node_logins` finds out which node each login leads to.
 * `node_return` waits until a node is ready, and unlocks it.
+* `upgrade_steps` upgrades the hosts, one after another or together.
 * `upgrade_order` decides which host is next, and whether a manager may restart. Pure.
 * `upgrade_changes` lists what an upgrade changes in a cluster. Pure.
 * `upgrade_networks` is its last step, the switch to encrypted networks.
 * `manager_backup` keeps the backup from before an upgrade on the managers.
 * `options` has the flags that the commands share.
+* `patch_steps` patches one host after another, with the modules below.
 * `system_updates` lists and installs a host's updates, and tells it to reboot.
 * `reboot_rules` says what stands against a reboot, and what serves. Pure.
 * `standby_moves` moves services to their standbys before a reboot, and back.
