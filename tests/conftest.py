@@ -20,7 +20,18 @@ _OBJECTS_BETWEEN_COLLECTIONS = 50_000
 # `--hypothesis-profile default` tries new examples.
 settings.register_profile("covey", settings.get_profile("ci"), max_examples=campaign.examples(100))
 settings.load_profile("covey")
-pytest.register_assert_rewrite("tests.apps", "tests.month")
+# The modules of tests/support whose failed assertions show their values, as those of a test do.
+_WITH_ASSERTIONS = (
+    "agents.container_scripts", "clusters.rejoining", "commands.outputs", "data.node_volumes",
+    "data.row_writer", "data.source_swarm", "docker_api.compared_hosts", "networks.dns_process",
+    "networks.kernel_model", "networks.reachability", "networks.tunnel_bed", "planners.backup_clusters",
+    "planners.dispatchers", "planners.file_store", "planners.switching_cluster", "planners.trial_cluster",
+    "runs.bench_workloads", "stacks.compose_folder", "stacks.release_scenarios", "stacks.stack_clusters",
+    "stacks.stack_store", "store.log_contract", "store.raft_schedule", "store.store_contract",
+)  # fmt: skip
+pytest.register_assert_rewrite(
+    "tests.apps", "tests.month", *(f"tests.support.{each}" for each in _WITH_ASSERTIONS)
+)
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -3,61 +3,21 @@
 import statistics
 import time
 import timeit
-from collections.abc import Callable, Iterator, Sequence
-from functools import partial
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import pytest
 
-from devcluster import namespaces
 from tests.bench import aged_node
-from tests.bench.aged_node import LOGGER, aged_nodes, busy_hosts, covey_command
-from tests.bench.docker_packages import client
+from tests.bench.aged_node import LOGGER, aged_nodes, busy_hosts
 from tests.bench.figures import COVEY, DOCKER, QUICK, REPEATS, Benchmark
 from tests.bench.swarm import REST_S, Swarm, cores_at_rest, wait_idle
 from tests.support.docker_api.log_readers import READERS, scanning_log
+from tests.support.runs.bench_workloads import RUN, everyday_work, node_cpu_ms
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
 
 SIZES = {"large": 2 if QUICK else 10, "small": 1}
-BATCH_CPU_S, BATCH_MAX = 0.15, 8  # cheap requests are repeated, and their mean is taken
-DOCKER_COMMANDS = (
-    "run --rm IMAGE true", "inspect NAME", "exec NAME true", "ps", "info", "logs --since 1s NAME",
-    "logs --tail 100 NAME", "image inspect IMAGE", "service ps SERVICE", "node ls", "volume ls",
-    "ps --all", "images", "service ls", "network ls", "system df",
-)  # fmt: skip
-RUN = f"`docker {DOCKER_COMMANDS[0]}`"
-COVEY_COMMANDS = ("ps", "service ls", "image ls", "route ls", "cluster status")
-
-
-def poll_like_traefik(swarm: Swarm) -> None:
-    services = swarm.get("/services")
-    swarm.get("/version")
-    swarm.get("/networks", scope="swarm")
-    for service in services:
-        swarm.get("/tasks", service=service["ID"], **{"desired-state": "running"})
-
-
-def everyday_work(swarm: Swarm, folder: Path) -> Iterator[tuple[str, Callable[[], object]]]:
-    docker = client(swarm.socket_of("m1"), folder)
-    values = {"IMAGE": swarm.image, "NAME": LOGGER, "SERVICE": "stack0-job0"}
-    for command in DOCKER_COMMANDS:
-        words = [values.get(each, each) for each in command.replace("--rm", "--rm --entrypoint=").split()]
-        yield f"`docker {command}`", partial(swarm.run, *docker, *words)
-    yield "Traefik's poll", partial(poll_like_traefik, swarm)
-    if swarm.name == COVEY:
-        scrape = ("curl", "--silent", "--fail", "--noproxy", "*", "http://127.0.0.1:9323/metrics")
-        yield "a scrape of metrics", partial(namespaces.run, swarm.paths.netns("m1"), scrape)
-        for command in COVEY_COMMANDS:
-            yield f"`covey {command}`", partial(swarm.run, *covey_command(swarm), *command.split())
-
-
-def cpu_ms(swarm: Swarm, work: Callable[[], object]) -> float:
-    before_s, count = swarm.cpu_s(), 0
-    while (used_s := swarm.cpu_s() - before_s) < BATCH_CPU_S and count < BATCH_MAX:
-        work()
-        count += 1
-    return used_s / count * 1000
 
 
 def start_and_stop(swarm: Swarm) -> Iterator[tuple[str, float]]:
@@ -86,7 +46,7 @@ def measure(table: Benchmark, swarms: Sequence[Swarm], size: str, folder: Path) 
         for _, work in able:
             work()  # the first one imports modules
         for swarm, work in able * REPEATS:
-            table.add(row, f"{swarm.name}, {size}", "ms", cpu_ms(swarm, work))
+            table.add(row, f"{swarm.name}, {size}", "ms", node_cpu_ms(swarm, work))
     for swarm in [*swarms] * REPEATS:
         for row, used_ms in start_and_stop(swarm):
             table.add(row, f"{swarm.name}, {size}", "ms", used_ms)

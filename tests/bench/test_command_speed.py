@@ -1,12 +1,11 @@
 """What the `covey` command itself costs: its CPU time, nearly all of which goes into imports."""
 
-import os
-import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.bench.figures import QUICK, Benchmark
 from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.runs.bench_workloads import python_cpu_ms
 from tests.support.runs.leftovers import prefix
 
 RUNS = 1 if QUICK else 9
@@ -20,18 +19,6 @@ from google.protobuf.internal import builder
 # The command avoids garbage collections, so the floor does, too. Otherwise it would flatter the command.
 _WITHOUT_COLLECTIONS = f"import gc; gc.disable(){_LIBRARIES}gc.freeze()"
 FLOOR = "the floor: the same without garbage collection"
-
-
-def cpu_ms(arguments: list[str], host: str, **variables: str) -> float:
-    """Run Python with arguments; return the CPU time that it took."""
-    program = [sys.executable, *arguments]
-    nowhere = [(os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0)]
-    pid = os.posix_spawn(
-        program[0], program, {**os.environ, **variables, "COVEY_HOST": host}, file_actions=nowhere
-    )
-    _, status, used = os.wait4(pid, 0)
-    assert status == 0, arguments
-    return (used.ru_utime + used.ru_stime) * 1000
 
 
 def _covey(words: str) -> list[str]:
@@ -50,9 +37,11 @@ def test_commands(table: Benchmark) -> None:
     }
     runs |= {f"`covey {words}`": _covey(words) for words in COMMANDS}
     with TemporaryDirectory(prefix=f"{prefix()}-speed-") as folder, FakeCluster(Path(folder)) as cluster:
-        cpu_ms(_covey("service create --detach --name web --replicas 3 --publish 80 nginx"), cluster.host)
+        python_cpu_ms(
+            _covey("service create --detach --name web --replicas 3 --publish 80 nginx"), cluster.host
+        )
         for _ in range(RUNS):
-            used_ms = {row: cpu_ms(arguments, cluster.host) for row, arguments in runs.items()}
+            used_ms = {row: python_cpu_ms(arguments, cluster.host) for row, arguments in runs.items()}
             for row, each_ms in used_ms.items():
                 table.add(row, "CPU time", "ms", each_ms)
                 table.add(row, "times the floor", "", each_ms / used_ms[FLOOR])

@@ -17,7 +17,7 @@ from covey.model.states import EndpointMode, EndpointState
 from tests.bench.costs import process_cpu_s
 from tests.bench.dns_queries import IN_FLIGHT
 from tests.bench.figures import QUICK, REPEATS, Benchmark
-from tests.integration.dns.test_dns_server import Node, node
+from tests.support.networks.dns_process import DnsNode, node
 
 pytestmark = pytest.mark.root
 __all__ = ["node"]
@@ -64,7 +64,7 @@ def start_client(path: Path, name: str, qtype: str, count: int) -> subprocess.Po
 
 
 @pytest.fixture
-def serving(node: Node) -> tuple[int, list[Path]]:
+def serving(node: DnsNode) -> tuple[int, list[Path]]:
     node.start()
     assert node.process is not None
     paths = [node.container(f"c{n}") for n in range(2)]

@@ -14,16 +14,22 @@ import pytest
 from devcluster import cluster, nodes
 from devcluster.cluster_config import DevClusterConfig
 from tests.bench import aged_node
-from tests.bench import test_aged_node as aged
 from tests.bench.bench_cluster import dev_cluster
 from tests.bench.figures import QUICK, Benchmark
 from tests.bench.swarm import REST_S, Swarm, cores_at_rest, covey_swarm, in_turn, wait_idle
-from tests.bench.test_command_speed import cpu_ms
-from tests.bench.test_managers import ask_a_follower, writes_per_s
-from tests.bench.test_one_node import MANY
-from tests.bench.test_placing_speed import SIZES
-from tests.bench.test_three_nodes import FEW, replaced_after_s
 from tests.support.releases.released import LATEST, REPORTED, ROOT, Release
+from tests.support.runs.bench_workloads import (
+    FEW,
+    MANY,
+    PLACING_SIZES,
+    RUN,
+    ask_a_follower,
+    everyday_work,
+    node_cpu_ms,
+    python_cpu_ms,
+    replaced_after_s,
+    writes_per_s,
+)
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
@@ -77,7 +83,9 @@ def test_one_node(release: Release, table: Benchmark) -> None:
             variables = {} if swarm.name == NOW else release.variables
             module = "cli" if swarm.name == NOW else "covey.cli"
             command, host = ["-P", "-m", module, "service", "ls"], f"unix://{swarm.paths.socket('m1')}"
-            table.add("`covey service ls`: CPU time", swarm.name, "ms", cpu_ms(command, host, **variables))
+            table.add(
+                "`covey service ls`: CPU time", swarm.name, "ms", python_cpu_ms(command, host, **variables)
+            )
             swarm.remove(service)
 
 
@@ -134,18 +142,18 @@ def test_aged_node(release: Release, table: Benchmark, tmp_path: Path) -> None:
     with both(release, aged_node.CLUSTER) as swarms:
         for swarm in swarms:
             aged_node.age(swarm, 1, tmp_path)
-        runs = [(swarm, dict(aged.everyday_work(swarm, tmp_path))[aged.RUN]) for swarm in swarms]
+        runs = [(swarm, dict(everyday_work(swarm, tmp_path))[RUN]) for swarm in swarms]
         with aged_node.busy_hosts(swarms, 1):
             for _, run in runs:
                 run()  # the first one imports modules
             for swarm, run in runs * RUNS:
                 wait_idle(swarms)
-                table.add(aged.RUN, swarm.name, "ms", aged.cpu_ms(swarm, run))
+                table.add(RUN, swarm.name, "ms", node_cpu_ms(swarm, run))
 
 
 def test_planning(release: Release, table: Benchmark) -> None:
     table.workload = "The leader's CPU time for [placing tasks](#placing-tasks) of services as deployed."
-    count, tasks = SIZES[-1]
+    count, tasks = PLACING_SIZES[-1]
     code = f"from tests.bench.placing import placing_cpu_s; print(placing_cpu_s('real', {count}, {tasks}))"
     for column, folder in [(NOW, ROOT), (LAST, release.folder)] * RUNS:
         printed = check_output(

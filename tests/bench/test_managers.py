@@ -3,20 +3,15 @@
 import asyncio
 import time
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 
 import pytest
 
 from devcluster import nodes
-from devcluster.cluster_config import DevClusterConfig
-from tests.bench.figures import QUICK, REPEATS, Benchmark
+from tests.bench.figures import REPEATS, Benchmark
 from tests.bench.swarm import REST_S, Swarm, cores_at_rest, in_turn, wait_idle
+from tests.support.runs.bench_workloads import THREE_MANAGERS, WRITES, ask_a_follower, writes_per_s
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
-
-CLUSTER = DevClusterConfig(managers=3, workers=0)
-WRITES = 20 if QUICK else 100
 
 
 def test_writes(swarms: Sequence[Swarm], table: Benchmark) -> None:
@@ -25,7 +20,7 @@ def test_writes(swarms: Sequence[Swarm], table: Benchmark) -> None:
         "that is not the leader."
     )
     for swarm, cores in cores_at_rest(swarms):
-        percent = 100 * cores / CLUSTER.managers
+        percent = 100 * cores / THREE_MANAGERS.managers
         table.add(f"CPU time of an idle manager node, over {REST_S} s", swarm.name, "% of a core", percent)
     for swarm in in_turn(swarms, REPEATS):
         ask_a_follower(swarm)
@@ -33,13 +28,6 @@ def test_writes(swarms: Sequence[Swarm], table: Benchmark) -> None:
         wait_idle(swarms)
         for clients, row in ((1, "one client"), (20, "20 clients")):
             table.add(f"services created per second, {row}", swarm.name, "", writes_per_s(swarm, clients))
-
-
-def writes_per_s(swarm: Swarm, clients: int) -> float:
-    specs, began_s = [swarm.spec(0) for _ in range(WRITES)], time.monotonic()
-    with ThreadPoolExecutor(clients) as pool:
-        list(pool.map(partial(swarm.request, "POST", "/services/create"), specs))
-    return WRITES / (time.monotonic() - began_s)
 
 
 def test_leader_is_lost(swarms: Sequence[Swarm], table: Benchmark) -> None:
@@ -58,10 +46,3 @@ def test_leader_is_lost(swarms: Sequence[Swarm], table: Benchmark) -> None:
         nodes.kill_process(covey.paths, leader, "manager")
         accepted_s = asyncio.run(covey.first_accepted_write())
         table.add("its process is killed, until a change is accepted", covey.name, "s", accepted_s - killed_s)
-
-
-def ask_a_follower(swarm: Swarm) -> str:
-    """Send all further requests to a manager that is not the leader, and return the leader."""
-    (leader,) = swarm.leaders()
-    swarm.asked = next(node for node in CLUSTER.nodes if node != leader)
-    return leader

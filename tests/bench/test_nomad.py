@@ -6,14 +6,15 @@ It has the machine to itself: beside Docker Swarm, the two dockerds would share 
 import asyncio
 import shutil
 import time
+from importlib import import_module
 
 import pytest
 
-from tests.bench import test_managers, test_one_node, test_three_nodes
 from tests.bench.figures import NOMAD, REPEATS, Benchmark
 from tests.bench.nomad import CPU_MHZ, DISK_MB, MEMORY_MB, nomad_cluster
 from tests.bench.swarm import add_cost, cores_at_rest, wait_idle
 from tests.support.docker_api.real_programs import search_path
+from tests.support.runs.bench_workloads import FEW, MANY, ONE_NODE, THREE_MANAGERS, THREE_NODES, WORKER
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
@@ -26,7 +27,7 @@ def program() -> str:
 
 
 def test_starts_and_memory(program: str, table: Benchmark, versions: dict[str, str]) -> None:
-    table.beside = test_one_node.test_create_and_remove.__name__
+    table.beside = import_module("tests.bench.test_one_node").test_create_and_remove.__name__
     table.workload = (
         "*One node*: one agent is server and client. A service is a job with one group, and a task is an allocation with "
         f"one container on Docker's bridge. Each reserves {CPU_MHZ} MHz, {MEMORY_MB} MB and {DISK_MB} MB of disk, "
@@ -35,11 +36,9 @@ def test_starts_and_memory(program: str, table: Benchmark, versions: dict[str, s
         "the other two products keep logs too. Each of them is Nomad's whole program. conda-forge builds that "
         "position-independent, so each has its own copy of the relocated data, and another build may take much less."
     )
-    with nomad_cluster(program, test_one_node.CLUSTER) as nomad:
+    with nomad_cluster(program, ONE_NODE) as nomad:
         versions[NOMAD], hosts = nomad.version(), nomad.hosts
-        for size, tasks in [(1, "1 task")] * REPEATS + [
-            (test_one_node.MANY, f"{test_one_node.MANY} tasks")
-        ] * REPEATS:
+        for size, tasks in [(1, "1 task")] * REPEATS + [(MANY, f"{MANY} tasks")] * REPEATS:
             wait_idle([hosts])
             job, cost = nomad.create(size)
             add_cost(table, f"create {tasks}", hosts, cost)
@@ -52,7 +51,7 @@ def test_starts_and_memory(program: str, table: Benchmark, versions: dict[str, s
 
 
 def test_client_loses_power(program: str, table: Benchmark) -> None:
-    table.beside = test_three_nodes.test_worker_loses_power.__name__
+    table.beside = import_module("tests.bench.test_three_nodes").test_worker_loses_power.__name__
     table.workload = (
         "*Three nodes*: one server and client, and two clients. The job spreads its tasks over the nodes. By default, "
         "a node is down 10 s after its heartbeat was due, and one is due every 10 to 20 s, at random; so one measurement "
@@ -63,8 +62,8 @@ def test_client_loses_power(program: str, table: Benchmark) -> None:
 
 
 def _lose_a_client(program: str, table: Benchmark) -> None:
-    count, worker = test_three_nodes.FEW, test_three_nodes.WORKER
-    with nomad_cluster(program, test_three_nodes.CLUSTER) as nomad:
+    count, worker = FEW, WORKER
+    with nomad_cluster(program, THREE_NODES) as nomad:
         job, _ = nomad.create(count)
         lost = {each["ID"] for each in nomad.allocations(job) if each["NodeName"] == worker}
         assert len(lost) == count // 3, f"Nomad has {len(lost)} tasks on {worker}"
@@ -75,7 +74,7 @@ def _lose_a_client(program: str, table: Benchmark) -> None:
 
 
 def test_leader_loses_power(program: str, table: Benchmark) -> None:
-    table.beside = test_managers.test_leader_is_lost.__name__
+    table.beside = import_module("tests.bench.test_managers").test_leader_is_lost.__name__
     table.workload = (
         "*Three managers*: each agent is server and client. A change registers a job without tasks. "
         "A call that was on its way to the lost leader hangs until Nomad's keepalive fails, which can delay the task by "
@@ -86,7 +85,7 @@ def test_leader_loses_power(program: str, table: Benchmark) -> None:
 
 
 def _lose_the_leader(program: str, table: Benchmark) -> None:
-    config = test_managers.CLUSTER
+    config = THREE_MANAGERS
     with nomad_cluster(program, config) as nomad:
         leader = nomad.leader()
         nomad.asked = next(node for node in config.nodes if node != leader)

@@ -2,8 +2,8 @@
 
 from tests.bench.figures import QUICK, REPEATS, Benchmark
 from tests.bench.placing import REPLICAS, SERVICES_PER_NETWORK, placing_cpu_s
+from tests.support.runs.bench_workloads import PLACING_SIZES
 
-SIZES = ((10, 100),) if QUICK else ((100, 1_000), (1_000, 10_000))  # nodes and tasks
 LARGEST = (10, 1_000) if QUICK else (1_000, 100_000)  # measured once
 COLUMNS = {"real": "Services as deployed", "bare": "One bare service"}
 
@@ -15,7 +15,7 @@ def test_placing(table: Benchmark) -> None:
         f"and no published port, {SERVICES_PER_NETWORK} services on each overlay network. *Bare*: all tasks in one "
         "service without a network, port or reservation, as in SwarmKit's scheduler benchmark."
     )
-    for nodes, tasks in (*SIZES * REPEATS, LARGEST):
+    for nodes, tasks in (*PLACING_SIZES * REPEATS, LARGEST):
         for workload, column in COLUMNS.items():
             table.add(
                 f"{tasks:,} tasks on {nodes:,} nodes", column, "s", placing_cpu_s(workload, nodes, tasks)

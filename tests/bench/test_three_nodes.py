@@ -7,19 +7,16 @@ from collections.abc import Sequence
 import pytest
 
 from devcluster import nodes
-from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
 from tests.bench import costs, propagation
-from tests.bench.figures import QUICK, REPEATS, Benchmark
+from tests.bench.figures import REPEATS, Benchmark
 from tests.bench.swarm import REST_S, Cost, Json, Swarm, add_cost, cores_at_rest, in_turn, wait_idle
 from tests.bench.timing import poll_until
+from tests.support.runs.bench_workloads import FEW, MANY_ON_THREE, THREE_NODES, WORKER, replaced_after_s
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
-CLUSTER = DevClusterConfig(managers=1, workers=2)
-FEW, MANY = (3, 6) if QUICK else (15, 45)
 AT_A_TIME = 5
-WORKER = "w1"
 # What a dev cluster turns on. A node with none of them, as by default, runs no gateway.
 GATEWAY_SETTINGS = {"docker-socket", "replace-docker-socket", "metrics-address"}
 
@@ -38,7 +35,7 @@ def test_a_worker_at_rest(swarms: Sequence[Swarm], table: Benchmark, monkeypatch
     monkeypatch.setattr(nodes, "settings", defaults)
     nodes.power_loss(covey.paths, WORKER)
     for swarm in in_turn(swarms):
-        for node in CLUSTER.worker_nodes:
+        for node in THREE_NODES.worker_nodes:
             swarm.create(1, node)
     for swarm, cores in cores_at_rest(swarms, REPEATS, WORKER):
         table.add("idle, default settings", swarm.name, "% of a core", 100 * cores)
@@ -56,7 +53,7 @@ def test_changes(swarms: Sequence[Swarm], table: Benchmark) -> None:
     for swarm in in_turn(swarms):
         service, cost = swarm.create(FEW)
         add_cost(table, f"create {FEW} tasks", swarm, cost)
-        for before, after in ((FEW, MANY), (MANY, FEW)):
+        for before, after in ((FEW, MANY_ON_THREE), (MANY_ON_THREE, FEW)):
             wait_idle(swarms)
             add_cost(table, f"scale from {before} to {after}", swarm, scale(swarm, service, after))
         for order in ("stop-first", "start-first"):
@@ -108,7 +105,7 @@ def test_changes_reach_other_nodes(swarms: Sequence[Swarm], table: Benchmark) ->
         "is created on one worker; then one of the two is killed."
     )
     wait_idle(swarms)
-    asyncio.run(propagation.measure(swarms[0].paths, CLUSTER.nodes, table))
+    asyncio.run(propagation.measure(swarms[0].paths, THREE_NODES.nodes, table))
 
 
 def test_worker_loses_power(swarms: Sequence[Swarm], table: Benchmark) -> None:
@@ -119,12 +116,3 @@ def test_worker_loses_power(swarms: Sequence[Swarm], table: Benchmark) -> None:
     row = "until all its tasks run on other nodes"
     for swarm in in_turn(swarms, REPEATS):
         table.add(row, swarm.name, "s", replaced_after_s(swarm, swarms))
-
-
-def replaced_after_s(swarm: Swarm, swarms: Sequence[Swarm]) -> float:
-    service, _ = swarm.create(FEW)
-    lost = swarm.tasks_on(WORKER, service)
-    assert len(lost) == FEW // 3, f"{swarm.name} has {len(lost)} tasks on {WORKER}"
-    wait_idle(swarms)
-    with swarm.power_loss(WORKER) as cut_s:
-        return swarm.wait_running(service, FEW, besides=lost) - cut_s

@@ -21,7 +21,7 @@ from tests.support.stacks.compose_cases import (
     specs_of_text,
 )
 from tests.support.stacks.compose_projects import PROJECTS
-from tests.unit.compose.test_compose_project_keys import project, specs, web
+from tests.support.stacks.stack_files import project, specs, web
 
 USES_P = app("environment: {P: '${P:-}'}")
 

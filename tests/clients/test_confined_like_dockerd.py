@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from devcluster.images import oci_layout
-from tests.clients.test_like_dockerd import Host, hosts
 from tests.support.agents import system_calls
+from tests.support.docker_api.compared_hosts import Host, hosts
 from tests.support.docker_api.unix_http import ask
 
 __all__ = ["hosts"]

@@ -14,10 +14,17 @@ from agent.images.policy_watcher import PolicyWatcher
 from covey.errors import FailedPrecondition
 from covey.io import netns, process
 from devcluster import namespaces
-from tests.integration.images.test_signed_images import causes, image, lacks_sigstore, runs, store
 from tests.support.docker_api.real_programs import program
 from tests.support.images.registry import Registry, registry
-from tests.support.images.signing import Signer, signer
+from tests.support.images.signing import (
+    Signer,
+    causes,
+    checking_store,
+    command_of,
+    lacks_sigstore,
+    named_image,
+    signer,
+)
 
 pytestmark = pytest.mark.root
 PAGE = Path(__file__).parents[2] / "docs/how-to/demand-signed-images.md"
@@ -45,13 +52,14 @@ def sign_and_pull(folder: Path, keys: Signer, server: Registry) -> None:
     new_key, sign = commands.split("\n", 1)
     (keys.folder / "registries.d/example.yaml").write_text(locations)
     keys.policy.write_text(policy)
-    images, watcher = store(folder, keys), PolicyWatcher(str(keys.policy), folder)
+    images, watcher = checking_store(folder, keys), PolicyWatcher(str(keys.policy), folder)
 
     def pushed(tag: str, script: str) -> str:
-        digest = server.push(image(tag), f"shop/web:{tag}")
+        digest = server.push(named_image(tag), f"shop/web:{tag}")
         if tag == "platforms":
             server.push_list(
-                {"s390x": image("other"), "amd64": image(tag), "arm64": image(tag)}, f"shop/web:{tag}"
+                {"s390x": named_image("other"), "amd64": named_image(tag), "arm64": named_image(tag)},
+                f"shop/web:{tag}",
             )
             inspect = ("skopeo", "inspect", "--tls-verify=false", "--format={{.Digest}}")
             digest = keys.run(*inspect, f"docker://{server.address}/shop/web:{tag}").decode().strip()
@@ -61,7 +69,7 @@ def sign_and_pull(folder: Path, keys: Signer, server: Registry) -> None:
 
     def refuses(reference: str, words: str) -> None:
         with pytest.raises(FailedPrecondition, match=words):
-            runs(images, reference)
+            command_of(images, reference)
 
     signed = pushed("signed", commands)
     if lacks_sigstore():
@@ -69,8 +77,8 @@ def sign_and_pull(folder: Path, keys: Signer, server: Registry) -> None:
         refuses(signed, "cannot check signatures by cosign; install a current skopeo")
     (folder / "skopeo").symlink_to(program("skopeo-current"))
     assert causes(watcher) == ""
-    assert runs(images, signed) == runs(images, signed.partition("@")[0]) == "signed"
-    assert runs(images, pushed("platforms", sign)) == "platforms"
+    assert command_of(images, signed) == command_of(images, signed.partition("@")[0]) == "signed"
+    assert command_of(images, pushed("platforms", sign)) == "platforms"
     refuses(pushed("unsigned", "true"), "no signature exists")
     refuses(
         pushed("bundle", sign.replace("--new-bundle-format=false", "")), "needs --new-bundle-format=false"
@@ -88,4 +96,4 @@ def sign_and_pull(folder: Path, keys: Signer, server: Registry) -> None:
     assert "kind of GPG key" in causes(watcher)
     keys.new_key("second", "rsa2048")
     keys.copy(by_gpg := pushed("gpg", "true").partition("@")[0], by_gpg)
-    assert (causes(watcher), runs(images, by_gpg)) == ("", "gpg")
+    assert (causes(watcher), command_of(images, by_gpg)) == ("", "gpg")

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from devcluster.images.oci_layout import Image, busybox_layer, directory, text
-from tests.clients.test_like_dockerd import SEQUENCES, Host, hosts
+from tests.support.docker_api.compared_hosts import SEQUENCES, Host, hosts
 from tests.support.docker_api.docker_command import environment_for
 from tests.support.docker_api.unix_http import ask, get
 from tests.support.images.registry import registry

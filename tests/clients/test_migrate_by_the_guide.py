@@ -16,9 +16,9 @@ from devcluster import cluster_config, nodes
 from devcluster.paths import address_of
 from tests.bench.docker_packages import unpacked
 from tests.bench.swarm import IMAGE, Swarm
-from tests.clients.test_migrate_swarm import PASSWORD, docker, load_postgres, real_swarm, source_of
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data.migration import Migration
+from tests.support.data.source_swarm import PASSWORD, docker, load_postgres, real_swarm, source_of
 from tests.support.hosts.real_sshd import RealSshd
 from tests.support.waiting import wait_until
 

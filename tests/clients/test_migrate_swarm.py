@@ -5,29 +5,22 @@ No host has a registry, so all images are saved. The kernel may lack IPVS, so se
 
 import os
 import signal
-import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from cli.migration.io.secret_reader import LIFETIME_S
 from devcluster import cluster_config, nodes
-from devcluster.cluster_config import DevClusterConfig
-from devcluster.images import oci_layout
 from devcluster.paths import address_of
 from tests.bench.docker_packages import unpacked
-from tests.bench.docker_swarm import docker_swarm
 from tests.bench.swarm import IMAGE, Swarm
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.data import postgres_image
 from tests.support.data.migration import Migration, files_of, write_odd_files
+from tests.support.data.source_swarm import CONFIG, PASSWORD, docker, load_postgres, real_swarm, source_of
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
-PASSWORD, CONFIG = "no line end", b"\xff\0 no line end"
 STACK = f"""
 version: "3.8"
 services:
@@ -62,31 +55,6 @@ configs: {{site: {{file: site.conf}}}}
 ROWS = "SELECT count(*), md5(string_agg(note, '' ORDER BY id)) FROM orders"
 
 
-@contextmanager
-def real_swarm(workers: int) -> Iterator[Swarm]:
-    try:
-        unpacked()
-    except (OSError, subprocess.CalledProcessError):
-        pytest.skip("this machine has no dockerd, and cannot download Debian's")
-    with docker_swarm(DevClusterConfig(managers=1, workers=workers), unpacked()) as swarm:
-        yield swarm
-
-
-def docker(swarm: Swarm, *arguments: str, node: str = "m1", given: str = "") -> str:
-    command = [unpacked() / "usr/bin/docker", "-H", f"unix://{swarm.socket_of(node)}", *arguments]
-    done = subprocess.run(command, input=given, capture_output=True, text=True, timeout=120, check=False)
-    assert done.returncode == 0, done.stderr
-    return done.stdout.strip()
-
-
-def load_postgres(swarm: Swarm, folder: Path, *hosts: str) -> None:
-    oci_layout.write(postgres_image.image(), folder / "layout", "1", compression=0)
-    archive = f"docker-archive:{folder}/postgres.tar:local/postgres:1"
-    subprocess.run(["skopeo", "copy", "--quiet", f"oci:{folder}/layout:1", archive], check=True)
-    for node in hosts:
-        docker(swarm, "load", "-i", str(folder / "postgres.tar"), node=node)
-
-
 def deploy_shop(swarm: Swarm, folder: Path, node: str) -> Path:
     """Deploy the stack, with a database that has rows, on a node that alone has its image."""
     load_postgres(swarm, folder, node)
@@ -114,10 +82,6 @@ def query_covey(dev: DevCluster, statement: str) -> str:
     """Ask from the database's own task, with the password that has moved."""
     script = 'PGPASSWORD=$(cat /run/secrets/password) psql -h db -U postgres -Atc "$0"'
     return dev.covey("exec", "shop_db", "sh", "-c", script, statement).strip()
-
-
-def source_of(swarm: Swarm, node: str, volume: str) -> Path:
-    return swarm.paths.home(node) / "data" / "volumes" / volume / "_data"
 
 
 def copy_of(dev: DevCluster, node: str, volume: str) -> Path:

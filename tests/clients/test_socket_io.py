@@ -12,9 +12,9 @@ import pytest
 
 from devcluster import namespaces
 from devcluster.paths import OUTSIDE, address_of
-from tests.e2e.routes.test_route_proxies import SHOP, clients_of, haproxies
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.monitoring.dashboard import open_browser
+from tests.support.routes.node_proxies import SHOP, clients_of, haproxies
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 

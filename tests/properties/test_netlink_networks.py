@@ -24,8 +24,8 @@ from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import ClusterVersion, Network
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, MeshMode, PublishMode
-from tests.properties.test_network_plan import NETWORKS, addresses, endpoint
 from tests.support.networks.network_kernel import NODE_ID, VTEP, Host, check, networks
+from tests.support.networks.wanted_states import NETWORKS, addresses, endpoint
 from tests.support.runs.campaign import examples
 
 INGRESS, A, B, C, LAN = 1, 2, 3, 4, 5

@@ -15,7 +15,8 @@ from agent.network import ops
 from agent.network.ops import NetworkOperation
 from agent.network.plan import plan
 from agent.network.state import NODE, LinkKind, Namespaces, Netns
-from tests.properties.test_network_plan import EMPTY_NODE, Kernel, damage, settled, tamper, wanted_states
+from tests.support.networks.kernel_model import EMPTY_NODE, Kernel, damage, settled, tamper
+from tests.support.networks.wanted_states import wanted_states
 from tests.support.runs.campaign import examples
 
 

@@ -1,4 +1,4 @@
-"""The schedules of `test_raft_core` must detect each of these planted bugs.
+"""The schedules of `raft_schedule.py` must detect each of these planted bugs.
 
 Bugs that need a rare chain of events are covered by `tests/unit/raft` and by the simulation in `tests/sim`.
 """
@@ -18,7 +18,7 @@ from manager.raft.messages import AnyMessage, RequestVote
 from manager.raft.outbox import RaftOutbox
 from manager.raft.ready import RaftRole
 from manager.raft.replication import Leadership
-from tests.properties.test_raft_core import Schedule
+from tests.support.store.raft_schedule import Schedule
 
 Plant = Callable[[pytest.MonkeyPatch], None]
 

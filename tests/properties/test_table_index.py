@@ -20,7 +20,7 @@ from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
 from covey.model.objects import ClusterVersion, Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, MeshMode
-from tests.properties.test_network_plan import EMPTY_NODE, Kernel, settled
+from tests.support.networks.kernel_model import EMPTY_NODE, Kernel, settled
 from tests.support.runs.campaign import examples
 
 NETWORKS = [

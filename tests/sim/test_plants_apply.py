@@ -1,11 +1,12 @@
 """Only the campaign searches for most planted bugs. A rename in the product must not break their patches until then."""
 
+from importlib import import_module
+
 import pytest
 
-from tests.sim import test_planted_bugs, test_planted_elsewhere, test_planted_orchestration
 from tests.sim.planted import Plant
 
-MODULES = (test_planted_bugs, test_planted_elsewhere, test_planted_orchestration)
+MODULES = [import_module(f"tests.sim.test_planted_{name}") for name in ("bugs", "elsewhere", "orchestration")]
 
 
 @pytest.mark.parametrize("plant", [plant for module in MODULES for plant, *_ in module.PLANTS])

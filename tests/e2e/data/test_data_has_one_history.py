@@ -8,10 +8,10 @@ import pytest
 
 from covey.client.image_loads import load_images
 from devcluster.images import oci_layout
-from devcluster.paths import address_of
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.locked_managers import restart
 from tests.support.clusters.managers import several_managers
+from tests.support.data.backups import restore_cluster
 from tests.support.docker_api.docker_command import docker
 from tests.support.images.loaded_images import manager_host, remove_name
 from tests.support.releases.released import V0_3, Release
@@ -107,13 +107,6 @@ def test_rebalancing_leaves_tasks_whose_image_declares_a_volume(dev: DevCluster,
         remove_name(dev, "keeper")
 
 
-def restore(dev: DevCluster, backup: Path) -> None:
-    dev.covey("leave", "--force", node="m1")
-    dev.covey(
-        "cluster", "restore", "--advertise-addr", address_of("m1"), str(backup), node="m1", timeout_s=120
-    )
-
-
 def with_database(dev: DevCluster, node: str, backup: Path) -> None:
     """Start a service that adds a row at each start, with its data on this node, and back the cluster up."""
     dev.covey("volume", "create", "--node", node, "rows")
@@ -133,7 +126,7 @@ def test_a_database_that_was_moved_after_the_backup_waits_for_a_choice(tmp_path:
         if removed:
             dev.covey("volume", "rm", "--force", "--node", "w1", "rows")
         before = rows(dev)
-        restore(dev, tmp_path / "backup")
+        restore_cluster(dev, tmp_path / "backup")
         choice = "covey volume use rows --node w2"
         dev.until(
             "the task to wait", lambda: any(choice in t.status.err for t in dev.call(lambda c: c.tasks()))
@@ -152,7 +145,7 @@ def test_a_database_that_was_moved_after_the_backup_waits_for_a_choice(tmp_path:
 def test_the_data_on_the_restoring_host_is_named_with_its_command(tmp_path: Path) -> None:
     with several_managers("d", managers=1, workers=1) as dev:
         with_database(dev, "m1", tmp_path / "backup")
-        restore(dev, tmp_path / "backup")
+        restore_cluster(dev, tmp_path / "backup")
         (new,) = (each.node_id for each in dev.call(lambda client: client.status()).managers)
         choice = f"covey volume use rows --node {new}"
         dev.until(

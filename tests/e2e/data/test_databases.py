@@ -17,6 +17,7 @@ from tests.support.clusters.managers import several_managers
 from tests.support.commands import warm_covey
 from tests.support.data import database_image
 from tests.support.data.backups import PASSWORD
+from tests.support.data.database_services import rows, shell, until_healthy
 from tests.support.data.sample_databases import SAMPLES
 
 pytestmark = [
@@ -54,19 +55,6 @@ def create(dev: DevCluster, name: str, *more: str) -> None:
         *(name, *options, *more, "--mount", f"source={name},target={sample.data}"),
         *("--backup", "@yearly keep-last=9", "--backup-database", sample.setting, image, *sample.args),
     )
-
-
-def shell(dev: DevCluster, name: str, script: str) -> str:
-    return dev.covey("exec", name, "sh", "-c", script)
-
-
-def until_healthy(dev: DevCluster, name: str) -> None:
-    dev.until_ready(name)
-    dev.until(f"a healthy {name}", lambda: shell(dev, name, f"{SAMPLES[name].health} && echo healthy"), 180)
-
-
-def rows(dev: DevCluster, name: str) -> str:
-    return shell(dev, name, SAMPLES[name].asking(SAMPLES[name].rows))
 
 
 def ticks(dev: DevCluster, name: str) -> list[int]:

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.data.test_risky_changes import REFUSAL, command_in, warnings
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.commands.outputs import RISK_REFUSAL, command_in, warnings
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 PROJECT = """
@@ -46,7 +46,7 @@ def test_a_folder_becomes_a_volume(dev: DevCluster, quick_commands, tmp_path: Pa
     dev.covey("service", "stop", "notes_app")
     write("data", "x-backup: none")
     said = dev.refused(*up)
-    assert (REFUSAL in said, f"{folder} notes_data)" in said) == (True, True)
+    assert (RISK_REFUSAL in said, f"{folder} notes_data)" in said) == (True, True)
 
     os.chown(folder / "rows", 999, 998)
     assert "warning" not in warnings(dev, *copy, "notes_data").lower()
@@ -74,7 +74,7 @@ def test_a_folder_of_a_volume_gets_its_own(dev: DevCluster, quick_commands) -> N
     dev.covey("service", "start", "chat")
     dev.until("a second row", lambda: has_rows(2))
     dev.covey(*stop)
-    assert REFUSAL in dev.refused(*change)
+    assert RISK_REFUSAL in dev.refused(*change)
 
     said = warnings(dev, "volume", "copy-folder", "chat:/my media", "media")
     assert "warning" not in said.lower()

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from devcluster import cluster, nodes
-from tests.e2e.data.test_switches import run
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.commands.outputs import output_of
 from tests.support.data.backups import PASSWORD
 from tests.support.data.standbys import until_sent
 
@@ -87,8 +87,8 @@ def return_old_disk(dev: DevCluster, image: Path) -> str:
 
 def test_an_old_disk_is_noticed_and_the_advice_leads_to_the_standby(dev: DevCluster, tmp_path: Path) -> None:
     text = return_old_disk(dev, tmp_path / "old.img")
-    assert "has older files than before" in run(dev, "volume", "move", "data", "--to", "w2", code=1)
-    run(dev, *advised(text, "service recover"))
+    assert "has older files than before" in output_of(dev, "volume", "move", "data", "--to", "w2", code=1)
+    output_of(dev, *advised(text, "service recover"))
     until_on(dev, "w2")
     assert files(dev) == ["first", "newer"]
     until_sent(dev)
@@ -100,10 +100,10 @@ def test_an_old_disk_is_noticed_and_the_advice_leads_to_the_standby(dev: DevClus
 def test_whoever_keeps_the_old_disk_finds_the_newer_files_in_the_trash(
     dev: DevCluster, tmp_path: Path
 ) -> None:
-    run(dev, *advised(return_old_disk(dev, tmp_path / "old.img"), "volume use"))
+    output_of(dev, *advised(return_old_disk(dev, tmp_path / "old.img"), "volume use"))
     until_sent(dev)
     (text,) = dev.until("the pin", lambda: problems(dev, "data-left"))
-    run(dev, *advised(text, "trash restore"), "--into", "rescued")
+    output_of(dev, *advised(text, "trash restore"), "--into", "rescued")
     assert sorted(each.name for each in (dev.paths.volumes("w2") / "rescued/data").iterdir()) == [
         "first",
         "newer",
@@ -116,14 +116,14 @@ def test_the_standby_of_a_removed_service_outlasts_its_node(dev: DevCluster) -> 
     dev.covey("cluster", "update", "--risky-changes", "refuse")
     nodes.power_loss(dev.paths, "w1")
     dev.until("the loss", lambda: problems(dev, "node-down"))
-    run(dev, "service", "rm", "db")
-    assert "refuses risky changes" in run(dev, "node", "rm", "w1", code=1)
-    restore = advised(run(dev, "node", "rm", "--accept-risk", "w1"), "trash restore")
+    output_of(dev, "service", "rm", "db")
+    assert "refuses risky changes" in output_of(dev, "node", "rm", "w1", code=1)
+    restore = advised(output_of(dev, "node", "rm", "--accept-risk", "w1"), "trash restore")
     dev.until("the pin", lambda: "never" in dev.covey("trash", "ls"))
     create = ("service", "create", "--name", "again", "--no-resolve-image", *MOUNT, dev.tools)
-    assert advised(run(dev, *create, code=1), "trash restore") == restore
-    run(dev, *restore)
-    assert "Warning" not in run(dev, *create)
+    assert advised(output_of(dev, *create, code=1), "trash restore") == restore
+    output_of(dev, *restore)
+    assert "Warning" not in output_of(dev, *create)
     assert files(dev, "again") == ["first"]
 
 
@@ -146,7 +146,7 @@ def test_a_renamed_service_gets_its_backup_and_a_stale_standby_only_the_rest(
     dev.until(
         "the advice", lambda: any("renamed (backup from" in each for each in problems(dev, "node-down"))
     )
-    assert "from different moments" in run(dev, "node", "recover", "w1")
+    assert "from different moments" in output_of(dev, "node", "recover", "w1")
     until_on(dev, "w2", "worker")
     until_on(dev, "w2", "renamed")
     assert files(dev, "renamed") == files(dev, "worker") == ["first", "newer"]
@@ -162,12 +162,12 @@ def test_a_loss_right_after_a_restore_brings_back_the_restored_files(dev: DevClu
     dev.covey("backup", "run", "db", timeout_s=300)
     dev.covey("service", "update", "--standby", "1h", "db")
     dev.until("a lag", lambda: all(e.lag_ns > 3 * 10**9 for e in dev.call(lambda c: c.list_standbys())))
-    run(dev, "service", "stop", "db")
-    run(dev, "backup", "restore", "--force", good)
-    run(dev, "service", "start", "db")
+    output_of(dev, "service", "stop", "db")
+    output_of(dev, "backup", "restore", "--force", good)
+    output_of(dev, "service", "start", "db")
     nodes.power_loss(dev.paths, "w1")
     dev.until("the loss", lambda: problems(dev, "node-down"))
-    assert "Warning" not in run(dev, "node", "recover", "w1")
+    assert "Warning" not in output_of(dev, "node", "recover", "w1")
     until_on(dev, "w2")
     assert files(dev) == ["first"]
     assert not problems(dev, "data-left")
@@ -180,9 +180,9 @@ def test_advice_brings_back_both_volumes_of_a_task_whose_node_was_removed(dev: D
     dev.until("both standbys", lambda: len(until_sent(dev)) == 2)
     nodes.power_loss(dev.paths, "w1")
     dev.until("the loss", lambda: problems(dev, "node-down"))
-    run(dev, "service", "start", "--empty", "db")
+    output_of(dev, "service", "start", "--empty", "db")
     until_on(dev, "w2")
-    run(dev, "node", "rm", "--accept-risk", "w1")
+    output_of(dev, "node", "rm", "--accept-risk", "w1")
     dev.until("both pins", lambda: dev.covey("trash", "ls").count("never") == 2)
     for _ in range(2):
         if texts := problems(dev, "data-left"):
@@ -198,7 +198,7 @@ def test_advice_brings_together_the_volumes_that_a_switch_has_parted(dev: DevClu
     dev.covey("exec", "worker", "touch", "/scratch/job")
     nodes.power_loss(dev.paths, "w1")
     dev.until("the loss", lambda: problems(dev, "node-down"))
-    assert "Still to do" in run(dev, "node", "recover", "w1", code=1)
+    assert "Still to do" in output_of(dev, "node", "recover", "w1", code=1)
     dev.power_on()
     advice = dev.until(
         "the advice",
@@ -227,6 +227,6 @@ def test_a_recovery_fails_while_a_volume_without_a_backup_is_awaited(dev: DevClu
     dev.covey("service", "stop", "writer")
     dev.covey("volume", "backup", "--node", "m1", "-o", str(tmp_path / "spare.tar"), "spare")
     dev.covey("volume", "restore", "--force", "--node", "m1", "spare", str(tmp_path / "spare.tar"))
-    assert "w1" not in run(dev, "volume", "revert", "spare")
+    assert "w1" not in output_of(dev, "volume", "revert", "spare")
     entry = dev.covey("trash", "ls", "--quiet", "--node", "m1").split()[0]
-    assert "w1" not in run(dev, "trash", "restore", entry)
+    assert "w1" not in output_of(dev, "trash", "restore", entry)

@@ -1,31 +1,15 @@
 """A cluster that refuses risky changes does so for every client, and says how to go on."""
 
-import os
-import re
-import shlex
 import tarfile
 from pathlib import Path
 
 import pytest
 
-from devcluster import cluster
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.commands import warm_covey
+from tests.support.commands.outputs import RISK_REFUSAL, command_in, warnings
 from tests.support.docker_api.docker_command import docker
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
-REFUSAL = "This cluster refuses risky changes"
-
-
-def warnings(dev: DevCluster, *arguments: str) -> str:
-    done = warm_covey.run(arguments, os.environ | cluster.exports(dev.paths, "m1"), 300)
-    assert done.returncode == 0, done.stderr
-    return done.stderr
-
-
-def command_in(text: str, begin: str) -> list[str]:
-    """Return the words of the first advised command that begins so."""
-    return shlex.split(re.findall(rf"covey ({begin}[^()`>;]*)", text)[0])
 
 
 def test_a_renamed_volume_is_refused_until_the_risk_is_accepted(dev: DevCluster, quick_commands) -> None:
@@ -43,9 +27,9 @@ def test_a_renamed_volume_is_refused_until_the_risk_is_accepted(dev: DevCluster,
     risk = "task notes.1 will have the empty volume second at /data, instead of its data in volume first"
     revisions = dev.rows("service", "history", "notes")
     said = dev.refused(*rename)
-    assert (risk in said, REFUSAL in said, "--accept-risk" in said) == (True, True, True)
+    assert (risk in said, RISK_REFUSAL in said, "--accept-risk" in said) == (True, True, True)
     done = docker(dev.paths.docker_socket("m1"), *rename[:2], "--detach", *rename[2:])
-    assert (done.returncode, risk in done.stderr, REFUSAL in done.stderr) == (1, True, True)
+    assert (done.returncode, risk in done.stderr, RISK_REFUSAL in done.stderr) == (1, True, True)
     assert risk in warnings(dev, *rename, "--plan")
     assert len(dev.rows("service", "history", "notes")) == len(revisions)
     assert f"Note: accepted: {risk}" in warnings(dev, *rename, "--accept-risk")
@@ -64,7 +48,7 @@ def test_scaling_neither_splits_nor_leaves_uploads_unnoticed(
     mount, name = "source=uploads,target=/up", "N={{.Task.Slot}}"
     dev.create("wiki", "--mount", mount, "-e", name, dev.tools, "sh", "-c", "touch /up/$N; exec idle")
     said = dev.refused("service", "scale", "wiki=2")
-    assert (said.count("separate copies of volume uploads"), REFUSAL in said) == (1, True)
+    assert (said.count("separate copies of volume uploads"), RISK_REFUSAL in said) == (1, True)
     dev.covey("service", "scale", "--accept-risk", "wiki=2")
     dev.until("the upload", lambda: dev.covey("exec", "wiki.2", "ls", "/up").split() == ["2"])
     assert "scaling down leaves" in dev.refused("service", "scale", "wiki=1")

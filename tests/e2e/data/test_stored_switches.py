@@ -17,10 +17,11 @@ from agent.volumes.io import subvolumes
 from covey.client.switches import SwitchClient
 from covey.model.objects import SwitchRecord
 from devcluster import cluster, nodes, queries
-from tests.e2e.data.test_switches import WRITER, rows, run, until_writing
 from tests.support.clusters.btrfs_cluster import btrfs_cluster
 from tests.support.clusters.dev_cluster import TIMEOUT_S, DevCluster
+from tests.support.commands.outputs import output_of
 from tests.support.data.backups import PASSWORD
+from tests.support.data.row_writer import WRITER, rows, until_writing
 from tests.support.data.standbys import until_sent
 
 pytestmark = [
@@ -126,10 +127,10 @@ def test_a_switch_can_be_cancelled_and_survives_its_command_and_the_leader(dev: 
 
     with held_switch(dev), recovery(dev) as watcher:
         watcher.read_until("Switching db.1")
-        assert "Cancelled the switch of db.1" in run(dev, "service", "recover", "--cancel", "db")
+        assert "Cancelled the switch of db.1" in output_of(dev, "service", "recover", "--cancel", "db")
         watcher.read_until("it was cancelled")
         assert watcher.process.wait(TIMEOUT_S) == 1
-    assert "carry out no switch" in run(dev, "node", "recover", "--cancel", "w1", code=1)
+    assert "carry out no switch" in output_of(dev, "node", "recover", "--cancel", "w1", code=1)
     dev.until("a plan", lambda: "gives up" in dev.covey("node", "recover", "--plan", "w1"))
 
     with held_switch(dev) as record:
@@ -157,7 +158,7 @@ def test_a_failed_restore_is_taken_up_again_and_survives_its_command_and_the_lea
     lose_w1(dev)
     (filler := dev.paths.volumes("w2") / ".filler").touch()
     subprocess.run(["fallocate", "-l", str(free() - len(large) // 2), filler], check=True)
-    assert "Switched volume" in run(dev, "node", "recover", "--yes", "w1", code=1)
+    assert "Switched volume" in output_of(dev, "node", "recover", "--yes", "w1", code=1)
     filler.unlink()
     subvolumes.reclaim(filler.parent)
 

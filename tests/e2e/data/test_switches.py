@@ -1,27 +1,23 @@
 """Switches to a standby on real Btrfs: a planned one loses nothing, and one after a loss no more than it has said."""
 
 import json
-import os
 import re
 import time
 from datetime import UTC, datetime
-from pathlib import Path
 
 import pytest
 
 from covey.wording.text import date
-from devcluster import cluster, nodes
+from devcluster import nodes
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.commands import warm_covey
+from tests.support.commands.outputs import output_of
+from tests.support.data.row_writer import WRITER, rows, rows_file, until_writing
 from tests.support.data.standbys import until_sent
 from tests.support.docker_api.docker_command import shown
 from tests.support.faults.injected_bug import metric
 from tests.support.monitoring.dashboard import run_dashboard
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900), pytest.mark.usefixtures("quick_commands")]
-# Each line has a number, the node and the time. The last one is written after the signal.
-WRITER = """note() { echo "$(($(wc -l < /rows/all) + 1)) $NODE $(date +%s) $1" >> /rows/all; }
-touch /rows/all /files/photo; trap 'note last; exit' TERM; while sleep 0.1; do note; done"""
 
 
 @pytest.fixture
@@ -39,36 +35,12 @@ def dev(btrfs_dev: DevCluster) -> DevCluster:
     return btrfs_dev
 
 
-def rows_file(dev: DevCluster, node: str, volume: str = "rows") -> Path:
-    return dev.paths.volumes(node) / volume / "data/all"
-
-
-def rows(dev: DevCluster, node: str, volume: str = "rows") -> list[list[str]]:
-    path = rows_file(dev, node, volume)
-    return [line.split() for line in path.read_text().splitlines()] if path.exists() else []
-
-
-def until_writing(dev: DevCluster, node: str) -> list[list[str]]:
-    """Wait until a node has written the last row, and check that none is missing."""
-    found = dev.until(f"a row of {node}", lambda: (e := rows(dev, node)) and e[-1][1:2] == [node] and e)
-    assert found
-    assert [int(each[0]) for each in found] == list(range(1, len(found) + 1))
-    return found
-
-
-def run(dev: DevCluster, *arguments: str, code: int = 0) -> str:
-    done = warm_covey.run(arguments, os.environ | cluster.exports(dev.paths, "m1"), 300)
-    print(f"$ covey {' '.join(arguments)}\n{done.stdout}{done.stderr}")  # shown if the test fails
-    assert done.returncode == code
-    return done.stdout + done.stderr
-
-
 def last_rows(found: list[list[str]]) -> list[str]:
     return [each[1] for each in found if each[3:] == ["last"]]
 
 
 def test_a_service_goes_to_its_standby_by_a_move_and_after_a_loss(dev: DevCluster) -> None:
-    said = run(dev, "volume", "move", "rows", "--to", "w2")
+    said = output_of(dev, "volume", "move", "rows", "--to", "w2")
     assert ("switching to the standby on w2" in said, "copying" in said) == (True, False)
     assert last_rows(until_writing(dev, "w2")) == ["w1"]
     until_sent(dev)  # the store has the time of this first pass, and only the leader that of the next
@@ -77,7 +49,7 @@ def test_a_service_goes_to_its_standby_by_a_move_and_after_a_loss(dev: DevCluste
     moments = {(each["Kind"], each["Place"]): each["Moment"] for each in copies}
     assert moments["current", "w2"] == "now"
     assert "unknown" != moments["standby", "w1"] >= sent_at
-    assert "is not down" in run(dev, "service", "recover", "db", code=1)
+    assert "is not down" in output_of(dev, "service", "recover", "db", code=1)
 
     nodes.pause(dev.paths, "w2")
     written = rows(dev, "w2")
@@ -87,7 +59,7 @@ def test_a_service_goes_to_its_standby_by_a_move_and_after_a_loss(dev: DevCluste
     ways = {each["kind"]: (each["place"], each["obstacle"], each["command"]) for each in lost["copies"]}
     assert ways["current"] == ("w2", "node w2 is down", "")
     assert ways["standby"] == ("w1", "", "covey node recover w2")
-    said = run(dev, "node", "recover", "w2")
+    said = output_of(dev, "node", "recover", "w2")
     (moment,) = re.findall(r"gives up what was written after (.*) UTC", said)
     reported_s = datetime.fromisoformat(moment).replace(tzinfo=UTC).timestamp()
     promised = [each for each in written if int(each[2]) < reported_s]
@@ -101,26 +73,26 @@ def test_unsent_writes_can_be_restored_when_the_node_returns(dev: DevCluster) ->
     (rows_file(dev, "w1").parent / "unsent").write_text("only here")
     nodes.power_loss(dev.paths, "w1")
     dev.until("the advice", lambda: "db (standby on w2)" in dev.covey("cluster", "status"))
-    assert "only cut off" in run(dev, "service", "recover", "--plan", "db")
+    assert "only cut off" in output_of(dev, "service", "recover", "--plan", "db")
     assert not rows(dev, "w2")
-    run(dev, "service", "recover", "db")
+    output_of(dev, "service", "recover", "db")
     until_writing(dev, "w2")
     dev.power_on()
     until_sent(dev)
     (entry,) = (e for e in dev.rows("trash", "ls") if (e["node"], e["name"]) == ("w1", "rows"))
-    run(dev, "trash", "restore", "--into", "rescued", str(entry["id"]))
+    output_of(dev, "trash", "restore", "--into", "rescued", str(entry["id"]))
     assert (rows_file(dev, "w1", "rescued").parent / "unsent").read_text() == "only here"
-    run(dev, "volume", "move", "rows", "--to", "w1")
+    output_of(dev, "volume", "move", "rows", "--to", "w1")
     assert last_rows(until_writing(dev, "w1")) == ["w2"]
 
 
 @pytest.mark.campaign
 def test_moves_back_and_forth_need_no_pause_and_a_drain_takes_the_standby(dev: DevCluster) -> None:
     for node in ("w2", "w1", "w2", "w1"):
-        run(dev, "volume", "move", "files", "--to", node)
+        output_of(dev, "volume", "move", "files", "--to", node)
         until_writing(dev, node)
     dev.covey("service", "update", "--constraint-rm", "node.role==worker", "db")
-    said = run(dev, "node", "update", "--availability", "drain", "--move-volumes", "w1")
+    said = output_of(dev, "node", "update", "--availability", "drain", "--move-volumes", "w1")
     assert ("switching to the standby on w2" in said, "copying" in said) == (True, False)
     assert last_rows(until_writing(dev, "w2"))[:4] == ["w1", "w2", "w1", "w2"]
     m1 = dev.call(lambda client: client.get_node("m1")).id
@@ -129,14 +101,14 @@ def test_moves_back_and_forth_need_no_pause_and_a_drain_takes_the_standby(dev: D
 
 @pytest.mark.campaign
 def test_a_volume_that_has_vanished_comes_back_from_its_standby(dev: DevCluster) -> None:
-    run(dev, "service", "stop", "db")
+    output_of(dev, "service", "stop", "db")
     until_sent(dev)
     written = rows(dev, "w1")
     folder = rows_file(dev, "w1").parent
     folder.rename(dev.paths.volumes("w1") / f".gone-{time.time_ns()}")
-    run(dev, "service", "start", "--detach", "db")
+    output_of(dev, "service", "start", "--detach", "db")
     dev.until("the wait", lambda: "vanished" in dev.covey("service", "ps", "--no-trunc", "db"))
-    assert "has lost a volume" in run(dev, "service", "recover", "db")
+    assert "has lost a volume" in output_of(dev, "service", "recover", "db")
     assert until_writing(dev, "w2")[: len(written)] == written
 
 
@@ -148,7 +120,7 @@ def test_a_label_asks_for_a_standby_and_people_see_it(btrfs_dev: DevCluster) -> 
     )
     shown(dev.paths.docker_socket("m1"), "service", "create", *options.split(), dev.tools, "idle")
     (standby,) = until_sent(dev)
-    (node,) = re.findall(r"(\w+), .* behind", run(dev, "volume", "ls"))
+    (node,) = re.findall(r"(\w+), .* behind", output_of(dev, "volume", "ls"))
     assert dev.call(lambda client: client.get_node(node)).id == standby.node_id
     with run_dashboard(dev.paths.socket("m1")) as dashboard:
         assert re.search(rf"nodes/{standby.node_id}.* behind", dashboard.request("volumes")[1])

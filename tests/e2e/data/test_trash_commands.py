@@ -20,11 +20,10 @@ from devcluster import cluster, nodes
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.managers import several_managers
 from tests.support.commands import warm_covey
+from tests.support.data.backups import restore_cluster
 from tests.support.docker_api.docker_command import shown
 from tests.support.faults import small_disk
 from tests.support.releases.released import V0_5, Release
-
-from .test_data_has_one_history import restore
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 ON_W2 = "--constraint=node.hostname==w2"
@@ -151,7 +150,7 @@ def test_a_container_that_a_restored_cluster_forgets_is_kept_through_a_restart_o
         dev.covey(*run, "-d", "--name=db", "--stop-timeout=20", dev.tools, "sh", "-c", script)
         kept = dev.paths.state("w1") / "kept"
         dev.until("its start", lambda: list(kept.glob("*/upper/ready")))
-        restore(dev, tmp_path / "backup")
+        restore_cluster(dev, tmp_path / "backup")
         dev.until("its stop to begin", lambda: list(kept.glob("*/upper/stopping")))
         dev.kill("w1", "agent")
         (entry,) = dev.until("its files", lambda: dev.rows("trash", "ls", "--node=w1"))

@@ -17,10 +17,10 @@ from covey.model.nodes.conditions import CLOCK_OFF, in_effect
 from covey.model.states import TaskState
 from devcluster import namespaces, nodes, queries
 from devcluster.paths import address_of
-from tests.e2e.security.test_expired_certificates import INFO, ids_and_labels, join_command, until_ready
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.expiry import boot, own_clocks, set_clock
 from tests.support.clusters.managers import SeveralManagers, several_managers
+from tests.support.clusters.rejoining import INFO, ids_and_labels, join_command, until_ready
 from tests.support.commands import warm_covey
 from tests.support.commands.pages import BLOCK, ROOT
 from tests.support.traffic.service_under_load import ServiceUnderLoad

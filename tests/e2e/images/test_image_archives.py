@@ -13,10 +13,9 @@ import pytest
 
 from covey import limits
 from devcluster.paths import REGISTRY, address_of, private_registry_port
-from tests.e2e.images.test_images import log_in
-from tests.e2e.security.test_remote_access import SSH
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.clusters.elsewhere import BIN, Elsewhere
+from tests.support.clusters.elsewhere import BIN, FAKE_SSH, Elsewhere
+from tests.support.commands.outputs import log_in
 from tests.support.docker_api.docker_command import docker, shown
 from tests.support.faults.small_disk import mounted, small_disk
 from tests.support.images import image_archives as made
@@ -218,7 +217,7 @@ def test_images_come_from_another_machine_and_not_from_viewers(dev: DevCluster, 
     elsewhere = Elsewhere(dev, tmp_path)
     for name, role in (("lena", "operator"), ("vito", "viewer")):
         dev.covey("cluster", "client-certificate", "--directory", str(tmp_path / name), "--role", role, name)
-    script = SSH.replace("SOCKET", str(dev.paths.socket("m1"))).replace("COVEY ", f"{BIN}/covey ")
+    script = FAKE_SSH.replace("SOCKET", str(dev.paths.socket("m1"))).replace("COVEY ", f"{BIN}/covey ")
     (tmp_path / "ssh").write_text(script)
     (tmp_path / "ssh").chmod(0o755)
     saved, tcp = str(tmp_path / "saved.tar"), elsewhere.covey_host

@@ -1,7 +1,6 @@
 """Images over a cluster: the login of all nodes, pulls, lists and removal by `covey` and by Docker's clients."""
 
 import json
-import subprocess
 from pathlib import Path
 
 import docker as docker_py
@@ -10,7 +9,7 @@ import pytest
 from devcluster.images.oci_layout import Image, text
 from devcluster.paths import REGISTRY, address_of, private_registry_port
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.commands.cli_command import ROOT
+from tests.support.commands.outputs import log_in
 from tests.support.docker_api.docker_command import docker, shown
 from tests.support.images.registry import registry
 
@@ -21,18 +20,6 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 def _no_images(dev: DevCluster) -> None:
     """Remove those of earlier tests."""
     dev.covey("image", "prune", "--force", "--all")
-
-
-def log_in(dev: DevCluster, address: str, password: str) -> "subprocess.CompletedProcess[str]":
-    command = ["covey", "-H", f"unix://{dev.paths.socket('m1')}", "login", "-u", "covey", "--password-stdin"]
-    return subprocess.run(
-        [str(ROOT / ".venv/bin" / command[0]), *command[1:], address],
-        input=password,
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=False,
-    )
 
 
 def test_all_nodes_use_the_clusters_login(dev: DevCluster, tmp_path: Path) -> None:

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.monitoring.test_metrics import whole_page
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.docker_api.docker_command import docker
+from tests.support.monitoring.metrics_pages import whole_page
 from tests.support.monitoring.rsyslog import Rsyslog
 
 pytestmark = pytest.mark.root

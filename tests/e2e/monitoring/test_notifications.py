@@ -10,10 +10,10 @@ import pytest
 
 from devcluster import namespaces, nodes
 from devcluster.paths import OUTSIDE, address_of
-from tests.e2e.routes.test_route_proxies import SHOP
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.managers import several_managers
 from tests.support.monitoring.receivers import TOKEN, Receivers, receivers
+from tests.support.routes.node_proxies import SHOP
 from tests.support.routes.route_clients import RouteClient
 
 pytestmark = [pytest.mark.root, pytest.mark.usefixtures("quick_commands")]

@@ -2,24 +2,17 @@
 
 import os
 import signal
-import tarfile
 from pathlib import Path
 
 import pytest
 
 from devcluster import members
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.commands.outputs import report_texts
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 ENVIRONMENT, SECRET = "hunter2-in-the-environment", "hunter2-in-a-secret"
-
-
-def read(archive: Path) -> dict[str, str]:
-    """The texts in a report, by their names."""
-    with tarfile.open(archive) as opened:
-        files = {each.name: opened.extractfile(each) for each in opened}
-        return {name.partition("/")[2]: file.read().decode() for name, file in files.items() if file}
 
 
 def test_a_report_says_what_is_wrong_and_no_log_has_a_secret(dev: DevCluster, tmp_path: Path) -> None:
@@ -54,7 +47,7 @@ def test_a_report_says_what_is_wrong_and_no_log_has_a_secret(dev: DevCluster, tm
         "levels change without a restart"
     )
 
-    report = read(archive)
+    report = report_texts(archive)
     assert all(name in printed for name in report)
     summary = report["summary.txt"]
     assert "It covers 3 of 3 nodes." in summary

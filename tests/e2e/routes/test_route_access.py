@@ -10,9 +10,9 @@ import pytest
 
 from covey.model.routing.route_logins import login_digests
 from devcluster.paths import OUTSIDE, address_of
-from tests.e2e.routes.test_route_proxies import haproxies
-from tests.integration.proxy.test_route_access import as_user
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.routes.node_proxies import haproxies
+from tests.support.routes.route_access import as_user
 from tests.support.routes.route_clients import RouteClient
 from tests.support.waiting import TIMEOUT_S
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.routes.test_route_proxies import SHOP, clients_of, until_served
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.commands import warm_covey
+from tests.support.routes.node_proxies import SHOP, clients_of, until_served
 from tests.support.routes.route_clients import RouteClient
 
 pytestmark = [pytest.mark.root, pytest.mark.usefixtures("quick_commands"), pytest.mark.timeout(600)]

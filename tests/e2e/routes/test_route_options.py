@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.routes.test_route_proxies import SHOP, clients_of, haproxies
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.routes.node_proxies import SHOP, clients_of, haproxies
 
 pytestmark = [pytest.mark.root, pytest.mark.usefixtures("quick_commands")]
 

@@ -9,7 +9,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -24,45 +24,21 @@ from covey.client.route_traffic import read_route_traffic
 from covey.io import netns
 from covey.io.process import open_pidfd
 from covey.model.nodes.conditions import why_no_routes
-from devcluster import cluster, members, nodes
+from devcluster import cluster, nodes
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of
-from tests.e2e.monitoring.test_metrics import scrape
 from tests.support.clusters.dev_cluster import DevCluster, remove_cluster
 from tests.support.clusters.localhost import forwarding, free_port
 from tests.support.hosts.pki import own_root
+from tests.support.monitoring.metrics_pages import scrape
+from tests.support.routes.node_proxies import SHOP, clients_of, haproxies, until_served
 from tests.support.routes.proxy_bed import certificate_of
 from tests.support.routes.route_clients import Posts, RouteClient, ask, echoes, posting
 from tests.support.traffic.service_under_load import ServiceUnderLoad, cpu_priority
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1200)]
 
-SHOP = "https://shop.test"
 POSTS_MIN = 10_000
-
-
-def clients_of(dev: DevCluster, directory: Path, *more_roots: str) -> list[RouteClient]:
-    """A client outside the cluster for each node, once all serve `SHOP`."""
-    root = directory / "root.pem"
-    root.write_text("\n".join((dev.until("the root", lambda: dev.covey("route", "ca")), *more_roots)))
-    clients = [RouteClient(dev.paths.netns(OUTSIDE), address_of(node), root) for node in dev.config.nodes]
-    until_served(dev, clients, SHOP)
-    return clients
-
-
-def until_served(dev: DevCluster, clients: list[RouteClient], url: str) -> None:
-    dev.until(f"{url} on all nodes", lambda: all(each.get(url).status == 200 for each in clients))
-
-
-def haproxies(dev: DevCluster) -> dict[str, int]:
-    """The process of each node that has one."""
-    found = {}
-    for node in dev.config.nodes:
-        for pid in members.processes_of_member(dev.paths, node):
-            with suppress(FileNotFoundError, ProcessLookupError):  # it has ended, as health checks do
-                if Path(f"/proc/{pid}/comm").read_text() == "haproxy\n":
-                    found[node] = pid
-    return found
 
 
 def until_more(dev: DevCluster, posts: Posts, number: int = 100) -> None:

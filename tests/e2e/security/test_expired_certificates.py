@@ -1,43 +1,24 @@
 """Clusters that were off until their certificates had expired, mended by the commands of the how-to."""
 
 import json
-import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from covey.model.states import NodeRole
-from devcluster import queries
 from devcluster.paths import address_of
 from tests.support.clusters.expiry import boot, issue, off_for_100_days, root_of
 from tests.support.clusters.managers import SeveralManagers, several_managers
-from tests.support.commands.pages import BLOCK, ROOT
+from tests.support.clusters.rejoining import INFO, ids_and_labels, join_command, until_ready
 from tests.support.docker_api.docker_command import docker
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(900)]
-
-PAGE = ROOT / "docs/how-to/renew-expired-certificates.md"
-INFO, PRINT_JOIN, JOIN = (shlex.split(block["text"])[1:] for block in BLOCK.finditer(PAGE.read_text()))
-
-
-def join_command(dev: SeveralManagers) -> list[str]:
-    printed = shlex.split(dev.covey(*PRINT_JOIN).strip().splitlines()[-1])[1:]
-    assert (printed[:2], len(printed)) == (JOIN[:2], len(JOIN))
-    return printed
 
 
 def has_started(dev: SeveralManagers, node: str) -> bool:
     """Until then, coveyd refuses operations."""
     return not json.loads(dev.covey(*INFO, "--format", "json", node=node))[0]["node"]["under_way"]
-
-
-def until_ready(dev: SeveralManagers, *names: str) -> None:
-    dev.until(f"{names} to be connected", lambda: queries.answering(dev.paths) == set(names))
-
-
-def ids_and_labels(dev: SeveralManagers) -> dict[str, dict[str, str]]:
-    return {node.id: node.spec.labels for node in dev.call(lambda client: client.nodes())}
 
 
 @pytest.fixture

@@ -8,17 +8,9 @@ import pytest
 
 from devcluster.paths import address_of
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.clusters.elsewhere import BIN, Elsewhere
+from tests.support.clusters.elsewhere import BIN, FAKE_SSH, Elsewhere
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
-
-# It takes ssh's arguments, and runs the command on the node that is named as host.
-SSH = """#!/bin/sh
-while [ "$1" != -- ]; do shift; done
-[ "$2" = m1 ] || { echo "ssh: cannot resolve $2" >&2; exit 255; }
-shift 3
-COVEY_HOST=unix://SOCKET exec COVEY "$@"
-"""
 
 
 @pytest.fixture
@@ -52,7 +44,7 @@ def test_people_operate_the_cluster_from_another_machine(elsewhere: Elsewhere, d
 
     # through ssh
     elsewhere.covey_host = "ssh://m1"
-    script = SSH.replace("SOCKET", str(dev.paths.socket("m1"))).replace("COVEY ", f"{BIN}/covey ")
+    script = FAKE_SSH.replace("SOCKET", str(dev.paths.socket("m1"))).replace("COVEY ", f"{BIN}/covey ")
     (directory / "ssh").write_text(script)
     (directory / "ssh").chmod(0o755)
     assert "Role: manager" in elsewhere.run("covey", "info").stdout

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.monitoring.test_system_report import read
-from tests.e2e.security.test_secrets import places
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.clusters.leaks import places_with
+from tests.support.commands.outputs import report_texts
 from tests.support.docker_api.docker_command import docker, shown
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
@@ -32,7 +32,7 @@ def beyond_memory(dev: DevCluster) -> set[str]:
     kept = {
         str(dev.paths.run(task.node) / "files" / task.id / "variables.json") for task in dev.running("web")
     }
-    found = places(dev, MARK)
+    found = places_with(dev, MARK)
     assert kept <= found
     return {place for place in found - kept if not place.endswith("/environ")}
 
@@ -52,7 +52,7 @@ def outputs(dev: DevCluster, report: Path) -> Iterator[str]:
     yield dev.covey("inspect", *(task.id for task in dev.tasks("web")))
     yield dev.covey("secret", "inspect", "db")
     yield dev.covey("system", "report", str(report))
-    yield from read(report).values()
+    yield from report_texts(report).values()
     yield from shown(dev.paths.docker_socket("m1"), "service", "inspect", "--pretty", "web")
     yield from shown(dev.paths.docker_socket("m1"), "service", "inspect", "web")
     for node in dev.config.nodes:
@@ -107,4 +107,4 @@ def test_a_marked_secret_is_in_no_output_whatever_happens_to_its_service(
     assert any(each.startswith("PATH=") for each in ended["Config"]["Env"])
     assert beyond_memory(dev) == set()
     dev.covey("service", "stop", "web")
-    dev.until_none("places of the value", lambda: places(dev, MARK))
+    dev.until_none("places of the value", lambda: places_with(dev, MARK))

@@ -1,12 +1,9 @@
 """Where a secret is on a cluster: in the memory of the containers that use it, and nowhere else."""
 
 import secrets
-import subprocess
 import time
-from contextlib import suppress
 from functools import partial
 from itertools import cycle
-from pathlib import Path
 from random import Random
 
 import pytest
@@ -23,28 +20,14 @@ from covey.model.specs import (
     UpdateConfig,
 )
 from covey.model.states import FileKind, ServiceModeKind
-from devcluster import cgroups, nodes
+from devcluster import nodes
 from devcluster.queries import TaskLine
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.waiting import TIMEOUT_S
+from tests.support.clusters.leaks import places_with
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 SCRIPT = "tr -d '\\n' </run/secrets/db | wc -c; grep -c password= /app.conf; exec idle"
-
-
-def places(dev: DevCluster, text: str) -> set[str]:
-    """Where the text is on the nodes: files below their directories, and command lines and environments."""
-    argv = ["grep", "-rlF", "--devices=skip", "-e", text, str(dev.paths.root)]
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=2 * TIMEOUT_S, check=False)
-    found = set(done.stdout.splitlines())
-    for pid in cgroups.processes(dev.paths.cluster_cgroup):
-        for name in ("cmdline", "environ"):
-            path = Path(f"/proc/{pid}/{name}")
-            with suppress(FileNotFoundError, ProcessLookupError):
-                if text.encode() in path.read_bytes():
-                    found.add(str(path))
-    return found
 
 
 def test_a_secret_is_only_in_the_memory_of_its_containers(dev: DevCluster) -> None:
@@ -76,20 +59,20 @@ def test_a_secret_is_only_in_the_memory_of_its_containers(dev: DevCluster) -> No
     in_memory = {
         str(dev.paths.run(task.node) / "files" / task.id / number) for task in tasks for number in ("0", "1")
     }
-    assert places(dev, text) == in_memory
+    assert places_with(dev, text) == in_memory
     for node in dev.config.nodes:
         nodes.kill_process(dev.paths, node, "agent")
-    assert places(dev, text) == in_memory
+    assert places_with(dev, text) == in_memory
     dev.until_agents_answer()
     assert {task.id for task in dev.running("web")} == {task.id for task in tasks}
-    assert places(dev, text) == in_memory
+    assert places_with(dev, text) == in_memory
 
     dev.covey("service", "stop", "web")
-    dev.until("the secret to go", lambda: not places(dev, text))
+    dev.until("the secret to go", lambda: not places_with(dev, text))
     dev.covey("service", "rm", "web")
     dev.until_none("remains of tasks", dev.remains)
     dev.call(remove)
-    assert not places(dev, text)
+    assert not places_with(dev, text)
 
 
 @pytest.mark.campaign
@@ -133,4 +116,4 @@ def test_secrets_come_and_go_while_agents_and_managers_die(dev: DevCluster) -> N
     dev.until_none("remains of tasks", dev.remains)
     file, _ = dev.call(lambda client: client.get_file(FileKind.SECRET, "key"))
     dev.call(lambda client: client.remove_file(file.id))
-    assert not places(dev, sent[-1])
+    assert not places_with(dev, sent[-1])

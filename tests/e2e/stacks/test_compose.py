@@ -1,6 +1,5 @@
 """`covey compose` on a cluster."""
 
-import os
 import signal
 import subprocess
 import sys
@@ -10,10 +9,10 @@ import pytest
 
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.localhost import forwarding
-from tests.support.commands import warm_covey
 from tests.support.docker_api.docker_command import docker
 from tests.support.images.buildah import private_buildah
 from tests.support.images.loaded_images import remove_name
+from tests.support.stacks.compose_folder import ComposeFolder
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
@@ -29,45 +28,12 @@ WEB = "web: {{image: '{tools}', depends_on: [db], env_file: env, volumes: ['./ht
 SEED = "seed: {{image: '{tools}', command: [echo, seeded], " + _QUICK + "}}"
 
 
-class Folder:
-    """A folder called `shop` with a Compose file, and the commands that are typed in it."""
-
-    def __init__(self, dev: DevCluster, parent: Path) -> None:
-        self.dev = dev
-        self.path = parent / "shop"
-        self.path.mkdir()
-        (self.path / "env").write_text("WORD='a b' # as Compose reads it\n")
-        self.variables = os.environ | {
-            "COVEY_HOST": f"unix://{dev.paths.socket('m1')}",
-            warm_covey.STABLE_MS: "100",
-        }
-
-    def write(self, *services: str, on: str = "", volumes: str = "{data: }") -> None:
-        lines = "".join(f"  {each.format(tools=self.dev.tools, on=on)}\n" for each in services)
-        (self.path / "compose.yaml").write_text(f"version: '3.8'\nservices:\n{lines}volumes: {volumes}\n")
-
-    def covey(self, *words: str, code: int = 0) -> subprocess.CompletedProcess[str]:
-        done = warm_covey.run(words, self.variables, 180, self.path)
-        assert done.returncode == code, done.stdout + done.stderr
-        return done
-
-    def compose(self, *words: str, code: int = 0) -> str:
-        done = self.covey("compose", *words, code=code)
-        return done.stdout + done.stderr
-
-    def services(self) -> list[str]:
-        return [str(row["name"]) for row in self.dev.rows("service", "ls")]
-
-    def volumes(self) -> list[str]:
-        return self.dev.covey("volume", "ls", "-q").split()
-
-
 @pytest.fixture
-def shop(dev: DevCluster, tmp_path: Path) -> Folder:
-    return Folder(dev, tmp_path)
+def shop(dev: DevCluster, tmp_path: Path) -> ComposeFolder:
+    return ComposeFolder(dev, tmp_path)
 
 
-def test_a_project_goes_up_and_down(shop: Folder) -> None:
+def test_a_project_goes_up_and_down(shop: ComposeFolder) -> None:
     # The claim to a folder outlasts its service, and other tests of this cluster have a `shop_db`.
     shop.write(DB.replace("db:", "writer:", 1).replace("'data:/data'", "'data:/data', './html:/x'"))
     assert "made the folder" in shop.compose("up", "-d")
@@ -79,7 +45,7 @@ def test_a_project_goes_up_and_down(shop: Folder) -> None:
 
 
 @pytest.mark.campaign
-def test_what_is_refused_changes_nothing(shop: Folder) -> None:
+def test_what_is_refused_changes_nothing(shop: ComposeFolder) -> None:
     shop.write(DB, WEB)
     refused = shop.covey("stack", "deploy", "-c", "compose.yaml", "other", code=1).stderr
     assert f"services.web.volumes: no node has {shop.path}/html" in refused
@@ -97,7 +63,7 @@ def test_what_is_refused_changes_nothing(shop: Folder) -> None:
 
 
 @pytest.mark.campaign
-def test_a_folder_leaves_the_stack_of_its_name_alone(shop: Folder) -> None:
+def test_a_folder_leaves_the_stack_of_its_name_alone(shop: ComposeFolder) -> None:
     shop.write(DB)
     deploy = ("stack", "deploy", "-c", "compose.yaml", "shop")
     shop.covey(*deploy)
@@ -122,7 +88,7 @@ def test_a_folder_leaves_the_stack_of_its_name_alone(shop: Folder) -> None:
 
 
 @pytest.mark.campaign
-def test_up_without_detach_ends_with_its_tasks_or_by_ctrl_c(shop: Folder) -> None:
+def test_up_without_detach_ends_with_its_tasks_or_by_ctrl_c(shop: ComposeFolder) -> None:
     shop.write(SEED)
     for _ in range(2):  # the second time it has ended, and is started again
         assert shop.covey("compose", "up", "--no-log-prefix").stdout == "seeded\n"
@@ -148,7 +114,7 @@ def test_up_without_detach_ends_with_its_tasks_or_by_ctrl_c(shop: Folder) -> Non
 
 
 @pytest.mark.campaign
-def test_some_services_and_one_off_tasks(shop: Folder) -> None:
+def test_some_services_and_one_off_tasks(shop: ComposeFolder) -> None:
     tool = "tool: {{image: '{tools}', profiles: [tools], depends_on: [db], volumes: ['data:/d', 'own:/own']}}"
     shop.write(DB, WEB, SEED, tool, on="node.hostname==w1", volumes="{data: , own: }")
     first = shop.covey(
@@ -170,7 +136,7 @@ def test_some_services_and_one_off_tasks(shop: Folder) -> None:
 
 
 @pytest.mark.campaign
-def test_a_password_is_neither_guessed_nor_shown(shop: Folder) -> None:
+def test_a_password_is_neither_guessed_nor_shown(shop: ComposeFolder) -> None:
     login = (
         "login: {{image: '{tools}', command: [$SHOP_PW], environment: {{PW: $SHOP_PW}}, restart: 'no', "
         + _QUICK
@@ -191,7 +157,7 @@ def test_a_password_is_neither_guessed_nor_shown(shop: Folder) -> None:
 
 
 @pytest.mark.campaign
-def test_up_and_run_build_what_is_missing(shop: Folder, tmp_path: Path) -> None:
+def test_up_and_run_build_what_is_missing(shop: ComposeFolder, tmp_path: Path) -> None:
     def change(word: str) -> None:
         (shop.path / "word").write_text(word)
 
@@ -213,9 +179,11 @@ def test_up_and_run_build_what_is_missing(shop: Folder, tmp_path: Path) -> None:
 
 
 @pytest.mark.campaign
-def test_a_deploy_from_another_checkout_names_the_folder_with_the_data(shop: Folder, tmp_path: Path) -> None:
+def test_a_deploy_from_another_checkout_names_the_folder_with_the_data(
+    shop: ComposeFolder, tmp_path: Path
+) -> None:
     (tmp_path / "colleague").mkdir()
-    other = Folder(shop.dev, tmp_path / "colleague")
+    other = ComposeFolder(shop.dev, tmp_path / "colleague")
     for each in (shop, other):
         each.write(DB.replace("'data:/data'", "'./rows:/data'"))
     (shop.path / "rows").mkdir()

@@ -16,12 +16,12 @@ from covey.client.image_loads import load_images
 from covey.feature_level import FEATURE_LEVEL
 from devcluster import nodes, queries
 from devcluster.images import oci_layout
-from tests.e2e.stacks.test_compose import Folder
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.managers import several_managers
 from tests.support.data import postgres_image
 from tests.support.images.loaded_images import manager_host, remove_name
 from tests.support.releases.released import V0_3, Release
+from tests.support.stacks.compose_folder import ComposeFolder
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
@@ -52,7 +52,7 @@ _WORKER = """
 """
 
 
-class Shop(Folder):
+class Shop(ComposeFolder):
     """A project whose PostgreSQL has no volume but that of its image."""
 
     def __init__(self, dev: DevCluster, parent: Path) -> None:
@@ -98,7 +98,7 @@ def test_the_volumes_of_an_image_outlive_their_tasks(dev: DevCluster, tmp_path: 
         oci_layout.Image((oci_layout.busybox_layer(),), config), tmp_path / "image", compression=0
     )
     asyncio.run(load_images(manager_host(dev), tmp_path / "image", names=["keeper"]))
-    shop = Folder(dev, tmp_path)
+    shop = ComposeFolder(dev, tmp_path)
     service = f"services: {{db: {{image: keeper, stop_signal: SIGKILL, {_QUICK}}}}}"
     (shop.path / "compose.yaml").write_text(service)
     try:
@@ -184,7 +184,7 @@ def test_only_down_and_renewing_give_new_volumes(dev: DevCluster, tmp_path: Path
 
 @pytest.mark.campaign
 def test_services_stay_with_folders_and_shared_volumes(dev: DevCluster, tmp_path: Path) -> None:
-    shop = Folder(dev, tmp_path)
+    shop = ComposeFolder(dev, tmp_path)
     mounts = {
         "app": "'static:/s'",
         "certs": "'certs:/c'",
@@ -257,7 +257,7 @@ def _upgrade(dev: DevCluster, node: str) -> None:
     dev.until_agents_answer()
 
 
-def _declined(shop: Folder, *words: str) -> str:
+def _declined(shop: ComposeFolder, *words: str) -> str:
     """Run a command on a terminal at which somebody answers no; return what it says."""
     keyboard, terminal = pty.openpty()
     try:

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.stacks.test_compose import Folder
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.stacks.compose_folder import ComposeFolder
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
@@ -22,16 +22,16 @@ services:
 """
 
 
-def write(shop: Folder, text: str = FILE, app: str = "") -> None:
+def write(shop: ComposeFolder, text: str = FILE, app: str = "") -> None:
     (shop.path / "compose.yaml").write_text(text.format(tools=shop.dev.tools, app=app))
 
 
-def interfaces(shop: Folder, key: str) -> list[str]:
+def interfaces(shop: ComposeFolder, key: str) -> list[str]:
     return shop.compose("exec", key, "ls", "/sys/class/net").split()
 
 
 def test_they_count_as_in_compose(dev: DevCluster, tmp_path: Path) -> None:
-    shop = Folder(dev, tmp_path)
+    shop = ComposeFolder(dev, tmp_path)
     secret = "secrets: {{empty: {{file: empty}}}}\n"
     (shop.path / "empty").touch()
     write(shop, FILE + secret, "secrets: [empty], environment: {T: '{{range .}}'}")

@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.stacks.test_compose import Folder
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.localhost import forwarding
 from tests.support.commands import warm_covey
 from tests.support.images.buildah import private_buildah
 from tests.support.images.loaded_images import remove_name
+from tests.support.stacks.compose_folder import ComposeFolder
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
@@ -38,7 +38,7 @@ services:
 SYNC = "{action: sync, path: src, target: /app}"
 
 
-class Watched(Folder):
+class Watched(ComposeFolder):
     """A project with the service `web`, which notes at its start what /app has."""
 
     def describe(self, *rules: str, replicas: int = 1, settings: str = "") -> None:

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from covey.feature_level import FEATURE_LEVEL
-from tests.e2e.data.test_databases import rows, shell, until_healthy
 from tests.support.clusters.locked_managers import restart
 from tests.support.clusters.managers import several_managers
 from tests.support.data import database_image
 from tests.support.data.backups import PASSWORD
+from tests.support.data.database_services import rows, shell, until_healthy
 from tests.support.data.sample_databases import SAMPLES
 from tests.support.releases.released import V0_4, V0_5, Release
 

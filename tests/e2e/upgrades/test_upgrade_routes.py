@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from devcluster import nodes
-from tests.e2e.routes.test_route_proxies import SHOP, clients_of, haproxies
 from tests.support.clusters.managers import several_managers
 from tests.support.releases.released import V0_3, Release
+from tests.support.routes.node_proxies import SHOP, clients_of, haproxies
 from tests.support.routes.route_clients import RouteClient, echoes
 from tests.support.traffic.service_under_load import ServiceUnderLoad
 

@@ -28,9 +28,8 @@ from gateway.docker_api.events import node_event
 from tests.fakes.fake_volumes import EmptyTrash, FakeVolume, FakeVolumes
 from tests.support.agents.agent_node import Node, play, registered
 from tests.support.agents.fake_manager import FakeManager
+from tests.support.agents.node_calls import call_agent, start_task
 from tests.support.waiting import until
-
-from .test_agent_containers import call, started
 
 
 def test_volumes_are_reported_but_not_while_they_cannot_be_listed(
@@ -43,11 +42,11 @@ def test_volumes_are_reported_but_not_while_they_cannot_be_listed(
         report, data = FakeVolumes.report, ReportedVolume("data", used=True)
         monkeypatch.setattr(FakeVolumes, "report", fail)
         async with node.agent():
-            await started(node, manager, mounts=(Mount(MountKind.VOLUME, "data", "/data"),))
+            await start_task(node, manager, mounts=(Mount(MountKind.VOLUME, "data", "/data"),))
             assert manager.volumes is None
             monkeypatch.setattr(FakeVolumes, "report", report)
             await manager.until(lambda: manager.volumes == VolumeReport((data,)))
-            await call(node, NodeCallRequest(create_volume=CreateVolume(name="new")))
+            await call_agent(node, NodeCallRequest(create_volume=CreateVolume(name="new")))
             await manager.until(lambda: manager.volumes == VolumeReport((data, ReportedVolume("new"))))
 
     monkeypatch.setattr(limits, "task_retry_delay_ms", 10)
@@ -73,7 +72,7 @@ def test_the_first_report_to_a_restored_cluster_has_the_data_that_is_there_now(
 
 def test_a_prune_keeps_what_the_managers_have_named_also_when_they_are_away(tmp_path: Path) -> None:
     async def listed(node: Node) -> list[NodeVolume]:
-        (answer,) = await call(node, NodeCallRequest(list_volumes=ListVolumes()))
+        (answer,) = await call_agent(node, NodeCallRequest(list_volumes=ListVolumes()))
         return [volume_from(each) for each in answer.volumes.volumes]
 
     async def story(node: Node, manager: FakeManager) -> None:
@@ -93,12 +92,12 @@ def test_a_prune_keeps_what_the_managers_have_named_also_when_they_are_away(tmp_
             await until(lambda: node.local.calls.operations)
             usage = [docker_json.volume(each, with_usage=True).UsageData for each in await listed(node)]
             assert [each.RefCount for each in usage if each] == [1, 1, 0]
-            (disk,) = await call(node, NodeCallRequest(read_disk_usage=ReadDiskUsage()))
+            (disk,) = await call_agent(node, NodeCallRequest(read_disk_usage=ReadDiskUsage()))
             assert disk.disk_usage.volume_reclaimable_bytes == len("unused")
-            (pruned,) = await call(node, NodeCallRequest(remove_volumes=RemoveVolumes(named=True)))
+            (pruned,) = await call_agent(node, NodeCallRequest(remove_volumes=RemoveVolumes(named=True)))
             assert pruned.removed.names == ["unused"]
             assert dict(pruned.removed.kept) == {"data": "service db uses it", "old": "it is old"}
-            await call(node, NodeCallRequest(remove_volumes=RemoveVolumes(names=["data", "old"])))
+            await call_agent(node, NodeCallRequest(remove_volumes=RemoveVolumes(names=["data", "old"])))
             assert not node.host.volumes
 
     play(tmp_path, story)

@@ -6,9 +6,8 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.integration.cli.test_cli_stacks import _upgrade
 from tests.support.commands.cli_command import covey, listed
-from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.commands.fake_cluster import FakeCluster, raise_feature_level
 from tests.support.runs.leftovers import prefix
 
 FILE = """
@@ -37,7 +36,7 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
 @pytest.fixture
 def cluster() -> Iterator[FakeCluster]:
     with TemporaryDirectory(prefix=f"{prefix()}-values-") as folder, FakeCluster(Path(folder)) as made:
-        made.change(_upgrade)
+        made.change(raise_feature_level)
         yield made
 
 

@@ -14,8 +14,8 @@ from agent.dns.feed_client import DnsFeed
 from agent.dns.io import name_server, sockets
 from covey.io import call_errors, netns
 from covey.model.objects import ClusterVersion
-from tests.integration.dns.test_dns_audit import TABLE, run, served
 from tests.support.faults.injected_bug import TRACEBACK_END, bug
+from tests.support.networks.dns_in_process import TABLE, run, served
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

@@ -17,7 +17,7 @@ from agent.dns.feed import Upstream
 from agent.dns.feed_client import DnsFeed
 from covey import limits
 from covey.io import netns
-from tests.integration.dns.test_dns_server import TABLE, Node, node, resolver, short, with_feed
+from tests.support.networks.dns_process import TABLE, DnsNode, node, resolver, short, with_feed
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
@@ -30,7 +30,7 @@ HEAD = b"\x12\x34\x01\x00"
 
 
 @pytest.fixture
-def two(node: Node, request: pytest.FixtureRequest) -> Iterator[tuple[Path, Path, int]]:
+def two(node: DnsNode, request: pytest.FixtureRequest) -> Iterator[tuple[Path, Path, int]]:
     """A hostile container, a normal one, and the server's pid. A parameter shortens the idle timeout."""
     node.start(tcp_idle_ms=getattr(request, "param", 0))
     bad, good = node.container("bad"), node.container("good")
@@ -56,7 +56,7 @@ def two(node: Node, request: pytest.FixtureRequest) -> Iterator[tuple[Path, Path
     assert node.end(signal.SIGTERM) == 0
 
 
-def dropped(node: Node) -> tuple[str, ...]:
+def dropped(node: DnsNode) -> tuple[str, ...]:
     """The warning about it."""
     said: list[tuple[str, ...]] = []
 
@@ -185,7 +185,7 @@ def ended(sock: socket.socket) -> bool:
         return True
 
 
-def test_a_loop_of_dns_servers_stops(node: Node) -> None:
+def test_a_loop_of_dns_servers_stops(node: DnsNode) -> None:
     """A container's DNS server and ours forward to each other: the user's `--dns` names the container itself."""
     node.start()
     path = node.container("one")

@@ -18,7 +18,7 @@ import pytest
 from agent.dns.feed_client import DnsFeed
 from agent.dns.io import predecessor
 from covey.io import netns, process
-from tests.integration.dns.test_dns_server import TABLE, Node, node, resolver, short, with_feed
+from tests.support.networks.dns_process import TABLE, DnsNode, node, resolver, short, with_feed
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
@@ -69,7 +69,7 @@ class Asking:
             self.lost += 1
 
 
-def serve(node: Node, name: str) -> object:
+def serve(node: DnsNode, name: str) -> object:
     path = node.container(name)
 
     async def play(feed: DnsFeed) -> None:
@@ -81,7 +81,7 @@ def serve(node: Node, name: str) -> object:
     return path
 
 
-def test_a_new_process_takes_over_without_a_gap(node: Node) -> None:
+def test_a_new_process_takes_over_without_a_gap(node: DnsNode) -> None:
     node.start()
     path = serve(node, "one")
     with Asking(path) as asking:
@@ -100,7 +100,7 @@ def test_a_new_process_takes_over_without_a_gap(node: Node) -> None:
 
 
 @pytest.fixture
-def left_alone(node: Node) -> Iterator[int]:
+def left_alone(node: DnsNode) -> Iterator[int]:
     """A DNS process whose parent has ended."""
     command = [sys.executable, "-m", "agent.dns", "--config", str(node.config)]
     code = f"import subprocess; print(subprocess.Popen({command!r}, stdout=subprocess.DEVNULL).pid); input()"
@@ -128,7 +128,7 @@ def alive(pid: int) -> bool:
 
 
 @pytest.mark.campaign
-def test_without_coveyd_it_serves_until_the_last_container_is_gone(node: Node, left_alone: int) -> None:
+def test_without_coveyd_it_serves_until_the_last_container_is_gone(node: DnsNode, left_alone: int) -> None:
     path = node.run / "netns" / "one"
     until = time.monotonic() + 2.5
     while time.monotonic() < until:

@@ -17,8 +17,8 @@ from covey.wire.server import serve_bootstrap, serve_control
 from manager.ca import AuthorityServer, join_token
 from manager.store.lookup import get_cluster
 from node import manager_client
-from tests.integration.identity.test_joining import Authority, founded, with_authority
 from tests.support.hosts import pki
+from tests.support.hosts.authority import Authority, founded, with_authority
 from tests.support.hosts.pki import HOUR_NS
 
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from covey.io import netns
-from tests.integration.network.test_who_may_connect import T3, both, family, flow, reaches
 from tests.support.networks.network_bed import OUTSIDE, OUTSIDE_IPV6, PUBLISHED, VIP, Bed, run_in
 from tests.support.networks.network_traffic import Server, ask_tcp
+from tests.support.networks.reachability import T3, both, family, flow, reaches
 
 pytestmark = pytest.mark.root
 

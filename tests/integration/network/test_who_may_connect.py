@@ -31,32 +31,20 @@ from tests.support.networks.network_bed import (
 from tests.support.networks.network_traffic import (
     ask_tcp,
     ask_udp,
-    asked,
     connect,
     greet,
     large_both_ways,
     seen_by,
 )
+from tests.support.networks.reachability import SILENCE_S, T1, T2, T3, answers, both, flow, reaches
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
-SILENCE_S = 0.15  # after which what was sent counts as dropped
 ADMIN, HOST_PORT = 4000, 9000
 INGRESS, GATEWAY = "eth1", "eth2"
-T1, T2, T3 = "10.255.1.1", "10.255.1.2", "10.255.1.3"
 LISTED = (f"{OUTSIDE}/32", f"{OUTSIDE_IPV6}/128")
 OTHERS = ("198.51.100.0/24",)
-
-
-def both(ipv4: str) -> tuple[str, str]:
-    """An endpoint's addresses on the ingress network."""
-    packed = socket.inet_pton(socket.AF_INET6, "fd0f::")[:12] + socket.inet_aton(ipv4)
-    return ipv4, socket.inet_ntop(socket.AF_INET6, packed)
-
-
-def family(address: str) -> int:
-    return socket.AF_INET6 if ":" in address else socket.AF_INET
 
 
 @pytest.fixture(
@@ -81,31 +69,6 @@ def bed(scratch: Path, request: pytest.FixtureRequest) -> Iterator[Bed]:
         yield built
     finally:
         built.close()
-
-
-def reaches(path: Path, to: str, port: int = 80) -> bool:
-    """Tell whether TCP and UDP are answered; they must agree."""
-    try:
-        connect(path, to, port, SILENCE_S).close()
-    except (TimeoutError, ConnectionRefusedError):
-        with flow(path, to, port) as datagrams:
-            assert not answers(datagrams), f"{to} {port} answers by UDP only"
-        return False
-    return bool(ask_udp(path, to, port))
-
-
-def flow(path: Path, to: str, port: int) -> socket.socket:
-    opened = netns.socket_inside(path, family(to), socket.SOCK_DGRAM)
-    opened.settimeout(SILENCE_S)
-    opened.connect((to, port))
-    return opened
-
-
-def answers(datagrams: socket.socket) -> bool:
-    try:
-        return bool(asked(datagrams))
-    except (ConnectionRefusedError, PermissionError):
-        return False
 
 
 def listen(task: Path) -> socket.socket:

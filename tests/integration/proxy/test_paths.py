@@ -6,8 +6,8 @@ from contextlib import closing
 import pytest
 from msgspec.structs import replace
 
-from tests.integration.proxy.test_route_access import as_user, client_at, send
 from tests.support.routes.proxy_bed import ProxyBed, route, table_of
+from tests.support.routes.route_access import as_user, client_at, send_logins
 from tests.support.routes.route_clients import ask
 
 pytestmark = pytest.mark.root
@@ -39,7 +39,7 @@ def serve(bed: ProxyBed, admin: str = "shop.test/admin", **limits: object) -> No
     table = table_of(services)
     bed.start_tasks(1, 2, 3)
     bed.apply(replace(table, services=(replace(table.services[0], **limits), *table.services[1:])))
-    send(bed, staff="ada:secret\n")
+    send_logins(bed, staff="ada:secret\n")
 
 
 def outcomes(bed: ProxyBed, paths: list[str], user: str = "", host: str = "shop.test") -> dict[str, str]:

@@ -3,7 +3,6 @@
 import os
 import signal
 import subprocess
-from base64 import b64encode
 from contextlib import closing
 from dataclasses import replace as changed
 
@@ -16,10 +15,9 @@ from covey.errors import Unavailable
 from covey.model.networks.tables import NetworkTable
 from covey.model.routing.route_logins import login_digests
 from covey.model.specs import RouteSettings
-from devcluster import namespaces
-from tests.support.networks.kernel_view import until_local
 from tests.support.routes.proxy_bed import USUAL, ProxyBed, route, table_of
-from tests.support.routes.route_clients import RouteClient, ask, posting
+from tests.support.routes.route_access import as_user, client_at, send_logins
+from tests.support.routes.route_clients import ask, posting
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
@@ -37,28 +35,11 @@ def table(settings: RouteSettings = USUAL, **limits: object) -> NetworkTable:
     return replace(made, services=(replace(made.services[0], **limits), *made.services[1:]))
 
 
-def client_at(bed: ProxyBed, address: str) -> RouteClient:
-    """A connection to an address of the namespace comes from that address."""
-    command = ["ip", "address", "replace", address, "dev", "lo", *(["nodad"] if ":" in address else [])]
-    subprocess.run(namespaces.command(bed.namespace, command), check=True)
-    until_local(bed.namespace, address)
-    return changed(bed.client, address=address)
-
-
-def send(bed: ProxyBed, **logins: str) -> None:
-    digests = {name: " ".join(login_digests(name, text.encode())) for name, text in logins.items()}
-    bed.set_certificates({"shop.test": bed.certificate("shop.test")}, "thumb", logins=digests)
-
-
-def as_user(credentials: str, scheme: str = "Basic") -> dict[str, str]:
-    return {"Authorization": f"{scheme} {b64encode(credentials.encode()).decode()}"}
-
-
 def test_an_allow_list_admits_its_subnets_in_both_families_and_the_node_itself(bed: ProxyBed) -> None:
     bed.start_tasks(1, 2)
     subnets = ("192.0.2.64/27", "198.51.100.7/32", "32.0.0.0/8", "2001:db8:8000::/33", "2001:db8::7/128")
     bed.apply(table(allow_from=subnets))
-    send(bed)
+    send_logins(bed)
     pid = bed.pid
     inside = ("192.0.2.64", "192.0.2.95", "198.51.100.7", "2001:db8:ffff::1", "2001:db8::7")
     # The last two begin with the same bytes as a subnet of the other family.
@@ -100,7 +81,7 @@ def test_behind_a_trusted_load_balancer_the_forwarded_address_counts(bed: ProxyB
 def test_a_login_is_asked_for_by_https_and_admits_only_its_users(bed: ProxyBed) -> None:
     bed.start_tasks(1, 2)
     bed.apply(table(route_login="staff"))
-    send(bed, staff="ada:s3:cr et\nzoë:pässword\n", other="eve:hers")
+    send_logins(bed, staff="ada:s3:cr et\nzoë:pässword\n", other="eve:hers")
     get, ada = bed.client.get, as_user("ada:s3:cr et")
     assert get("http://shop.test")[::2] == get("http://shop.test", ada)[::2] == (308, "https://shop.test/")
     assert get("http://shop.test", {"X-Forwarded-Proto": "https"}).status == 308
@@ -125,7 +106,7 @@ def test_a_login_is_asked_for_by_https_and_admits_only_its_users(bed: ProxyBed) 
     assert not any(
         digest in each.read_text().lower() for each in (bed.run / "proxy").iterdir() if each.is_file()
     )
-    send(bed, staff="ada:new")
+    send_logins(bed, staff="ada:new")
     assert (get("https://shop.test", ada).status, get("https://shop.test", as_user("ada:new")).status) == (
         401,
         200,
@@ -141,7 +122,7 @@ def test_a_proxy_without_the_login_admits_nobody_and_one_that_has_it_keeps_it(be
 
     bed.apply(limited)
     assert status() == 503
-    send(bed, staff="ada:pw")
+    send_logins(bed, staff="ada:pw")
     with closing(bed.client.connect("http://plain.test")) as connection:
         preflight = {"Origin": "https://other.test", "Access-Control-Request-Method": "POST"}
         connection.request("OPTIONS", "/", headers=preflight)
@@ -192,7 +173,7 @@ def test_no_step_of_a_change_of_limits_moves_or_refuses_a_client_who_stays_admit
 ) -> None:
     bed.start_tasks(1, 2)
     bed.apply(plain_table())
-    send(bed, staff="ada:pw", other="ada:pw")
+    send_logins(bed, staff="ada:pw", other="ada:pw")
     client, answers, apply = client_at(bed, "192.0.2.1"), list[tuple[int, str]](), RuntimeApi.apply
     with closing(client.connect("http://plain.test")) as connection:
         connection.request("GET", "/")
@@ -220,7 +201,7 @@ def test_a_proxy_is_unhealthy_while_it_lacks_a_login_or_refuses_a_change(bed: Pr
 
     bed.apply(plain_table(route_login="staff"))
     assert health() == 503
-    send(bed, staff="ada:pw")
+    send_logins(bed, staff="ada:pw")
     assert health() == 200
     bed.stop_agent()
     bed.start_agent()
@@ -243,10 +224,10 @@ def test_passwords_are_confirmed_only_once_haproxy_has_dropped_the_old_ones(
 ) -> None:
     monkeypatch.setattr("agent.proxy.node_proxy.PROXY_LOGINS_WAIT_S", 0.1)
     bed.apply(plain_table(route_login="staff"))
-    send(bed, staff="ada:old")
+    send_logins(bed, staff="ada:old")
     bed.stop_agent()
     bed.start_agent()
-    send(bed, staff="ada:new")  # an agent without a table changes nothing
+    send_logins(bed, staff="ada:new")  # an agent without a table changes nothing
     with pytest.raises(Unavailable, match="the old passwords"):
         bed.wait(bed.proxy.wait_logins)
     bed.apply(plain_table(route_login="staff"))

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from covey.model.networks.tables import NetworkTable
 from devcluster import namespaces
-from tests.integration.proxy.test_route_access import as_user, client_at, send
 from tests.support.routes.grpc_client import SERVER, grpc_client
 from tests.support.routes.proxy_bed import PORT, ProxyBed, route, table_of
+from tests.support.routes.route_access import as_user, client_at, send_logins
 from tests.support.routes.route_clients import echoes
 from tests.support.waiting import wait_until
 
@@ -46,7 +46,7 @@ def start_tasks(bed: ProxyBed, protocol: str, *tasks: int) -> None:
 def test_all_kinds_of_calls_pass_the_limits_and_outlast_a_drain(bed: ProxyBed, protocol: str) -> None:
     start_tasks(bed, protocol, 1, 2)
     bed.apply(table("", 1))
-    send(bed, staff="ada:pw")
+    send_logins(bed, staff="ada:pw")
     with grpc_client(client_at(bed, "192.0.2.1"), SHOP) as client:
         assert client.unary() == "UNAVAILABLE"
         bed.apply(table(protocol, 1))
@@ -80,7 +80,7 @@ def test_a_call_whose_task_dies_reaches_no_other(bed: ProxyBed, protocol: str) -
     """curl would send it again if it were told that nobody has read it."""
     start_tasks(bed, protocol, 1, 2)
     bed.apply(table(protocol, 1, 2))
-    send(bed)
+    send_logins(bed)
     url, command = f"{SHOP}/test.Task/Unary", list[str]()
     for word in ("one", "two", "die"):
         (bed.run / word).write_bytes(b"\0\0\0\0\3" + word.encode())
@@ -105,7 +105,7 @@ def test_a_task_with_tls_is_told_the_host_and_gets_websockets(bed: ProxyBed, alp
     bed.start(["haproxy", "-C", str(bed.run), "-f", "task.cfg"])
     wait_until("the task", lambda: sockets(bed, "listening", 1))
     bed.apply(table("https", 1))
-    send(bed)
+    send_logins(bed)
     assert [bed.client.get(SHOP).task for _ in range(3)] == ["2"] * 3
     with bed.client.websocket(SHOP) as websocket:
         assert echoes(websocket)

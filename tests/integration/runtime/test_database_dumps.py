@@ -13,19 +13,12 @@ from covey.v1.backups_pb2 import SavedBackup
 from devcluster.images import oci_layout
 from tests.support.agents.container_bed import ContainerBed
 from tests.support.data import database_image
-from tests.support.data.database_bed import DatabaseBed
+from tests.support.data.database_bed import DatabaseBed, filled
 from tests.support.data.sample_databases import MARIADB, PASSWORD, POSTGRES, REDIS, SAMPLES, SQLITE
 from tests.support.runs.campaign import in_campaign
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 SLOW_START = {"FIRST_START_S": "1"}
-
-
-async def filled(db: DatabaseBed) -> str:
-    """Give a starting database its rows, and return them."""
-    await db.until_healthy()
-    await db.ask(db.sample.fill)
-    return await db.ask(db.sample.rows)
 
 
 async def comes_back_under_writes(db: DatabaseBed) -> None:

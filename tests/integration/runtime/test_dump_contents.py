@@ -6,9 +6,8 @@ from covey.errors import FailedPrecondition
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from devcluster.images import oci_layout
-from tests.integration.runtime.test_database_dumps import filled
 from tests.support.agents.container_bed import ContainerBed
-from tests.support.data.database_bed import DatabaseBed
+from tests.support.data.database_bed import DatabaseBed, filled
 from tests.support.data.sample_databases import MARIADB, POSTGRES, REDIS
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]

@@ -18,8 +18,7 @@ from agent.volumes.volumes import Volumes
 from covey.errors import AlreadyExists, Conflict, InvalidArgument, NotFound
 from covey.model.specs import Mount
 from covey.model.states import MountKind
-
-from .test_set_aside import restore
+from tests.support.data.node_volumes import restore
 
 pytestmark = [pytest.mark.root, pytest.mark.anyio]
 

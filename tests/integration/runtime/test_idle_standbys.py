@@ -17,10 +17,9 @@ from covey import limits
 from covey.io.waiting import cancel_and_wait
 from covey.v1 import standbys_pb2 as pb
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.node_calls import call_bed
 from tests.support.data.standby_bed import make_pass, promote, task, volumes_of, with_agents
 from tests.support.waiting import wait_until_async
-
-from .test_trash_pins import call
 
 pytestmark = pytest.mark.root
 
@@ -106,7 +105,7 @@ async def test_the_time_is_written_whenever_something_relies_on_it(
         await idle_pass()
 
     at_ns = await idle_pass()
-    await call(b, read_standbys=pb.ReadStandbys(names=["db"], durable=True))
+    await call_bed(b, read_standbys=pb.ReadStandbys(names=["db"], durable=True))
     assert written_ns(b) == at_ns
 
     at_ns = await idle_pass()

@@ -17,9 +17,7 @@ from agent.volumes.node_volumes import VolumeRecord
 from covey.errors import CoveyError
 from covey.trash.entries import TrashKind, TrashNote
 from covey.trash.folders import FILES, TrashFolders
-
-from .test_set_aside import agent, archive, held, restore
-from .test_stored_volumes import backed_up, pieces
+from tests.support.data.node_volumes import agent_volumes, archive, backed_up, held, pieces, restore
 
 pytestmark = pytest.mark.root
 
@@ -58,7 +56,7 @@ def test_a_new_volume_stays_once_it_has_the_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, source: str, how: str, after: str
 ) -> None:
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             volumes._trash.policy = TrashPolicy(retention_ns=0)  # what is removed now is deleted at once
             if source == "trash":
                 call = volumes.restore_trashed("data", pinned_entry(tmp_path), 0)
@@ -75,7 +73,7 @@ def test_a_restore_that_is_cancelled_earlier_leaves_the_entry_and_no_volume(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             call = volumes.restore_trashed("data", pinned_entry(tmp_path), 0)
             await interrupt(call, "cancel", "tidy", monkeypatch)
             assert not await volumes.list()
@@ -89,7 +87,7 @@ def test_files_that_return_despite_a_cancellation_bring_their_labels(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             await volumes.create(VolumeRecord("data", {"tier": "db"}))
             await restore(volumes, "a")
             number = (await volumes.remove("data", 0)).entry.number
@@ -107,7 +105,7 @@ def test_the_loop_runs_while_a_removal_waits_for_a_slow_disk(tmp_path: Path) -> 
         assert may_go_on.wait(10), "the loop stood still"
 
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             await restore(volumes, "a")
             await volumes.create(VolumeRecord("slow"))
             slow = asyncio.create_task(asyncio.to_thread(volumes._records.remove, "slow", stall))
@@ -134,7 +132,7 @@ def test_no_call_touches_the_disk_on_the_loop(tmp_path: Path, monkeypatch: pytes
         return watch
 
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             await volumes.create(
                 VolumeRecord("bound", options={"type": "none", "o": "bind", "device": str(bound)})
             )

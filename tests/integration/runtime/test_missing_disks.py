@@ -26,9 +26,7 @@ from covey.model.specs import Mount
 from covey.model.states import MountKind
 from devcluster.mounts import unmount_under
 from tests.support.agents.container_bed import ContainerBed
-
-from .test_reported_volumes import ARCHIVE, bound, reported
-from .test_stored_volumes import DATA, backed_up, pieces
+from tests.support.data.node_volumes import ARCHIVE, DATA, backed_up, bound, pieces, reported
 
 pytestmark = pytest.mark.root
 

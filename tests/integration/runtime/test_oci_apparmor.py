@@ -16,8 +16,8 @@ from agent.runtime.runtime import ExecResult, Exit
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from devcluster.images.oci_layout import LayerEntry
-from tests.integration.runtime.test_oci_inside_container import said
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.container_scripts import said
 from tests.support.agents.runtime_contract import end_of, running
 from tests.support.agents.system_calls import socketcall_program
 

@@ -10,9 +10,9 @@ import pytest
 
 from agent.runtime.capabilities import resolve_capabilities
 from devcluster.images.oci_layout import copied
-from tests.integration.runtime.test_oci_inside_container import said
 from tests.support.agents import system_calls
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.container_scripts import said
 
 pytestmark = pytest.mark.root
 

@@ -16,8 +16,8 @@ from agent.runtime.oci import cgroups
 from agent.runtime.oci.cgroups import CgroupLayout
 from agent.runtime.runtime import Command
 from covey.model.specs import Device, DeviceRate
-from tests.integration.runtime.test_oci_inside_container import refused, said
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.container_scripts import refused, said
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

@@ -5,9 +5,8 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -18,51 +17,26 @@ from covey.errors import FailedPrecondition, Unavailable
 from covey.model.specs import Resources
 from devcluster.images.oci_layout import directory, text
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.container_scripts import exec_output, played
 from tests.support.agents.runtime_contract import IGNORES_SIGNALS, LEAVES_DAEMONS, hanging, running
+from tests.support.repository import ROOT
 from tests.support.waiting import wait_until, wait_until_async
 
 pytestmark = pytest.mark.root
-ROOT = Path(__file__).parents[3]
 WAITS_FOR_ALL = ("sh", "-c", "sleep 3608 & while :; do wait; done")
 FORK_BOMB = ("sh", "-c", "trap '' TERM HUP; bomb() { bomb | bomb & }; bomb; sleep 3600")
 WRITES_ON = ("sh", "-c", "yes some words")
-
-
-def played(
-    bed: ContainerBed,
-    steps: Callable[[], Awaitable[None]],
-    first: Sequence[str] = ("sleep", "3600"),
-    **settings: Any,
-) -> None:
-    """Run `body` beside a sleeping container `a`. Nothing may be left of either."""
-
-    async def main() -> None:
-        await bed.runtime.open()
-        await bed.runtime.create(bed.container("a", *first, **settings))
-        await bed.runtime.start("a")
-        await bed.settled("a")
-        await steps()
-        for each in await bed.runtime.list():
-            await bed.runtime.remove(each.id)
-        await bed.runtime.close()
-
-    asyncio.run(main())
-    bed.wait_for_no_traces()
-
-
-async def said(bed: ContainerBed, script: str) -> str:
-    result = await bed.runtime.exec("a", ("sh", "-c", script), 30)
-    assert result.code == 0, result
-    return result.output
 
 
 def test_a_command_has_the_containers_user_environment_and_directory(bed: ContainerBed) -> None:
     bed.add_layer(directory("etc"), text("etc/passwd", "app:x:1000:1001::/data:/bin/sh\n"), directory("data"))
 
     async def steps() -> None:
-        assert await said(bed, "id -u; id -g; echo $A; pwd; hostname") == "1000\n1001\nx\n/data\nweb1\n"
+        assert (
+            await exec_output(bed, "id -u; id -g; echo $A; pwd; hostname") == "1000\n1001\nx\n/data\nweb1\n"
+        )
         status = "grep -E '^(CapEff|Seccomp|NoNewPrivs):' /proc/self/status | tr -d '\\t'"
-        assert await said(bed, status) == "CapEff:0000000000000000\nNoNewPrivs:1\nSeccomp:2\n"
+        assert await exec_output(bed, status) == "CapEff:0000000000000000\nNoNewPrivs:1\nSeccomp:2\n"
 
     settings = {"user": "app", "env": ("A=x",), "cwd": "/data", "hostname": "web1", "no_new_privileges": True}
     played(bed, steps, **settings)

@@ -11,8 +11,9 @@ from agent.runtime.oci.io.programs import find_init
 from covey.io import process
 from covey.model.specs import Mount
 from covey.model.states import MountKind
-from tests.integration.runtime.test_oci_exec import ROOT, played, said
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.container_scripts import exec_output, played
+from tests.support.repository import ROOT
 
 pytestmark = pytest.mark.root
 MS_PRIVATE, MS_SHARED = 1 << 18, 1 << 20
@@ -40,7 +41,7 @@ def test_later_mounts_pass_as_the_propagation_says(
 
     async def steps() -> None:
         mount("tmpfs", source / "from-host", "tmpfs")
-        mounts = await said(bed, "mount -t tmpfs tmpfs /host/from-task && cat /proc/mounts")
+        mounts = await exec_output(bed, "mount -t tmpfs tmpfs /host/from-task && cat /proc/mounts")
         assert ("/host/from-host" in mounts, is_mounted(source / "from-task")) == (inward, outward)
         unmount(source)
 
@@ -63,7 +64,7 @@ def test_a_source_that_passes_no_mounts_on_is_named(
 
 def test_the_interrupts_of_the_host_are_hidden(bed: ContainerBed) -> None:
     async def steps() -> None:
-        assert await said(bed, "cat /proc/interrupts") == ""
+        assert await exec_output(bed, "cat /proc/interrupts") == ""
 
     played(bed, steps)
 

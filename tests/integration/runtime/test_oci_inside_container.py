@@ -7,7 +7,6 @@ import stat
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -20,46 +19,10 @@ from covey.model.specs import Mount, Resources, TmpfsOptions, Ulimit
 from covey.model.states import MountKind
 from devcluster.images.oci_layout import directory, symlink, text
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.container_scripts import refused, said
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
-
-
-def said(bed: ContainerBed, script: str, *, code: int = 0, name: str = "a", **settings: Any) -> list[str]:
-    """Run `sh -c script` to its end; returns the lines it wrote to stdout."""
-
-    async def main() -> tuple[Exit, str]:
-        await bed.runtime.open()
-        await bed.runtime.create(bed.container(name, "sh", "-c", script, **settings))
-        await bed.runtime.start(name)
-        async with asyncio.timeout(30):
-            end = await bed.runtime.wait(name)
-        log = bed.runtime.log_path(name).read_text()
-        await bed.runtime.remove(name)
-        await bed.runtime.close()
-        return end, log
-
-    end, log = asyncio.run(main())
-    lines = [line.split(" ", 3) for line in log.splitlines()]
-    assert end.code == code, log
-    return [fields[3] for fields in lines if fields[1] == "stdout"]
-
-
-def refused(bed: ContainerBed, *args: str, **settings: Any) -> str:
-    """Create a container that must be refused; returns the message. Nothing may be left of it."""
-
-    async def main() -> str:
-        await bed.runtime.open()
-        with pytest.raises(InvalidArgument) as refusal:
-            await bed.runtime.create(bed.container("a", *(args or ("true",)), **settings))
-        assert await bed.runtime.list() == []
-        await bed.runtime.close()
-        return str(refusal.value)
-
-    message = asyncio.run(main())
-    assert bed.traces() == []
-    assert list((bed.directory / "state/containers").iterdir()) == []
-    return message
 
 
 def test_environment_hostname_and_directory(bed: ContainerBed) -> None:

@@ -11,8 +11,8 @@ from agent.runtime.oci.io.container_facts import read_facts
 from agent.runtime.runtime import Command, SecretVariable
 from covey import limits
 from covey.errors import CoveyError, Unavailable
-from tests.integration.runtime.test_oci_exec import played, said
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.container_scripts import exec_output, played
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
@@ -40,10 +40,10 @@ def test_all_processes_have_the_value_and_only_memory_keeps_it(bed: ContainerBed
     in_memory = ["./run/files/a/variables.json"]
 
     async def steps() -> None:
-        assert f"PASSWORD={VALUE}\0" in await said(bed, "cat /proc/1/environ")
-        assert await said(bed, PRINT) == VALUE
+        assert f"PASSWORD={VALUE}\0" in await exec_output(bed, "cat /proc/1/environ")
+        assert await exec_output(bed, PRINT) == VALUE
         await bed.restart()
-        assert await said(bed, PRINT) == VALUE
+        assert await exec_output(bed, PRINT) == VALUE
         assert await output(bed, Command(args=("sh", "-c", PRINT), user="7")) == VALUE
         assert await output(bed, Command(args=("sh", "-c", PRINT), env=("PASSWORD=own",))) == "own"
         await bed.runtime.detach_command("a", Command(args=("sleep", "60")))
@@ -67,7 +67,7 @@ def test_the_longest_values_that_managers_accept_can_be_variables(bed: Container
     longest = tuple(SecretVariable(f"V{number}", "\x01" * size) for number in range(count))
 
     async def steps() -> None:
-        assert await said(bed, f"echo ${{#V0}} ${{#V{count - 1}}}") == f"{size} {size}\n"
+        assert await exec_output(bed, f"echo ${{#V0}} ${{#V{count - 1}}}") == f"{size} {size}\n"
 
     played(bed, steps, secret_variables=longest)
 
@@ -91,7 +91,7 @@ def test_no_command_runs_without_its_secrets(bed: ContainerBed) -> None:
     async def steps() -> None:
         bed.file("a", "variables.json").readlink().unlink()
         with pytest.raises(Unavailable, match="cannot run a command in it now"):
-            await said(bed, "true")
+            await exec_output(bed, "true")
 
     played(bed, steps, secret_variables=SECRET)
 

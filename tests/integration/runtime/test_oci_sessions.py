@@ -7,8 +7,8 @@ import pytest
 
 from agent.runtime.runtime import Command, CommandNotStarted, CommandSession, ExecResult
 from covey import limits
-from tests.integration.runtime.test_oci_exec import played
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.container_scripts import played
 from tests.support.agents.runtime_contract import TIMEOUT_S
 from tests.support.waiting import wait_until_async
 

@@ -18,8 +18,8 @@ from covey.io.user_namespaces import FIRST_ID, staging_directory
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from devcluster.images.oci_layout import LayerEntry, directory
-from tests.integration.runtime.test_oci_inside_container import refused, said
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.container_scripts import refused, said
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

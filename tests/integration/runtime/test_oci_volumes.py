@@ -17,8 +17,7 @@ from covey.model.specs import Mount
 from covey.model.states import MountKind
 from devcluster.images.oci_layout import directory, text
 from tests.support.agents.container_bed import ContainerBed
-
-from .test_oci_inside_container import refused, said
+from tests.support.agents.container_scripts import refused, said
 
 pytestmark = pytest.mark.root
 TMPFS = {"type": "tmpfs", "device": "tmpfs", "o": "size=1m,mode=0750"}

@@ -7,12 +7,11 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
 
 from agent.runtime.runtime import Runtime
 from agent.volumes import stored_volumes, volume_records
 from agent.volumes.io.volume_program import work_on_files
-from agent.volumes.node_volumes import NodeVolumes, VolumeRecord
+from agent.volumes.node_volumes import VolumeRecord
 from covey import limits
 from covey.errors import CoveyError, Unavailable
 from covey.io.host_mounts import mounted_types
@@ -23,25 +22,9 @@ from covey.model.volumes import ANONYMOUS_LABEL
 from devcluster.images.oci_layout import LayerEntry
 from tests.fakes.fake_runtime import FakeRuntime
 from tests.support.agents.container_bed import ContainerBed
-
-from .test_stored_volumes import DATA, END, TMPFS, member, pieces
+from tests.support.data.node_volumes import ARCHIVE, DATA, TMPFS, bound, pieces, reported, undated_report
 
 pytestmark = pytest.mark.root
-ARCHIVE = member("restored", b"x") + END
-
-
-async def undated_report(volumes: NodeVolumes) -> VolumeReport:
-    """Return the report without the times of creation and the trash."""
-    report = await volumes.report()
-    return replace(report, volumes=tuple(replace(each, created_ns=0) for each in report.volumes), trash=None)
-
-
-async def reported(volumes: NodeVolumes, name: str = "data") -> ReportedVolume:
-    return next(each for each in (await undated_report(volumes)).volumes if each.name == name)
-
-
-def bound(directory: Path) -> dict[str, str]:
-    return {"type": "none", "o": "bind", "device": str(directory)}
 
 
 @pytest.mark.parametrize("real", [True, False])

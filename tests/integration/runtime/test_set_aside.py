@@ -7,70 +7,34 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from agent.volumes.io.trash import Trash
 from agent.volumes.io.volume_files import STAGE
-from agent.volumes.io.volume_mounts import VolumeMounts
 from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.node_volumes import IMPORT, VolumeRecord
-from agent.volumes.stored_volumes import StoredVolumes
-from agent.volumes.volume_records import VolumeRecords
-from agent.volumes.volumes import Volumes
 from covey.errors import Conflict, InvalidArgument, NotFound, Unavailable
-from covey.trash.folders import TrashFolders
+from tests.support.data.node_volumes import (
+    MIB,
+    agent_volumes,
+    archive,
+    bound,
+    held,
+    pieces,
+    reported,
+    restore,
+)
 from tests.support.faults import interrupted_restore, small_disk
-
-from .test_reported_volumes import bound, reported
-from .test_stored_volumes import END, member, pieces
 
 pytestmark = pytest.mark.root
 DAY_NS = 86_400 * 10**9
-MIB = 1 << 20
-
-
-@asynccontextmanager
-async def agent(top: Path) -> AsyncIterator[StoredVolumes]:
-    """The volumes in `top/volumes`, as an agent has them from its start until all is deleted that it has to."""
-    (top / "volumes").mkdir(parents=True, exist_ok=True)
-    files, trash = Volumes(top / "volumes"), Trash(top, TrashPolicy(high_percent=100))
-    volumes = StoredVolumes(files, VolumeRecords(files, top / "volumes"), VolumeMounts(top / "run"), trash)
-    await trash.open()
-    await volumes.open()
-    try:
-        yield volumes
-    finally:
-        await asyncio.gather(*trash._deleting.values())
-
-
-def archive(word: str, size: int = 1) -> bytes:
-    """Two files, whose names begin with the word."""
-    return member(f"{word}.1", bytes(size)) + member(f"{word}.2") + END
-
-
-async def restore(volumes: StoredVolumes, *words: str, name: str = "data", size: int = 1) -> None:
-    for word in words:
-        await volumes.restore(name, pieces(archive(word, size)), None)
-
-
-def held(top: Path, name: str = "data") -> list[str]:
-    """The words of the archives that are set aside, the oldest first, and then that in the volume. Each is whole."""
-    place, words = top / "volumes" / name, list[str]()
-    trashed = [each.files for each in TrashFolders(top).list() if each.note.name == name]
-    for directory in (*trashed, place / "data"):
-        names = sorted(os.listdir(directory))
-        words.append(names[0].partition(".")[0] if names else "")
-        assert names in ([], [f"{words[-1]}.1", f"{words[-1]}.2"])
-    return words
 
 
 def test_all_replaced_files_are_kept_and_come_back(tmp_path: Path) -> None:
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             await restore(volumes, "a")
             assert held(tmp_path) == ["a"], "no empty copy"
             data = volumes.mountpoint(VolumeRecord("data"))
@@ -108,7 +72,7 @@ def test_all_replaced_files_are_kept_and_come_back(tmp_path: Path) -> None:
 
 def test_a_move_sets_aside_what_was_put_in_its_target(tmp_path: Path) -> None:
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             await volumes.create(VolumeRecord("data"))
             for word in "ab":
                 await volumes.receive("data", pieces(archive(word)), 0, {})
@@ -120,7 +84,7 @@ def test_a_move_sets_aside_what_was_put_in_its_target(tmp_path: Path) -> None:
 
 def test_a_volume_with_options_keeps_nothing_whatever_its_stage_says(tmp_path: Path) -> None:
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             for planted in ("done", "keep-1", "away/file"):
                 (tmp_path / "srv" / STAGE / planted).mkdir(parents=True)
             await volumes.create(VolumeRecord("data", options=bound(tmp_path / "srv")))
@@ -136,12 +100,12 @@ def test_a_volume_with_options_keeps_nothing_whatever_its_stage_says(tmp_path: P
 @pytest.mark.parametrize(("work", "after"), [("restore", ["a", "b", "c", "d"]), ("revert", ["b", "c", "a"])])
 def test_no_files_are_lost_at_any_rename(tmp_path: Path, work: str, after: list[str], fault: str) -> None:
     async def prepare() -> int:
-        async with agent(tmp_path / "start") as volumes:
+        async with agent_volumes(tmp_path / "start") as volumes:
             await restore(volumes, "a", "b", "c")
             return (await reported(volumes)).restored_ns
 
     async def restart(top: Path) -> int:
-        async with agent(top) as volumes:
+        async with agent_volumes(top) as volumes:
             return (await reported(volumes)).restored_ns
 
     restored_ns, outcomes = asyncio.run(prepare()), list[bool]()
@@ -166,13 +130,13 @@ def test_no_files_are_lost_at_any_rename(tmp_path: Path, work: str, after: list[
 def test_a_stage_stays_until_its_files_are_set_aside(tmp_path: Path) -> None:
     async def main() -> None:
         with small_disk.mounted(tmp_path / "volumes", "8m"):
-            async with agent(tmp_path) as volumes:
+            async with agent_volumes(tmp_path) as volumes:
                 await restore(volumes, "a")
                 with small_disk.mounted(tmp_path / "volumes/.trash", "1m"):  # nothing can be renamed to it
                     await restore(volumes, "b")
                     with pytest.raises(Unavailable, match=r"was not changed: .*, left over from a restore"):
                         await restore(volumes, "c")
-            async with agent(tmp_path):
+            async with agent_volumes(tmp_path):
                 assert held(tmp_path) == ["a", "b"]
 
     asyncio.run(main())
@@ -191,14 +155,14 @@ def test_files_expire_after_seven_days_of_any_clock(
 ) -> None:
     async def main() -> None:
         now_ns = time.time_ns()
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             await restore(volumes, "a", "b")
             for day in kept_on:
                 monkeypatch.setattr(time, "time_ns", lambda day=day: now_ns + int(day * DAY_NS))
                 assert not await volumes._trash.collect()
         assert held(tmp_path) == ["a", "b"]
         monkeypatch.setattr(time, "time_ns", lambda: now_ns + int(gone_on * DAY_NS))
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             assert await volumes._trash.trim()
             assert held(tmp_path) == ["b"]
 
@@ -207,11 +171,11 @@ def test_files_expire_after_seven_days_of_any_clock(
 
 def test_files_with_a_damaged_note_come_back(tmp_path: Path) -> None:
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             await restore(volumes, "a", "b")
             (copy,) = await volumes.set_aside(["data"])
             (tmp_path / f"trash/{copy.id}/note.json").write_text("{")
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             volumes._trash.policy = TrashPolicy(retention_ns=0)
             assert not await volumes._trash.collect()
             volumes._trash.policy = TrashPolicy()
@@ -230,7 +194,7 @@ def small(tmp_path: Path) -> Iterator[Path]:
 
 def test_the_oldest_files_make_room_for_a_restore(small: Path) -> None:
     async def main() -> None:
-        async with agent(small) as volumes:
+        async with agent_volumes(small) as volumes:
             told = list[tuple[str, str]]()
             volumes._trash.on_evicted = lambda entry, why: told.append((entry.note.name, why))
             await restore(volumes, "a", "b", name="other", size=4 * MIB)
@@ -248,7 +212,7 @@ def test_the_oldest_files_make_room_for_a_restore(small: Path) -> None:
 
 def test_the_oldest_files_go_while_the_disk_is_above_the_threshold(small: Path) -> None:
     async def main() -> None:
-        async with agent(small) as volumes:
+        async with agent_volumes(small) as volumes:
             told = list[str]()
             volumes._trash.policy = TrashPolicy(high_percent=50)
             volumes._trash.on_evicted = lambda _, why: told.append(why)

@@ -16,30 +16,18 @@ from agent import mounts
 from agent.runtime.oci.bundle import Bundle
 from agent.volumes.io import volume_files, volume_program
 from agent.volumes.node_volumes import VolumeRecord
-from agent.volumes.stored_volumes import StoredVolumes
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, CoveyError, FailedPrecondition, InvalidArgument, Unavailable
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.container_scripts import said
 from tests.support.data import odd_tree
+from tests.support.data.node_volumes import DATA, END, TMPFS, backed_up, member, pieces
 from tests.support.releases.released import LATEST, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, Release
 from tests.support.runs.campaign import in_campaign
 
-from .test_oci_inside_container import said
-
 pytestmark = pytest.mark.root
-DATA = (Mount(MountKind.VOLUME, "data", "/data"),)
-TMPFS = {"type": "tmpfs", "device": "tmpfs", "o": "size=1m"}
-
-
-async def pieces(archive: bytes) -> AsyncIterator[bytes]:
-    for start in range(0, len(archive), 10_000):
-        yield archive[start : start + 10_000]
-
-
-async def backed_up(volumes: StoredVolumes, name: str) -> bytes:
-    return b"".join([piece async for piece in volumes.back_up(name)])
 
 
 def fill(place: Path) -> None:
@@ -66,18 +54,6 @@ def fill(place: Path) -> None:
     os.utime(place / "sub", ns=(1, 1_234_567_890_123_456_789))
     place.chmod(0o750)
     os.chown(place, 33, 34)
-
-
-def member(name: str, data: bytes = b"", **settings: object) -> bytes:
-    """An archive with one member."""
-    info = tarfile.TarInfo(name)
-    info.size = len(data)
-    for key, value in settings.items():
-        setattr(info, key, value)
-    return info.tobuf() + data + bytes(-len(data) % 512)
-
-
-END = bytes(1024)
 
 
 def test_an_archive_there_and_back_is_the_same_to_the_byte(bed: ContainerBed) -> None:

@@ -8,35 +8,25 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.runtime import Container, Owner
+from agent.runtime.runtime import Owner
 from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.node_volumes import VolumeRecord
-from agent.volumes.stored_volumes import StoredVolumes
 from covey.io.waiting import cancel_and_wait
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.trash.folders import TrashFolders
 from node import membership
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.data.node_volumes import MIB, agent_volumes, archive, held, pieces, restore, write
 from tests.support.faults import small_disk
 from tests.support.waiting import wait_until_async
-
-from .test_set_aside import MIB, agent, archive, held, restore
-from .test_stored_volumes import pieces
 
 pytestmark = pytest.mark.root
 
 
-async def write(volumes: StoredVolumes, name: str, file: str, data: bytes = b"x") -> None:
-    """Write to a volume as a task does."""
-    volume = await volumes.create(VolumeRecord(name, {"of": name}))
-    await volumes.use(Container(id="t", layers=(), args=(), mounts=(Mount(MountKind.VOLUME, name, "/data"),)))
-    (volumes.mountpoint(volume) / file).write_bytes(data)
-
-
 def test_repeated_restores_give_up_their_own_files_before_those_of_a_task(tmp_path: Path) -> None:
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             for word in "abcde":
                 await volumes.restore("data", pieces(archive(word, 4 * MIB)), volumes.uses("data"))
                 if word == "a":
@@ -53,7 +43,7 @@ def test_repeated_restores_give_up_their_own_files_before_those_of_a_task(tmp_pa
 
 def test_a_volume_returns_with_its_labels_over_its_successor(tmp_path: Path) -> None:
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             await volumes.create(VolumeRecord("data", {"tier": "db"}))
             await restore(volumes, "a", "b")
             removed = await volumes.remove("data", 0)
@@ -75,7 +65,7 @@ def test_a_volume_returns_with_its_labels_over_its_successor(tmp_path: Path) -> 
 )
 def test_a_removal_says_when_it_frees_the_space(tmp_path: Path, policy: TrashPolicy, reason: str) -> None:
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             await restore(volumes, "a", size=4 * MIB)
             volumes._trash.policy = policy
             assert (await volumes.preview_removal("data")).deleted_because == reason
@@ -97,7 +87,7 @@ def test_a_disk_that_fills_up_loses_images_and_then_the_trash(tmp_path: Path, im
         order.append("images")
 
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             trash = volumes._trash
             trash.collect_images, trash.on_evicted = collect_images, lambda _, why: order.append(why)
             await restore(volumes, "a", "b", size=MIB)
@@ -116,7 +106,7 @@ def test_a_disk_that_fills_up_loses_images_and_then_the_trash(tmp_path: Path, im
 
 def test_what_the_last_release_and_a_leave_have_left_is_taken_over(tmp_path: Path) -> None:
     async def main() -> None:
-        async with agent(tmp_path) as volumes:
+        async with agent_volumes(tmp_path) as volumes:
             assert [(each.id, each.cause) for each in await volumes.set_aside(["data"])] == [
                 (7, "import"),
                 (8, "restore"),

@@ -3,16 +3,10 @@
 import asyncio
 import time
 from pathlib import Path
-from typing import Any, cast
 from unittest.mock import Mock
 
 import pytest
 
-from agent.calls.node_parts import NodeParts
-from agent.calls.received_call import ReceivedCall
-from agent.calls.standby_operations import StandbyOperations
-from agent.calls.trash_operations import TrashOperations
-from agent.calls.volume_operations import VolumeOperations
 from agent.volumes.io.snapshot_folders import SnapshotFolders, pin_standbys
 from agent.volumes.io.volume_trash import RemovalTerms
 from agent.volumes.node_trash import TrashPolicy
@@ -21,11 +15,12 @@ from covey.errors import AlreadyExists, InvalidArgument, PermissionDenied, Resou
 from covey.model.assignments import ReportedTrash, TrashReport, VolumeReport
 from covey.trash.entries import UNSENT_CAUSE
 from covey.v1 import assignments_pb2
-from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.codec import from_message, to_message
 from covey.wire.standby_calls import refuse_standby_call
 from tests.support.agents.container_bed import ContainerBed
-from tests.support.agents.task_host import TaskHost
+from tests.support.agents.node_calls import call_bed
+from tests.support.data.node_volumes import END, member
 from tests.support.data.standby_bed import (
     data_of,
     files_in,
@@ -42,23 +37,9 @@ from tests.support.faults import small_disk
 from tests.support.faults.disk_images import place_for_disks, take_image
 from tests.support.faults.small_disk import run
 
-from .test_stored_volumes import END, member
-
 pytestmark = pytest.mark.root
 ID, OTHER_ID = "0123456789ab", "ba9876543210"
 OFF = TrashPolicy(retention_ns=0)
-
-
-async def call(bed: ContainerBed, **request: Any) -> NodeCallResponse:
-    node = NodeParts(bed.runtime, cast("Any", None), cast("Any", None), TaskHost().tasks, cast("Any", None))
-    parts = TrashOperations(node), VolumeOperations(node), StandbyOperations(node, bed.runtime.standbys)
-    (operation,) = [
-        each.operations()[kind] for each in parts for kind in request if kind in each.operations()
-    ]
-    (response,) = [
-        each async for each in operation(ReceivedCall(NodeCallRequest(**request), cast("Any", None)))
-    ]
-    return response
 
 
 async def report(bed: ContainerBed) -> TrashReport:
@@ -84,7 +65,7 @@ async def fill(bed: ContainerBed, name: str = "db") -> VolumeRecord:
 
 async def removed(bed: ContainerBed, name: str = "db") -> str:
     await fill(bed, name)
-    return (await call(bed, remove_volumes={"names": [name]})).removed.trashed[0].id
+    return (await call_bed(bed, remove_volumes={"names": [name]})).removed.trashed[0].id
 
 
 @with_agents
@@ -95,17 +76,17 @@ async def test_each_change_of_an_entry_is_reported(a: ContainerBed) -> None:
     assert entry == ReportedTrash(id, "db", "remove", made.created_ns, entry.removed_ns)
     assert entry.removed_ns > made.created_ns
     for field, is_pinned in (("pin", True), ("unpin", False)):
-        await call(a, pin_trash={field: [id, OTHER_ID]})
+        await call_bed(a, pin_trash={field: [id, OTHER_ID]})
         assert [each.is_pinned for each in await next_entries(a)] == [is_pinned]
-        await call(a, pin_trash={field: [id]})
+        await call_bed(a, pin_trash={field: [id]})
         assert not a.runtime.volumes.changed.is_set()
-    await call(a, restore_trash={"id": id, "name": "db"})
+    await call_bed(a, restore_trash={"id": id, "name": "db"})
     assert await next_entries(a) == ()
     for _ in range(2):
         await a.runtime.volumes.restore("db", pieces(member("g", b"2") + END), None)
     first, second = await next_entries(a)
     assert (first.cause, first.created_ns) == ("restore", made.created_ns)
-    await call(a, remove_trash={"ids": [first.id]})
+    await call_bed(a, remove_trash={"ids": [first.id]})
     assert await next_entries(a) == (second,)
     a.runtime.trash.policy = TrashPolicy(retention_ns=1)
     await a.runtime.trash.collect()
@@ -126,14 +107,14 @@ async def test_only_removals_on_request_are_named(a: ContainerBed, b: ContainerB
     await make_pass(a, b)
     await b.runtime.volumes.create(VolumeRecord("db"))
     await promote(b)
-    await call(b, demote_volume={"name": "db"})
+    await call_bed(b, demote_volume={"name": "db"})
     for name in ("empty", "pruned", "refused"):
         await b.runtime.volumes.create(VolumeRecord(name))
-    await call(b, remove_volumes={"names": ["empty"]})
+    await call_bed(b, remove_volumes={"names": ["empty"]})
     with small_disk.immutable(volumes_of(b) / "refused"), pytest.raises(Unavailable):
-        await call(b, remove_volumes={"names": ["refused"]})
+        await call_bed(b, remove_volumes={"names": ["refused"]})
     assert await report(b) == TrashReport(removed=("empty",))
-    await call(b, remove_volumes={"named": True})
+    await call_bed(b, remove_volumes={"named": True})
     assert (await report(b)).removed == ("empty", "pruned", "refused")
 
 
@@ -146,7 +127,7 @@ async def test_a_mark_survives_a_power_cut_and_keeps_the_entry_until_it_is_clear
         run("mkfs.btrfs", "-q", disk)
         run("mount", "-o", "loop,commit=300", disk, volumes_of(a))
         id, _ = await removed(a), await removed(a, "other")
-        await call(a, pin_trash={"pin": [id]})
+        await call_bed(a, pin_trash={"pin": [id]})
         for name in ("pinned.img", "unpinned.img"):
             cut = disk = take_image(disk, name)
             await a.stop_agent()
@@ -160,10 +141,10 @@ async def test_a_mark_survives_a_power_cut_and_keeps_the_entry_until_it_is_clear
                 assert [(e.id, e.is_pinned, e.is_permanent) for e in (await report(a)).entries] == [
                     (id, True, False)
                 ]
-                assert (await call(a, list_trash={})).trash.entries[0].expires_ns == 0
+                assert (await call_bed(a, list_trash={})).trash.entries[0].expires_ns == 0
                 cleared_ns = time.time_ns()
-                await call(a, pin_trash={"unpin": [id]})
-        (entry,) = (await call(a, list_trash={})).trash.entries
+                await call_bed(a, pin_trash={"unpin": [id]})
+        (entry,) = (await call_bed(a, list_trash={})).trash.entries
         assert entry.expires_ns >= cleared_ns + a.runtime.trash.policy.retention_ns
         a.runtime.trash.policy = OFF
         await a.runtime.trash.collect()
@@ -176,10 +157,10 @@ async def test_prune_spares_a_marked_entry_and_the_user_can_delete_it(a: Contain
     for _ in range(2):
         await a.runtime.volumes.restore("db", pieces(member("g", b"2") + END), None)
     id = (await report(a)).entries[0].id
-    await call(a, pin_trash={"pin": [id]})
-    await call(a, remove_volumes={"set_aside": True})
+    await call_bed(a, pin_trash={"pin": [id]})
+    await call_bed(a, remove_volumes={"set_aside": True})
     assert await trashed(a) == [("restore", {"f": "1"})]
-    await call(a, remove_trash={"ids": [id]})
+    await call_bed(a, remove_trash={"ids": [id]})
     assert await trashed(a) == []
 
 
@@ -189,16 +170,16 @@ async def test_a_full_disk_takes_a_mark_or_says_so(a: ContainerBed) -> None:
     first, second = await removed(a), await removed(a, "other")
     await fill(a)
     small_disk.fill(volumes_of(a))
-    await call(a, pin_trash={"pin": [first]})
+    await call_bed(a, pin_trash={"pin": [first]})
     with pytest.raises(Unavailable, match="No space left"):
         await a.runtime.volumes.remove_as("db", 0, RemovalTerms(UNSENT_CAUSE, is_marked=True))
     assert files_in(data_of(a)) == {"f": "1"}
     with pytest.raises(OSError, match="No space left"):
         [(volumes_of(a) / f".{each}").touch() for each in range(64)]
     with pytest.raises(ResourceExhausted, match="free some space"):
-        await call(a, pin_trash={"pin": [second]})
+        await call_bed(a, pin_trash={"pin": [second]})
     assert [each.is_pinned for each in (await report(a)).entries] == [True, False]
-    await call(a, pin_trash={"unpin": [first]})
+    await call_bed(a, pin_trash={"unpin": [first]})
     assert [each.is_pinned for each in (await report(a)).entries] == [False, False]
 
 
@@ -206,7 +187,7 @@ async def test_a_full_disk_takes_a_mark_or_says_so(a: ContainerBed) -> None:
 @with_agents
 async def test_a_demoted_volume_with_a_pin_is_always_kept(a: ContainerBed, policy: TrashPolicy) -> None:
     a.runtime.trash.policy, made = policy, await fill(a)
-    answer = await call(a, demote_volume={"name": "db", "files_ns": 7, "pin": True})
+    answer = await call_bed(a, demote_volume={"name": "db", "files_ns": 7, "pin": True})
     await a.runtime.trash.collect()
     (entry,) = answer.removed.trashed
     expected = ReportedTrash(entry.id, "db", "remove-old-copy", made.created_ns, entry.removed_ns, 7, True)
@@ -219,7 +200,7 @@ async def test_a_standby_becomes_one_entry_however_often_it_is_removed(
 ) -> None:
     async def remove(id: str = ID, *, pin: bool = True) -> list[str]:
         request = {"names": ["db"], "keep": True, "entry_id": id, "pin": pin}
-        return [each.id for each in (await call(b, remove_standbys=request)).removed.trashed]
+        return [each.id for each in (await call_bed(b, remove_standbys=request)).removed.trashed]
 
     async def crash(id: str) -> None:
         with monkeypatch.context() as patch:
@@ -243,7 +224,7 @@ async def test_a_standby_becomes_one_entry_however_often_it_is_removed(
     ]
     assert await b.runtime.standbys.read(()) == []
     with pytest.raises(AlreadyExists):
-        await call(b, remove_standbys={"names": ["other"], "entry_id": ID})
+        await call_bed(b, remove_standbys={"names": ["other"], "entry_id": ID})
 
     await make_pass(a, b)
     await crash(OTHER_ID)
@@ -264,7 +245,7 @@ async def test_a_former_standby_has_its_moment_and_can_be_restored(a: ContainerB
         await make_pass(a, b)
         moments.append((await b.runtime.standbys.read(["db"]))[0].equal_at_ns)
         if number == "1":
-            await call(b, remove_standbys={"names": ["db"], "entry_id": ID, "pin": True})
+            await call_bed(b, remove_standbys={"names": ["db"], "entry_id": ID, "pin": True})
     entries = (await report(b)).entries
     assert [(e.cause, e.files_ns) for e in entries] == [
         ("remove-standby", moments[0]),
@@ -272,7 +253,7 @@ async def test_a_former_standby_has_its_moment_and_can_be_restored(a: ContainerB
     ]
     restored_ns = 0
     for entry, number in zip(entries, "12", strict=True):
-        await call(b, restore_trash={"id": entry.id, "name": "db"})
+        await call_bed(b, restore_trash={"id": entry.id, "name": "db"})
         (volume,) = (await b.runtime.volumes.report()).volumes
         assert volume.used
         assert volume.restored_ns > restored_ns
@@ -295,6 +276,6 @@ async def test_bad_requests_are_refused(a: ContainerBed) -> None:
         {"remove_standbys": {"names": ["db", "other"], "entry_id": ID}},
     ):
         with pytest.raises(InvalidArgument):
-            await call(a, **request)
+            await call_bed(a, **request)
     with pytest.raises(PermissionDenied, match="only the leader"):
         refuse_standby_call(NodeCallRequest(pin_trash={"unpin": [ID]}))

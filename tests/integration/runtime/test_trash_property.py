@@ -18,11 +18,8 @@ from agent.volumes.stored_volumes import StoredVolumes
 from covey.errors import CoveyError
 from covey.trash.entries import TrashedFiles
 from covey.trash.folders import TrashFolders, names_in
+from tests.support.data.node_volumes import agent_volumes, archive, pieces, write
 from tests.support.faults import interrupted_restore, small_disk
-
-from .test_set_aside import agent, archive
-from .test_stored_volumes import pieces
-from .test_trash import write
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 STEPS = {
@@ -114,7 +111,7 @@ class Run:
     async def play(self, length: int) -> None:
         steps = enumerate(self.random.choices(list(STEPS), list(STEPS.values()), k=length))
         while True:
-            async with agent(self.top) as volumes:
+            async with agent_volumes(self.top) as volumes:
                 volumes._trash.on_evicted = self.evicted
                 self.check()
                 assert await volumes.faults(["data", "other"]) == {}

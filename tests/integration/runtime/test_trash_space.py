@@ -10,12 +10,9 @@ from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.stored_volumes import StoredVolumes
 from covey.errors import InvalidArgument
 from covey.io.waiting import cancel_and_wait
+from tests.support.data.node_volumes import MIB, agent_volumes, archive, pieces, restore, write
 from tests.support.faults import small_disk
 from tests.support.waiting import wait_until_async
-
-from .test_set_aside import MIB, agent, archive, restore
-from .test_stored_volumes import pieces
-from .test_trash import write
 
 pytestmark = pytest.mark.root
 
@@ -23,7 +20,7 @@ pytestmark = pytest.mark.root
 def on_20_mib(case: Callable[[StoredVolumes], Awaitable[None]]) -> Callable[[Path], None]:
     def test(tmp_path: Path) -> None:
         async def main() -> None:
-            async with agent(tmp_path) as volumes:
+            async with agent_volumes(tmp_path) as volumes:
                 volumes._trash.policy = TrashPolicy(high_percent=80)
                 await case(volumes)
 

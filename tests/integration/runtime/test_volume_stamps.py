@@ -15,6 +15,7 @@ from covey import limits
 from covey.errors import NotFound
 from covey.v1 import standbys_pb2 as pb
 from tests.support.agents.container_bed import ContainerBed
+from tests.support.data.node_volumes import END, member
 from tests.support.data.standby_bed import (
     data_of,
     demote,
@@ -32,8 +33,6 @@ from tests.support.data.standby_bed import (
 )
 from tests.support.faults.disk_images import place_for_disks, take_image
 from tests.support.faults.small_disk import run
-
-from .test_stored_volumes import END, member
 
 pytestmark = pytest.mark.root
 ARCHIVE = member("f", b"new") + END

@@ -22,8 +22,8 @@ from manager.store.log.etcd.io.shared_access import open_shared_access
 from manager.store.store import Store
 from tests.support.runs.leftovers import prefix
 from tests.support.store.etcd_server import Server, open_leading, run
+from tests.support.store.store_contract import create
 from tests.support.waiting import until
-from tests.unit.store.test_store import create
 
 pytestmark = pytest.mark.root
 

@@ -29,8 +29,8 @@ from tests.support.store.etcd_server import (
     second,
     until_leads,
 )
+from tests.support.store.log_contract import take
 from tests.support.waiting import until
-from tests.unit.store.test_log_contract import take
 
 pytestmark = pytest.mark.root
 

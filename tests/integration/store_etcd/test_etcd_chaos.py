@@ -18,8 +18,8 @@ from manager.store.log.etcd.layout import ETCD_VALUE_BYTES_MAX, EtcdKeys, LogHea
 from manager.store.log.etcd.value_cipher import ValueCipher
 from manager.store.log.log import CommittedRecord
 from tests.support.store.etcd_server import KEY, Server, open_leading
+from tests.support.store.raft_files import run
 from tests.support.waiting import wait_until_async
-from tests.unit.store.test_log_contract import run
 
 pytestmark = pytest.mark.root
 

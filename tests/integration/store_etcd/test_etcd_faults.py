@@ -34,8 +34,8 @@ from tests.support.store.etcd_server import (
     until_leads,
     until_lost,
 )
+from tests.support.store.log_contract import take
 from tests.support.waiting import until
-from tests.unit.store.test_log_contract import take
 
 pytestmark = pytest.mark.root
 

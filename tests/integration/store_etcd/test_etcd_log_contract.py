@@ -3,8 +3,8 @@
 import pytest
 
 from manager.store.log.log import Log
+from tests.support.store import log_contract as contract
 from tests.support.store.etcd_server import Server, open_leading
-from tests.unit.store import test_log_contract as contract
 
 pytestmark = pytest.mark.root
 

@@ -12,20 +12,14 @@ from covey.model.objects import Task
 from manager.store.log.etcd import open_etcd
 from manager.store.log.log import LeaderStatus, Snapshot
 from manager.store.store import Store
+from tests.support.store import store_contract
 from tests.support.store.etcd_server import Server, keys_of, open_leading
-from tests.unit.store import test_store as store_tests
+from tests.support.store.raft_files import run
+from tests.support.store.store_contract import create, started
 
 pytestmark = pytest.mark.root
 
-# What these look into is the fake's disk; below, or in the other files here, is what takes their place.
-_OF_THE_FAKE = {
-    "test_a_failed_log_stops_the_store_and_ends_its_watches",
-    "test_a_store_can_be_started_from_a_snapshot_and_its_tail",
-    "test_snapshots_are_made_by_themselves",
-}
-_tests = {name: test for name, test in vars(store_tests).items() if name.startswith("test_")}
-assert _tests.keys() > _OF_THE_FAKE
-globals().update({name: test for name, test in _tests.items() if name not in _OF_THE_FAKE})
+globals().update({name: test for name, test in vars(store_contract).items() if name.startswith("test_")})
 _clusters = itertools.count()
 
 
@@ -55,8 +49,8 @@ def in_etcd(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
         def __getattr__(self, name: str) -> Any:
             return getattr(self._log, name)
 
-    monkeypatch.setattr(store_tests, "FakeLog", LaterLog)
-    monkeypatch.setattr(store_tests, "FakeLogDisk", Place)
+    monkeypatch.setattr(store_contract, "FakeLog", LaterLog)
+    monkeypatch.setattr(store_contract, "FakeLogDisk", Place)
 
 
 def indexes_below(keys: dict[bytes, bytes], what: bytes) -> list[int]:
@@ -69,33 +63,33 @@ def test_snapshots_are_made_by_themselves(server: Server, monkeypatch: pytest.Mo
 
     async def test() -> None:
         log = await open_leading(server.access(), "snap")
-        async with store_tests.started(log) as store:
+        async with started(log) as store:
             for n in range(55):
-                await store.commit(store_tests.create(store, Task(id=f"t{n}")))
+                await store.commit(create(store, Task(id=f"t{n}")))
             live = list(store.all(Task))
         keys = {key: b"" for key in await keys_of(server.access()) if key.startswith(b"/covey/snap/")}
         markers = indexes_below(keys, b"snapshots")
         assert len(markers) == limits.snapshots_kept
         assert indexes_below(keys, b"entry") == list(range(markers[0] + 1, 56))
         assert set(indexes_below(keys, b"snapshot")) == set(markers)
-        async with store_tests.started(await open_leading(server.access(), "snap")) as store:
+        async with started(await open_leading(server.access(), "snap")) as store:
             assert (list(store.all(Task)), store.index) == (live, 55)
 
-    store_tests.run(test())
+    run(test())
 
 
 def test_nothing_of_the_cluster_can_be_read_in_etcd(server: Server) -> None:
     async def test() -> None:
         log = await open_leading(server.access(), "sealed")
-        async with store_tests.started(log) as store:
-            await store.commit(store_tests.create(store, Task(id="t", service_id="s3cret")))
+        async with started(log) as store:
+            await store.commit(create(store, Task(id="t", service_id="s3cret")))
             await store.save_snapshot()
         found = await keys_of(server.access())
         mine = {key: value for key, value in found.items() if key.startswith(b"/covey/sealed/")}
         assert len(mine) >= 5
         assert not [key for key, value in mine.items() if b"s3cret" in value]
 
-    store_tests.run(test())
+    run(test())
 
 
 def test_two_managers_hold_the_same_and_one_goes_on(server: Server) -> None:
@@ -104,7 +98,7 @@ def test_two_managers_hold_the_same_and_one_goes_on(server: Server) -> None:
         first = await Store.start(await open_leading(access, "two", "n1"))
         second = await Store.start(await open_etcd(access, "two", node_id="n2", address="n2:2377"))
         assert not second.leader_status.leads
-        await asyncio.gather(*(first.commit(store_tests.create(first, Task(id=f"t{n}"))) for n in range(20)))
+        await asyncio.gather(*(first.commit(create(first, Task(id=f"t{n}"))) for n in range(20)))
         assert await second.barrier() == first.index
         assert list(second.all(Task)) == list(first.all(Task))
         before = await wait_for_leader(second, lambda leader_status: bool(leader_status.leader))
@@ -113,10 +107,10 @@ def test_two_managers_hold_the_same_and_one_goes_on(server: Server) -> None:
         leader_status = await wait_for_leader(second, lambda leader_status: leader_status.leads)
         assert leader_status.term > before.term
         assert leader_status.ready_index == second.index
-        assert await second.commit(store_tests.create(second, Task(id="after"))) == 21
+        assert await second.commit(create(second, Task(id="after"))) == 21
         await second.close()
 
-    store_tests.run(test())
+    run(test())
 
 
 async def wait_for_leader(store: Store, is_so: Callable[[LeaderStatus], bool]) -> LeaderStatus:

@@ -7,7 +7,8 @@ from msgspec.structs import replace
 
 from covey.errors import Unavailable
 from tests.support.store.etcd_server import open_leading, three, until_leads
-from tests.unit.store.test_log_contract import run, take
+from tests.support.store.log_contract import take
+from tests.support.store.raft_files import run
 
 pytestmark = pytest.mark.root
 

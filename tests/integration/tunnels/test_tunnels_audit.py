@@ -22,9 +22,15 @@ from agent.tunnels.io.wireguard_probe import find_wireguard
 from covey import limits
 from covey.io import netns
 from covey.model.networks.tunnels import tunnel_address
-from tests.integration.tunnels.test_tunnels_bed import leave, meets, served_by, wait_for_a_clean_audit
 from tests.support.networks.network_bed import run_in
-from tests.support.networks.tunnel_bed import TunnelBed, TunnelHost
+from tests.support.networks.tunnel_bed import (
+    TunnelBed,
+    TunnelHost,
+    leave,
+    meets,
+    served_by,
+    wait_for_a_clean_audit,
+)
 from tests.support.runs.leftovers import prefix
 from tests.support.waiting import wait_until
 

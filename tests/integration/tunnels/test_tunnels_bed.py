@@ -4,7 +4,6 @@ import os
 import re
 import signal
 import socket
-from pathlib import Path
 
 import pytest
 
@@ -13,50 +12,17 @@ from covey import limits
 from covey.io import netns
 from tests.support.networks.kernel_view import links
 from tests.support.networks.network_bed import run_in
-from tests.support.networks.network_traffic import ask_tcp, ask_udp
-from tests.support.networks.tunnel_bed import TunnelBed, TunnelHost
+from tests.support.networks.tunnel_bed import (
+    TunnelBed,
+    TunnelHost,
+    leave,
+    meets,
+    served_by,
+    wait_for_a_clean_audit,
+)
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
-
-
-def served_by(name: str) -> int:
-    """The pid of the wireguard-go of a device."""
-    for process in Path("/proc").glob("[0-9]*"):
-        try:
-            words = (process / "cmdline").read_text().split("\0")
-        except OSError:
-            continue
-        if words[1:3] == ["-f", name]:
-            return int(process.name)
-    return 0
-
-
-def meets(bed: TunnelBed) -> None:
-    """Tasks reach each other. The first packets through a new tunnel may be lost."""
-    wait_until("tasks to reach each other", lambda: _reach_each_other(bed))
-
-
-def _reach_each_other(bed: TunnelBed) -> bool:
-    first, second = bed.members
-    try:
-        there = ask_tcp(first.task_path("t1"), "10.7.0.2")
-        back = ask_udp(second.task_path("t2"), "10.7.0.1")
-    except OSError:
-        return False
-    assert (there, back) == ({("t2", "10.7.0.1"): 1}, {("t1", "10.7.0.2"): 1})
-    return True
-
-
-def wait_for_a_clean_audit(host: TunnelHost) -> None:
-    wait_until(
-        f"a clean audit of {host.node_id}", lambda: host.ask("audit") == "", details=lambda: host.ask("audit")
-    )
-
-
-def leave(bed: TunnelBed, host: TunnelHost, task: str) -> None:
-    bed.remove(host, task)
-    host.call("forget", name=bed.network.id)
 
 
 def test_tasks_reach_each_other_and_audits_find_nothing(tunnels: TunnelBed) -> None:

@@ -26,8 +26,8 @@ from covey.model.networks.tables import NetworkTable, PeerRow
 from covey.model.objects import ClusterVersion, Network, TunnelKey
 from covey.model.specs import NetworkSpec
 from tests.fakes.fake_networks import FakeNetworks
-from tests.integration.tunnels.test_tunnels_bed import served_by
 from tests.support.networks.network_bed import run_in
+from tests.support.networks.tunnel_bed import served_by
 from tests.support.runs.leftovers import prefix
 from tests.support.waiting import until
 

@@ -16,9 +16,8 @@ import pytest
 
 from agent.tunnels.io import keys
 from covey.io import netns
-from tests.integration.tunnels.test_tunnels_bed import meets, served_by, wait_for_a_clean_audit
 from tests.support.networks.kernel_view import addresses, routes
-from tests.support.networks.tunnel_bed import TunnelBed, TunnelHost
+from tests.support.networks.tunnel_bed import TunnelBed, TunnelHost, meets, served_by, wait_for_a_clean_audit
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

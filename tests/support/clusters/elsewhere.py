@@ -38,3 +38,12 @@ class Elsewhere:
         return subprocess.run(
             argv, input=given, capture_output=True, text=True, timeout=60, env=environment, check=False
         )
+
+
+# It takes ssh's arguments, and runs the command on the node that is named as host.
+FAKE_SSH = """#!/bin/sh
+while [ "$1" != -- ]; do shift; done
+[ "$2" = m1 ] || { echo "ssh: cannot resolve $2" >&2; exit 255; }
+shift 3
+COVEY_HOST=unix://SOCKET exec COVEY "$@"
+"""

@@ -336,3 +336,8 @@ def _wanted(draft: Draft, task: Task) -> TaskState | None:
 
 def _error(state: TaskState) -> str:
     return "it is broken" if state is TaskState.FAILED else ""
+
+
+def raise_feature_level(draft: Draft) -> None:
+    (cluster,) = draft.all(Cluster)
+    draft.put(replace(cluster, feature_level=FEATURE_LEVEL))

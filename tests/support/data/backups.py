@@ -10,6 +10,7 @@ from pathlib import Path
 from covey.io.process import open_pidfd, parent_of
 from covey.io.syscalls import pidfd_send_signal
 from devcluster import members
+from devcluster.paths import address_of
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.waiting import TIMEOUT_S
 
@@ -58,3 +59,10 @@ def restic_frozen(dev: DevCluster, node: str) -> Iterator[int]:
         with suppress(ProcessLookupError):
             pidfd_send_signal(pidfd, signal.SIGCONT)
         os.close(pidfd)
+
+
+def restore_cluster(dev: DevCluster, backup: Path) -> None:
+    dev.covey("leave", "--force", node="m1")
+    dev.covey(
+        "cluster", "restore", "--advertise-addr", address_of("m1"), str(backup), node="m1", timeout_s=120
+    )

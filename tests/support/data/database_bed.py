@@ -151,3 +151,10 @@ class DatabaseBed:
 
 def _call(request: NodeCallRequest) -> ReceivedCall:
     return ReceivedCall(request, cast("Any", None))
+
+
+async def filled(db: DatabaseBed) -> str:
+    """Give a starting database its rows, and return them."""
+    await db.until_healthy()
+    await db.ask(db.sample.fill)
+    return await db.ask(db.sample.rows)

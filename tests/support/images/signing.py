@@ -1,5 +1,6 @@
 """A GPG key that signs images in a registry, and a host's policy that demands its signature."""
 
+import asyncio
 import json
 import os
 import subprocess
@@ -8,6 +9,11 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from agent.images.policy_watcher import PolicyWatcher
+from agent.images.store.skopeo_images import SkopeoImages
+from covey.images.registry import skopeo
+from covey.model.images.registries import DEFAULTS, RegistrySettings
+from devcluster.images.oci_layout import Image, text
 from tests.support.waiting import TIMEOUT_S
 
 ACCEPT = [{"type": "insecureAcceptAnything"}]
@@ -69,3 +75,24 @@ def signer() -> Iterator[Signer]:
             yield Signer(Path(folder))
         finally:
             subprocess.run(["gpgconf", "--homedir", folder, "--kill", "gpg-agent"], check=True, timeout=60)
+
+
+def named_image(name: str) -> Image:
+    return Image(layers=((text("name", name),),), config={"Cmd": [name]})
+
+
+def checking_store(folder: Path, keys: Signer, settings: RegistrySettings = DEFAULTS) -> SkopeoImages:
+    return SkopeoImages(folder / "images", folder / "run", settings, str(keys.policy))
+
+
+def command_of(images: SkopeoImages, reference: str) -> str:
+    return asyncio.run(images.ensure(reference)).config.cmd[0]
+
+
+def causes(watcher: PolicyWatcher) -> str:
+    asyncio.run(watcher.check())
+    return "\n".join(each.cause for each in watcher.conditions())
+
+
+def lacks_sigstore() -> bool:
+    return b"sigstore disabled" in Path(skopeo()).read_bytes()

@@ -23,7 +23,7 @@ from agent.network.networks import NetworkFault
 from agent.network.ops import NetworkOperation
 from agent.network.settings import NetworkSettings
 from agent.network.state import FORWARDING, NODE
-from tests.properties.test_network_plan import EMPTY_NODE, Kernel, settled
+from tests.support.networks.kernel_model import EMPTY_NODE, Kernel, settled
 
 NODE_ID, VTEP = "n1", "192.0.2.1"
 

@@ -2,8 +2,18 @@
 
 from collections.abc import Mapping
 
-from cli.compose import LoadedStack, StackError, check_convertible, load_stack
+from cli.compose import (
+    LoadedStack,
+    ProjectOptions,
+    StackError,
+    check_convertible,
+    convert,
+    find_project,
+    load_project,
+    load_stack,
+)
 from covey.errors import InvalidArgument
+from covey.model.stacks import StackSpecs
 
 FOLDER = "/stacks/shop"
 
@@ -46,3 +56,20 @@ def refusals(loaded: LoadedStack) -> list[str]:
     except StackError as error:
         return [str(each) for each in error.problems]
     return []
+
+
+def web_with_volumes(settings: str) -> str:
+    return f"services: {{db: {{image: db}}, web: {{image: web, {settings}}}}}\nvolumes: {{data: }}\n"
+
+
+def project(text: str, override: str = "", named: tuple[str, ...] = ()) -> LoadedStack:
+    read = reader({"compose.yaml": text, "compose.override.yaml": override})
+    return load_project(find_project(ProjectOptions(), {}, read, FOLDER), read, named)
+
+
+def specs(loaded: LoadedStack, files: Mapping[str, str] = {}) -> StackSpecs:
+    return convert(loaded, "shop", reader(files))
+
+
+def web(settings: str, db: str = "") -> str:
+    return f"services: {{web: {{image: web, {settings}}}, db: {{image: db, {db}}}}}\n"

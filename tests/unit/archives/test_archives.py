@@ -13,24 +13,14 @@ from pathlib import Path
 
 import pytest
 
-from covey.archives.packing import Packing, batches
 from covey.archives.unpacking import Unpacking, UnpackRules
 from covey.errors import CoveyError
 from tests.support.data import odd_tree
-
-ALL = UnpackRules(keep_owners=os.geteuid() == 0, privileged=True)
-
-
-def packed(path: Path, name: bytes = b"tree", *, sparse: bool = True) -> bytes:
-    place = os.open(path, os.O_PATH | os.O_NOFOLLOW)
-    try:
-        return b"".join(batches(Packing(place, name, sparse=sparse).pieces()))
-    finally:
-        os.close(place)
+from tests.support.data.tar_archives import UNPACK_ALL, entry, made, packed
 
 
 @contextmanager
-def unpacking(root: Path, folder: bytes = b"/", rules: UnpackRules = ALL) -> Iterator[Unpacking]:
+def unpacking(root: Path, folder: bytes = b"/", rules: UnpackRules = UNPACK_ALL) -> Iterator[Unpacking]:
     top = os.open(root, os.O_PATH)
     work = Unpacking(top, folder, rules)
     try:
@@ -41,28 +31,12 @@ def unpacking(root: Path, folder: bytes = b"/", rules: UnpackRules = ALL) -> Ite
 
 
 def unpack(
-    data: bytes, root: Path, folder: bytes = b"/", rules: UnpackRules = ALL, piece: int = 65_537
+    data: bytes, root: Path, folder: bytes = b"/", rules: UnpackRules = UNPACK_ALL, piece: int = 65_537
 ) -> None:
     with unpacking(root, folder, rules) as work:
         for at in range(0, len(data), piece):
             work.add(data[at : at + piece])
         work.finish()
-
-
-def made(*entries: tarfile.TarInfo, data: bytes = b"") -> bytes:
-    """An archive as Python writes it."""
-    out = io.BytesIO()
-    with tarfile.open(fileobj=out, mode="w") as archive:
-        for entry in entries:
-            entry.size = len(data) if entry.isreg() else 0
-            archive.addfile(entry, io.BytesIO(data))
-    return out.getvalue()
-
-
-def entry(name: str, kind: bytes = tarfile.REGTYPE, target: str = "") -> tarfile.TarInfo:
-    info = tarfile.TarInfo(name)
-    info.type, info.linkname = kind, target
-    return info
 
 
 @pytest.mark.parametrize("piece", [511, 65_537])

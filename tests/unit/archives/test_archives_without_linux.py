@@ -15,14 +15,14 @@ from covey.archives.unpacking import Unpacking
 from covey.errors import CoveyError, InvalidArgument
 from tests.support.commands.without_linux import without_linux
 from tests.support.data import odd_tree
-from tests.unit.archives.test_archives import ALL, entry, made, packed
+from tests.support.data.tar_archives import UNPACK_ALL, entry, made, packed
 
 
 def unpack(data: bytes, root: Path) -> Unpacking:
     root.mkdir(exist_ok=True)
     top = os.open(root, os.O_RDONLY)
     try:
-        with without_linux(), closing(Unpacking(top, b"", ALL)) as work:
+        with without_linux(), closing(Unpacking(top, b"", UNPACK_ALL)) as work:
             work.add(data)
             work.finish()
             return work

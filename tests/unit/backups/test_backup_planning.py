@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import AsyncGenerator
-from typing import Any
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -12,95 +11,23 @@ from covey.backups.destination import Repository
 from covey.backups.selection import ChosenBackup
 from covey.errors import CoveyError, FailedPrecondition
 from covey.model.backups import Backup, SeriesEntry, is_overdue
-from covey.model.objects import BackupSeries, BackupSettings, Endpoint
-from covey.model.specs import Canary, Mount, NetworkAttachmentSpec, ServiceSpec, StoredFileSpec
+from covey.model.objects import BackupSettings, Endpoint
+from covey.model.specs import Canary, Mount, NetworkAttachmentSpec, ServiceSpec
 from covey.model.states import EndpointState, HealthState, MountKind, NodeState
-from covey.parse.backup import backup_policy
-from covey.problems.backups import of_series, unloaded_dumps, without_series
-from covey.problems.facts import ProblemFacts
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from manager.api.status.current_problems import StoreView
-from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success, request_backups
-from manager.backups.restore_plan import RestorePlan, note_loaded, note_written, plan_restore, set_awaits_dump
+from manager.backups.planner import BackupPlanner, record_success, request_backups
+from manager.backups.restore_plan import note_loaded, plan_restore
 from manager.backups.runner.restorer import Restorer
-from manager.control.files.changes import create_file
 from manager.control.services import update_service
 from manager.control.volumes.empty_start import start_empty
 from manager.metrics.cluster_metrics import cluster_families
 from manager.store.view import BY_TASK
+from tests.support.planners.backup_clusters import MINUTE_S, BackupCluster
 from tests.support.planners.cluster_objects import change
 from tests.support.planners.data_cluster import mount, with_mounts
-from tests.support.planners.moving_cluster import MovingCluster
 from tests.support.planners.problems import problems_of
 
-MINUTE_S = 60
 BIND = Mount(MountKind.BIND, source="/srv/db", target="/etc/db")
-
-
-class BackupCluster(MovingCluster):
-    """The test ends each attempt itself."""
-
-    def __init__(self, **options: Any) -> None:
-        super().__init__(**options)
-        self.planner = BackupPlanner(self.rng)
-        self.running_attempts = dict[str, BackupAttempt]()
-        secret = self.call(
-            lambda draft: create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 0)
-        )
-        self.set_cluster(backups=BackupSettings(secret.id, "s3:there"))
-
-    def back_up(self, id: str, text: str = "* * * * * keep-last=1", command: str = "") -> str:
-        self.update(id, lambda spec: replace(spec, backup=backup_policy(text), backup_command=command))
-        self.run(1)
-        self.begun()
-        return id
-
-    def begun(self, after_s: float = 0) -> list[BackupAttempt]:
-        self.now_ms += int(after_s * 1000)
-        busy = {name: each.item for name, each in self.running_attempts.items()}
-        begun = self.call(lambda draft: self.planner.plan(draft, busy, self.now_ms, self.now_ns()))
-        self.running_attempts |= {each.series.id: each for each in begun}
-        return begun
-
-    def finish(self, attempt: BackupAttempt, error: str = "") -> None:
-        del self.running_attempts[attempt.series.id]
-        if error:
-            self.planner.note_failure(attempt, self.now_ms)
-        else:
-            self.write(
-                lambda draft: record_success(draft, attempt, "s3:there", Backup("0123abcd", self.now_ns()))
-            )
-        self.write(lambda draft: record_end(draft, attempt, error, failed=bool(error)))
-
-    def saved(self) -> list[tuple[str, str]]:
-        """Let the next backups succeed, and return the series and the node of each."""
-        begun = self.begun() + self.begun(MINUTE_S)
-        for each in begun:
-            assert not each.obstacle
-            self.finish(each)
-        return [(each.series.id, each.item.node_id) for each in begun]
-
-    def series(self) -> list[BackupSeries]:
-        return [each for each in self.tables.all(BackupSeries) if not each.has_ended]
-
-    def problems(self) -> list[str]:
-        facts = ProblemFacts(StoreView(self.tables), self.now_ns())
-        return [
-            f"{each.kind}: {each.text}"
-            for each in (*of_series(facts), *without_series(facts), *unloaded_dumps(facts))
-        ]
-
-    def restore(self, series: BackupSeries, node: str = "", *, force: bool = False) -> RestorePlan:
-        """Do as the leader does, up to the command of a dump."""
-        chosen = [ChosenBackup(SeriesEntry(series.id, series.source), Backup("0123abcd"))]
-        plan = plan_restore(self.tables, chosen, node, "" if series.source.volume else "psql", force=force)
-        if plan.dump:
-            self.write(lambda draft: set_awaits_dump(draft, plan, True))
-        (volume,) = plan.volumes
-        self.volume(plan.node.id, volume.name, used=True, restored_ns=self.now_ns())
-        self.write(lambda draft: note_written(draft, plan, volume, is_whole=plan.dump is None))
-        self.run(8)
-        return plan
 
 
 @pytest.fixture

@@ -19,48 +19,47 @@ from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
 from tests.support.planners.cluster_objects import change
 from tests.support.planners.data_cluster import mount, with_mounts
-from tests.unit.stacks.test_anonymous_volumes import Project
-from tests.unit.stacks.test_deploy_stack import service
+from tests.support.stacks.stack_store import StoreWithDatabase, service
 
 PLAIN = with_mounts(service("db"), mount("files"))
 SAVED = replace(PLAIN, backup=backup_policy("@daily keep-last=1"))
 THERE = BackupSettings("secret", "s3:there")
 
 
-def deployed(project: Project, spec: ServiceSpec, maker: StackMaker = StackMaker.STACK) -> str:
+def deployed(project: StoreWithDatabase, spec: ServiceSpec, maker: StackMaker = StackMaker.STACK) -> str:
     return "\n".join(project.up(spec, ("/data",), maker).warnings)
 
 
 @pytest.fixture
-def project() -> Project:
-    made = Project()
+def project() -> StoreWithDatabase:
+    made = StoreWithDatabase()
     (cluster,) = made.tables.all(Cluster)
     change(made.tables, replace(cluster, backups=THERE))
     return made
 
 
-def test_a_deploy_names_the_volumes_of_the_image_once(project: Project) -> None:
+def test_a_deploy_names_the_volumes_of_the_image_once(project: StoreWithDatabase) -> None:
     deployed(project, PLAIN)
     assert "its backups do not include /data" in deployed(project, SAVED)
     assert deployed(project, SAVED) == ""
 
 
-def test_a_deploy_that_sets_a_schedule_says_how_to_make_the_first_backup(project: Project) -> None:
+def test_a_deploy_that_sets_a_schedule_says_how_to_make_the_first_backup(project: StoreWithDatabase) -> None:
     assert project.up(PLAIN, ()).notes == ()
     (note,) = project.up(SAVED, ()).notes
     assert note.endswith(f"covey backup run {SAVED.name}")
     assert project.up(replace(SAVED, backup=backup_policy("@hourly keep-last=1")), ()).notes == ()
 
 
-def test_a_project_saves_the_volumes_of_its_image(project: Project) -> None:
+def test_a_project_saves_the_volumes_of_its_image(project: StoreWithDatabase) -> None:
     assert deployed(project, SAVED, StackMaker.COMPOSE) == ""
 
 
 def test_a_deploy_says_that_there_is_no_destination() -> None:
-    assert "covey backup destination" in deployed(Project(), SAVED)
+    assert "covey backup destination" in deployed(StoreWithDatabase(), SAVED)
 
 
-def test_dumps_of_data_that_goes_with_its_task_are_warned_of(project: Project) -> None:
+def test_dumps_of_data_that_goes_with_its_task_are_warned_of(project: StoreWithDatabase) -> None:
     dumped = replace(SAVED, backup_command="dump")
     assert "without the files in /data; if its data" in deployed(project, dumped)
     assert deployed(project, with_mounts(dumped, replace(mount("files"), target="/data"))) == ""
@@ -69,7 +68,9 @@ def test_dumps_of_data_that_goes_with_its_task_are_warned_of(project: Project) -
     assert "its dumps begin a new series" in deployed(project, with_mounts(dumped))
 
 
-def test_a_volume_that_was_created_for_a_file_server_is_named_beside_a_local_one(project: Project) -> None:
+def test_a_volume_that_was_created_for_a_file_server_is_named_beside_a_local_one(
+    project: StoreWithDatabase,
+) -> None:
     change(project.tables, VolumeLocation(location_id("w1", "nfs"), name="nfs", node_id="w1", shared=True))
     remote = replace(mount("nfs"), target="/data")
     (warning,) = deployed(project, with_mounts(SAVED, mount("files"), remote)).splitlines()
@@ -112,7 +113,7 @@ def with_container(spec: ServiceSpec, **fields: object) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, container=replace(spec.task.container, **fields)))
 
 
-def test_the_config_volume_of_mongodb_is_noted_once_unless_it_is_used(project: Project) -> None:
+def test_the_config_volume_of_mongodb_is_noted_once_unless_it_is_used(project: StoreWithDatabase) -> None:
     def said(spec: ServiceSpec) -> tuple[str, str]:
         done = project.up(spec, ("/data/configdb", "/data/db"), StackMaker.STACK)
         return "".join(done.warnings), "".join(done.notes)
@@ -124,7 +125,7 @@ def test_the_config_volume_of_mongodb_is_noted_once_unless_it_is_used(project: P
     assert "without the files in /data/configdb" in said(with_container(mongo, args=("--configsvr",)))[0]
 
 
-def test_that_mariadb_saves_no_accounts_is_noted_when_it_begins(project: Project) -> None:
+def test_that_mariadb_saves_no_accounts_is_noted_when_it_begins(project: StoreWithDatabase) -> None:
     known = with_mounts(
         replace(SAVED, backup_database="mariadb"), replace(mount("files"), target="/var/lib/mysql")
     )

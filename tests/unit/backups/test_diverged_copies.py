@@ -10,7 +10,7 @@ from manager.backups.sources import was_replaced
 from manager.control.volumes.empty_start import start_empty
 from manager.volumes import copies
 from tests.support.planners.data_cluster import mount
-from tests.unit.backups.test_newest_copy import RenamingCluster
+from tests.support.planners.switching_cluster import RenamingCluster
 
 
 @pytest.fixture

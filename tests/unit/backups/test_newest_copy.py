@@ -21,38 +21,10 @@ from manager.control.volumes.users import Room
 from manager.volumes import copies
 from manager.volumes.claims import release_outdated
 from manager.volumes.standby_records import standby_of
+from tests.support.planners.backup_clusters import POSTGRES
 from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.problems import problems_of
-from tests.unit.backups.test_recovery_plan import POSTGRES
-from tests.unit.volumes.test_switches import SwitchingCluster
-
-
-class RenamingCluster(SwitchingCluster):
-    def save(self) -> None:
-        """Make all backups a minute later, and list them at the destination."""
-        self.only("a", "b", "c")
-        for _ in range(4):
-            self.saved()
-        made = {each.id: each for each in self.series() if each.good_id}
-        self.listed = [each for each in self.listed if each.name not in made]
-        for each in made.values():
-            backup = Backup(each.good_id, each.good_at_ns, database="" if each.source.volume else "postgres")
-            self.listed.append(SeriesEntry(each.id, each.source, backups=(backup,)))
-
-    def drop(self, service_id: str) -> None:
-        self.remove(service_id)
-        self.run(2)
-        self.begun()
-
-    def kinds(self, name: str) -> list[str]:
-        return [each.kind for each in KnownCopies(self.tables).of_volume(name)]
-
-    def carry_out(self, service: str = "") -> None:
-        plan = self.recover(service)
-        for switch in plan.switches:
-            self.switch(switch.move)
-        for step in (each for each in plan.steps if not each.is_note):
-            self.take(step)
+from tests.support.planners.switching_cluster import RenamingCluster
 
 
 @pytest.fixture

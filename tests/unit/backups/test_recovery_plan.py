@@ -8,93 +8,21 @@ from msgspec.structs import replace
 from covey.backups.selection import choose_backups
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.model.backups import Backup, SeriesEntry
+from covey.model.backups import Backup
 from covey.model.missing_data import left_data, left_text
 from covey.model.objects import UnfinishedRestore
-from covey.model.specs import Mount
 from covey.model.states import NodeState
-from covey.parse.backup import backup_policy
 from covey.wording.node_recovery import plan_text, to_do_text
-from manager.backups.restore_plan import note_loaded, note_written, plan_restore, set_awaits_dump
-from manager.control.node_recovery import find_lost_node, plan_recovery
+from manager.backups.restore_plan import note_written, plan_restore
 from manager.control.nodes import remove_node
-from manager.control.services.changes import start_service
 from manager.control.volumes.empty_start import start_empty
 from manager.data_check.check import check_change
 from manager.store.lookup import find_service
 from manager.volumes.data_notes import left_notes
 from manager.volumes.unfinished_restores import mark_unfinished
+from tests.support.planners.backup_clusters import HOUR_MS, POSTGRES, LosingCluster
 from tests.support.planners.data_cluster import mount, with_constraints
 from tests.support.planners.problems import problems_of
-from tests.unit.backups.test_backup_planning import BackupCluster
-
-HOUR_MS = 3_600_000
-POSTGRES = Mount(mount("rows").kind, "rows", "/var/lib/postgresql/data")
-
-
-class LosingCluster(BackupCluster):
-    """Its services begin on node c. `listed` is what the destination has."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.listed = list[SeriesEntry]()
-        self.only("c")
-
-    def add(self, name: str, *mounts: Mount, words: str = "", saved: bool = True, **dump: str) -> str:
-        id = self.deploy(name, words, *(mounts or [mount(name)]))
-        if saved:
-            self.update(id, lambda spec: replace(spec, backup=backup_policy("* * * * * keep-last=1"), **dump))
-            self.run(1)
-        return id
-
-    def lose_c(self) -> None:
-        """Make all backups, and let the node fail three hours later."""
-        self.only("a", "b", "c")
-        for _ in range(8):
-            self.saved()
-        for each in self.series():
-            spec = self.revision(find_service(self.tables, each.source.service).id).spec
-            beside = [e.id for e in self.series() if e.source.service == spec.name and e.source.volume]
-            backup = Backup(each.good_id, each.good_at_ns)
-            if not each.source.volume:
-                backup = replace(backup, database=spec.backup_database, beside=tuple(beside))
-            self.listed.append(SeriesEntry(each.id, each.source, backups=(backup,)))
-        self.now_ms += 3 * HOUR_MS
-        self.set_node("c", NodeState.DOWN)
-        self.run(2)
-
-    def remove_c(self) -> list[str]:
-        risks = self.risks_of(lambda: self.write(lambda draft: remove_node(draft, "c", force=False)))
-        self.run(8)
-        self.begun()
-        return [each.text for each in risks]
-
-    def recovery(self, *replaced: str, node: str = "c") -> RecoveryPlan:
-        return plan_recovery(self.tables, find_lost_node(self.tables, node), self.listed, replaced)
-
-    def take(self, step: RecoveryStep, *, load_fails: bool = False) -> None:
-        """Do as the command and the leader do."""
-        assert not step.skipped
-        ids = [find_service(self.tables, each).id for each in step.stop]
-        for id in ids:
-            self.stop(id)
-        self.run(1)
-        chosen = choose_backups(self.listed, step.backups)
-        plan = plan_restore(self.tables, chosen, step.node_id, "", force=step.force)
-        if plan.dump:
-            self.write(lambda draft: set_awaits_dump(draft, plan, True))
-        for volume in plan.volumes:
-            self.volume(plan.node.id, volume.name, used=True, restored_ns=self.now_ns())
-            self.write(lambda draft, each=volume: note_written(draft, plan, each, is_whole=each.is_whole))
-        for id in ids:
-            self.write(lambda draft, id=id: start_service(draft, id))
-        self.run(8)
-        if plan.dump and not load_fails:
-            self.write(lambda draft: note_loaded(draft, plan))
-        self.begun()
-
-    def problem(self, key: str) -> str:
-        return next((each.text for each in problems_of(self) if each.key == key), "")
 
 
 @pytest.fixture

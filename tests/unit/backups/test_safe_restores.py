@@ -31,9 +31,9 @@ from manager.backups.restore_plan import (
 from manager.backups.sources import lacks_its_dump
 from manager.control.volumes.empty_start import start_empty
 from manager.volumes.inventory import write_inventory
+from tests.support.planners.backup_clusters import MINUTE_S, BackupCluster
 from tests.support.planners.data_cluster import mount
 from tests.support.planners.problems import problems_of
-from tests.unit.backups.test_backup_planning import MINUTE_S, BackupCluster
 
 DAY_S = 86_400
 

@@ -22,8 +22,8 @@ from manager.control.services.changes import start_service, stop_service
 from manager.control.volumes.empty_start import start_empty
 from manager.volumes.data_notes import left_notes
 from manager.volumes.unfinished_restores import check_no_unfinished_restore, clear_unfinished, mark_unfinished
+from tests.support.planners.backup_clusters import MINUTE_S, BackupCluster
 from tests.support.planners.data_cluster import DataCluster, with_mounts
-from tests.unit.backups.test_backup_planning import MINUTE_S, BackupCluster
 
 
 def mark(cluster: DataCluster, node: str) -> None:

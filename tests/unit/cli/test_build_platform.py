@@ -11,7 +11,7 @@ from covey.client.host import Host
 from covey.errors import FailedPrecondition
 from covey.model.objects import Node, NodeDescription
 from covey.model.specs import Platform
-from tests.unit.cli.test_builder import machine
+from tests.support.processes.fake_programs import machine_with
 
 ARGUMENTS_AS_ID = 'echo "$@" > "${2#--iidfile=}"'
 
@@ -35,7 +35,7 @@ def test_the_nodes_decide_unless_one_is_like_this_machine(architectures: list[st
 def platform_flags(
     folder: Path, named: str = "", script: str = ARGUMENTS_AS_ID, **variables: str
 ) -> list[str]:
-    builder = Builder("docker", machine(folder, docker=script) | variables)
+    builder = Builder("docker", machine_with(folder, docker=script) | variables)
     build = Build(str(folder), dockerfile_text="FROM scratch", flags={"platform": named})
     told = build_for_nodes(Host(folder / "unused"), builder, build, "linux/s390x", None, quiet=True)
     return [word for word in told.split() if word.startswith("--platform")]

@@ -13,20 +13,14 @@ from covey.builds.buildah import SETTINGS_VARIABLE, registry_settings
 from covey.builds.builder import find_builder
 from covey.builds.builder_process import Build
 from covey.errors import FailedPrecondition, InvalidArgument
+from tests.support.processes.fake_programs import machine_with
 from tests.support.waiting import TIMEOUT_S, wait_until
 
 ENGINE, GATEWAY, SILENT = "echo Docker Engine", "echo Covey", "exit 1"
 
 
-def machine(folder: Path, **programs: str) -> dict[str, str]:
-    for name, script in programs.items():
-        (folder / name).write_text(f"#!/bin/sh\n{script}\n")
-        (folder / name).chmod(0o755)
-    return {"PATH": str(folder)}
-
-
 def test_buildah_comes_first_unless_docker_is_chosen(tmp_path: Path) -> None:
-    both = machine(tmp_path, buildah="", docker=ENGINE)
+    both = machine_with(tmp_path, buildah="", docker=ENGINE)
     assert find_builder(both).program == "buildah"
     assert find_builder(both | {"COVEY_BUILDER": "docker"}).program == "docker"
     with pytest.raises(InvalidArgument, match="'kaniko'; set it to buildah or docker"):
@@ -43,12 +37,12 @@ def test_buildah_comes_first_unless_docker_is_chosen(tmp_path: Path) -> None:
 )
 def test_no_builder(tmp_path: Path, programs: dict[str, str], says: str) -> None:
     with pytest.raises(FailedPrecondition, match=f"{says}.*apt install buildah"):
-        find_builder(machine(tmp_path, **programs) | {"DOCKER_HOST": "unix:///covey"})
+        find_builder(machine_with(tmp_path, **programs) | {"DOCKER_HOST": "unix:///covey"})
 
 
 def test_the_machines_engine_builds_while_docker_host_points_at_covey(tmp_path: Path) -> None:
     docker = f'if [ -n "$DOCKER_HOST" ]; then {GATEWAY}; else {ENGINE}; fi'
-    builder = find_builder(machine(tmp_path, docker=docker) | {"DOCKER_HOST": "unix:///covey"})
+    builder = find_builder(machine_with(tmp_path, docker=docker) | {"DOCKER_HOST": "unix:///covey"})
     assert "DOCKER_HOST" not in builder.environment
 
 
@@ -98,7 +92,7 @@ def test_sigterm_ends_the_builder_with_its_step_and_removes_its_folder(tmp_path:
     builds = f"trap '' TERM; /bin/sleep {TIMEOUT_S * 4} & trap - TERM; echo $$ $! >{tmp_path}/pid; wait"
     info = json.dumps({"store": {"GraphRoot": str(tmp_path)}})
     program = f"[ $1 = info ] && echo '{info}'; [ $1 = build ] || exit 0; {builds}"
-    variables = machine(tmp_path, buildah=program) | {"TMPDIR": str(tmp_path)}
+    variables = machine_with(tmp_path, buildah=program) | {"TMPDIR": str(tmp_path)}
     (tmp_path / "Dockerfile").write_text("FROM scratch\n")
     script = (
         f"import os; from {find_builder.__module__} import Build, find_builder; "

@@ -7,7 +7,7 @@ import pytest
 
 from cli.app import run_command
 from covey.errors import NotFound
-from tests.unit.gateway.test_usage_history_pages import START, Nodes, node
+from tests.support.monitoring.dashboard_pages import START, NodesWithUsage, node
 
 STATS = "cli.commands.container.stats"
 
@@ -20,7 +20,7 @@ def test_notes_say_what_is_missing_in_each_format(
     cluster = Mock(
         nodes=AsyncMock(return_value=[node("a"), node("b")]), get_service=AsyncMock(side_effect=NotFound(""))
     )
-    monkeypatch.setattr(f"{STATS}.open_manager", Mock(return_value=nullcontext(Nodes())))
+    monkeypatch.setattr(f"{STATS}.open_manager", Mock(return_value=nullcontext(NodesWithUsage())))
     monkeypatch.setattr(f"{STATS}.ClusterClient", Mock(return_value=cluster))
     monkeypatch.setattr(f"{STATS}.time", Mock(time_ns=lambda: (START + 599) * 10**9))
     words = ["-H", "unix:///unused", "stats", "--since", "1h", "--format", form, *services]

@@ -5,13 +5,9 @@ import pytest
 from cli.compose import convert
 from cli.compose.problems import StackError
 from covey.model.states import RestartCondition
-from tests.support.stacks.stack_files import load, reader
+from tests.support.stacks.stack_files import load, reader, web_with_volumes
 
 ANY, NONE, ON_FAILURE = RestartCondition.ANY, RestartCondition.NONE, RestartCondition.ON_FAILURE
-
-
-def web(settings: str) -> str:
-    return f"services: {{db: {{image: db}}, web: {{image: web, {settings}}}}}\nvolumes: {{data: }}\n"
 
 
 def warnings(*files: str) -> list[str]:
@@ -38,7 +34,9 @@ def warnings(*files: str) -> list[str]:
 )
 def test_restart(restart: str, policy: str, condition: RestartCondition, is_warned: bool) -> None:
     """The policy is in a second file, as where somebody adapts a plain Compose file."""
-    loaded = load(web(f"restart: {restart}"), web(f"deploy: {{restart_policy: {policy} }}"))
+    loaded = load(
+        web_with_volumes(f"restart: {restart}"), web_with_volumes(f"deploy: {{restart_policy: {policy} }}")
+    )
     assert convert(loaded, "shop", reader({})).services[1].task.restart.condition is condition
     said = [(each.key, "deploy.restart_policy" in each.message) for each in loaded.warnings]
     assert said == [("services.web.restart", True)] * is_warned
@@ -47,35 +45,52 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
 @pytest.mark.parametrize(
     ("file", "said"),
     [
-        (web("depends_on: {db: {required: false}}"), "required: false has no effect"),
-        (web("x-Schedule: '@daily'"), "x-Schedule: this has no effect; did you mean x-schedule?"),
-        (web("x-cron: '@daily'"), "did you mean x-schedule?"),
-        (web("x-routes: [a.test]"), "did you mean x-route?"),
-        (web("x-covey-route: a.test"), "did you mean x-route?"),
-        (web("x-autoscaling: {max: 2}"), "did you mean x-autoscale?"),
-        (web("x-canary: 1"), "did you mean x-update-canary?"),
-        (web("x-placement: pack"), "did you mean x-place?"),
-        (web("deploy: {x-canary: 1}"), "did you mean x-update-canary, beside deploy and image?"),
-        (web("pull_policy: daily"), "daily has no effect: each deploy looks for a new image"),
-        (web("pull_policy: every_12h"), "every_12h has no effect"),
-        (web("pull_policy: build"), "build has no effect without a build"),
+        (web_with_volumes("depends_on: {db: {required: false}}"), "required: false has no effect"),
         (
-            web("network_mode: bridge"),
+            web_with_volumes("x-Schedule: '@daily'"),
+            "x-Schedule: this has no effect; did you mean x-schedule?",
+        ),
+        (web_with_volumes("x-cron: '@daily'"), "did you mean x-schedule?"),
+        (web_with_volumes("x-routes: [a.test]"), "did you mean x-route?"),
+        (web_with_volumes("x-covey-route: a.test"), "did you mean x-route?"),
+        (web_with_volumes("x-autoscaling: {max: 2}"), "did you mean x-autoscale?"),
+        (web_with_volumes("x-canary: 1"), "did you mean x-update-canary?"),
+        (web_with_volumes("x-placement: pack"), "did you mean x-place?"),
+        (web_with_volumes("deploy: {x-canary: 1}"), "did you mean x-update-canary, beside deploy and image?"),
+        (web_with_volumes("pull_policy: daily"), "daily has no effect: each deploy looks for a new image"),
+        (web_with_volumes("pull_policy: every_12h"), "every_12h has no effect"),
+        (web_with_volumes("pull_policy: build"), "build has no effect without a build"),
+        (
+            web_with_volumes("network_mode: bridge"),
             "network_mode: this has no effect",
         ),
-        (web("container_name: db"), "'db' has no effect: another service has this name as well"),
-        (web("container_name: _web"), "'_web' has no effect: it is not a DNS name"),
-        (web("deploy: {placement: {preferences: [{spread: node.id}]}}"), "'node.id' has no effect"),
-        (web("working_dir: $A$A, hostname: '${A}${B:-}'"), "working_dir: the variable A is not set;"),
+        (web_with_volumes("container_name: db"), "'db' has no effect: another service has this name as well"),
+        (web_with_volumes("container_name: _web"), "'_web' has no effect: it is not a DNS name"),
         (
-            web("scale: 2, deploy: {replicas: 0}"),
+            web_with_volumes("deploy: {placement: {preferences: [{spread: node.id}]}}"),
+            "'node.id' has no effect",
+        ),
+        (
+            web_with_volumes("working_dir: $A$A, hostname: '${A}${B:-}'"),
+            "working_dir: the variable A is not set;",
+        ),
+        (
+            web_with_volumes("scale: 2, deploy: {replicas: 0}"),
             "scale: this has no effect; deploy.replicas takes precedence",
         ),
-        (web("mem_limit: 1g, deploy: {resources: {limits: {memory: 2g}}}"), "mem_limit: this has no effect"),
-        (web("volumes: ['data:/a:rshared']"), "'rshared' has no effect on a volume"),
-        (web("") + "networks: {default: {ipam: {options: {a: b}}}}", "ipam.options: this has no effect"),
         (
-            web("deploy: {resources: {reservations: {devices: [{capabilities: [gpu], options: {a: b}}]}}}"),
+            web_with_volumes("mem_limit: 1g, deploy: {resources: {limits: {memory: 2g}}}"),
+            "mem_limit: this has no effect",
+        ),
+        (web_with_volumes("volumes: ['data:/a:rshared']"), "'rshared' has no effect on a volume"),
+        (
+            web_with_volumes("") + "networks: {default: {ipam: {options: {a: b}}}}",
+            "ipam.options: this has no effect",
+        ),
+        (
+            web_with_volumes(
+                "deploy: {resources: {reservations: {devices: [{capabilities: [gpu], options: {a: b}}]}}}"
+            ),
             "options: this has no effect",
         ),
     ],
@@ -86,17 +101,19 @@ def test_other_settings(file: str, said: str) -> None:
 
 
 def test_a_user_namespace_takes_any_letter_case() -> None:
-    loaded = load(web("userns_mode: Private"))
+    loaded = load(web_with_volumes("userns_mode: Private"))
     assert convert(loaded, "shop", reader({})).services[1].task.container.userns_mode == "private"
     assert not loaded.warnings
-    assert not warnings(web("userns_mode: HOST"))
+    assert not warnings(web_with_volumes("userns_mode: HOST"))
     with pytest.raises(StackError, match="did you mean userns_mode"):
-        load(web("userns: private"))
+        load(web_with_volumes("userns: private"))
 
 
 def test_settings_that_agree_are_not_warned_of() -> None:
     assert not warnings(
-        web("scale: 2, deploy: {replicas: 2}, depends_on: {db: {required: true}}, ports: !!seq []")
+        web_with_volumes(
+            "scale: 2, deploy: {replicas: 2}, depends_on: {db: {required: true}}, ports: !!seq []"
+        )
     )
 
 
@@ -104,18 +121,18 @@ def test_settings_that_agree_are_not_warned_of() -> None:
     "key", ["x-bake", "x-develop", "x-podman", "x-common", "x-role", "x-env", "x-aws-policies"]
 )
 def test_extensions_of_others_are_not_warned_of(key: str) -> None:
-    assert warnings(web(f"{key}: a") + "x-route: anchors stand here\n") == []
+    assert warnings(web_with_volumes(f"{key}: a") + "x-route: anchors stand here\n") == []
 
 
 def test_the_options_of_a_bridge_do_not_reach_the_cluster() -> None:
     options = "{com.docker.network.bridge.name: br-shop, com.docker.network.driver.mtu: 1400}"
-    loaded = load(web("") + f"networks: {{default: {{driver: bridge, driver_opts: {options}}}}}")
+    loaded = load(web_with_volumes("") + f"networks: {{default: {{driver: bridge, driver_opts: {options}}}}}")
     assert convert(loaded, "shop", reader({})).networks[0].options == {
         "com.docker.network.driver.mtu": "1400"
     }
 
 
 def test_typographic_quotes_in_a_dotenv_file_are_named_without_the_value() -> None:
-    (warning,) = load(web("user: $A"), env="A=\u201csecret b\u201d\n").warnings
+    (warning,) = load(web_with_volumes("user: $A"), env="A=\u201csecret b\u201d\n").warnings
     assert "A: the typographic quotes are a part of the value" in str(warning)
     assert "secret" not in str(warning)

@@ -10,10 +10,10 @@ from covey.model.specs import ServiceSpec
 from covey.model.stacks import GRANTS
 from covey.option import fields_of
 from covey.validation.validate import check_service
+from tests.support.planners.bad_values import BAD, put
 from tests.support.planners.valid_service import VALID
+from tests.support.stacks.every_key import EVERYTHING, NOT_SET_BY_PEOPLE, kept
 from tests.support.stacks.stack_files import load, reader
-from tests.unit.compose.test_compose_coverage import EVERYTHING, NOT_SET_BY_PEOPLE, kept
-from tests.unit.control.test_control_bad_input import BAD, put
 
 WRONG = {
     "volumes: ['data:/v']\nvolumes:\n  data:\n    driver_opts:\n      foo: bar": "8:7: volumes.data.driver_opts",

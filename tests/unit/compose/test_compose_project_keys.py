@@ -1,28 +1,12 @@
 """What counts in a project as it does in Compose, and how several files and odd ones are read."""
 
-from collections.abc import Mapping
-
 import pytest
 
-from cli.compose import LoadedStack, ProjectOptions, convert, find_project, load_project, write_stack
+from cli.compose import LoadedStack, convert, write_stack
 from covey.errors import InvalidArgument
 from covey.model.specs import Autoscale, NetworkAttachmentSpec, ServiceSpec
-from covey.model.stacks import StackSpecs
 from covey.model.templates import template
-from tests.support.stacks.stack_files import FOLDER, load, problems, reader, refusals
-
-
-def project(text: str, override: str = "", named: tuple[str, ...] = ()) -> LoadedStack:
-    read = reader({"compose.yaml": text, "compose.override.yaml": override})
-    return load_project(find_project(ProjectOptions(), {}, read, FOLDER), read, named)
-
-
-def specs(loaded: LoadedStack, files: Mapping[str, str] = {}) -> StackSpecs:
-    return convert(loaded, "shop", reader(files))
-
-
-def web(settings: str, db: str = "") -> str:
-    return f"services: {{web: {{image: web, {settings}}}, db: {{image: db, {db}}}}}\n"
+from tests.support.stacks.stack_files import load, problems, project, reader, refusals, specs, web
 
 
 def of(loaded: LoadedStack, key: str = "web") -> ServiceSpec:

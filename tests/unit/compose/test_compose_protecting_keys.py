@@ -8,8 +8,7 @@ from cli.compose import LoadedStack, StackError, convert, write_stack
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import GRANTS
 from covey.model.states import RestartCondition
-from tests.support.stacks.stack_files import load, reader
-from tests.unit.compose.test_compose_project_keys import project
+from tests.support.stacks.stack_files import load, project, reader
 
 Load = Callable[..., LoadedStack]
 BRIDGE = "com.docker.network.bridge"

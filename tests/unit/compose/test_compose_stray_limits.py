@@ -2,26 +2,25 @@
 
 import pytest
 
-from tests.support.stacks.stack_files import load, refusals
-from tests.unit.compose.test_compose_ignored_settings import web
+from tests.support.stacks.stack_files import load, refusals, web_with_volumes
 
 KEYS = "x-allow-from x-route-login x-allow x-allowed-ips x-login x-basic-auth x-alow-from x-ip_whitelist"
 KEYS += " x-allow-only x-allowed-networks x-only-from x-deny-from x-ip-filter x-route-users x-password"
 KEYS += " x-backup x-backups x-backup-database x-backup-command x-standby x-data-wait x-volume-sharing"
 PLACES = (
     "services: {db: {image: a, volumes: [data:/data]}}\nvolumes: {data: {KEY: a}}",
-    "KEY: a\n" + web(""),
-    "x-unused: &unused {KEY: a}\n" + web(""),
-    "x-port: &port {target: 80, KEY: a}\n" + web("ports: [*port]"),
-    "x-list: &list 192.0.2.1\nKEY: *list\n" + web("x-allow-from: *list"),
-    web("ports: [{target: 80, KEY: a}]"),
-    web("deploy: {KEY: a}"),
-    web("deploy: {labels: {KEY: a}}"),
-    web("labels: [KEY=a]"),
-    web("environment: {KEY: a}"),
-    web("x-other: [{KEY: a}]"),
-    web("networks: {default: {KEY: a}}"),
-    web("") + "networks: {default: {KEY: a}}",
+    "KEY: a\n" + web_with_volumes(""),
+    "x-unused: &unused {KEY: a}\n" + web_with_volumes(""),
+    "x-port: &port {target: 80, KEY: a}\n" + web_with_volumes("ports: [*port]"),
+    "x-list: &list 192.0.2.1\nKEY: *list\n" + web_with_volumes("x-allow-from: *list"),
+    web_with_volumes("ports: [{target: 80, KEY: a}]"),
+    web_with_volumes("deploy: {KEY: a}"),
+    web_with_volumes("deploy: {labels: {KEY: a}}"),
+    web_with_volumes("labels: [KEY=a]"),
+    web_with_volumes("environment: {KEY: a}"),
+    web_with_volumes("x-other: [{KEY: a}]"),
+    web_with_volumes("networks: {default: {KEY: a}}"),
+    web_with_volumes("") + "networks: {default: {KEY: a}}",
 )
 
 
@@ -40,11 +39,11 @@ def test_each_such_key_is_named_in_each_place(place: str) -> None:
 @pytest.mark.parametrize(
     ("file", "key"),
     [
-        (web("x-basic-auth: a"), "x-basic-auth"),
-        (web("x-covey: {allow_from: a}"), "allow_from"),
-        (web("deploy: {labels: {covey.login: a}}"), "login"),
-        (web("") + "networks: {default: {labels: [covey.allow-from=a]}}", "allow-from"),
-        ("x-a: &a {x-allow-from: 192.0.2.1}\n" + web("<<: *a, deploy: *a"), "x-allow-from"),
+        (web_with_volumes("x-basic-auth: a"), "x-basic-auth"),
+        (web_with_volumes("x-covey: {allow_from: a}"), "allow_from"),
+        (web_with_volumes("deploy: {labels: {covey.login: a}}"), "login"),
+        (web_with_volumes("") + "networks: {default: {labels: [covey.allow-from=a]}}", "allow-from"),
+        ("x-a: &a {x-allow-from: 192.0.2.1}\n" + web_with_volumes("<<: *a, deploy: *a"), "x-allow-from"),
     ],
 )
 def test_other_forms_are_named(file: str, key: str) -> None:
@@ -54,13 +53,14 @@ def test_other_forms_are_named(file: str, key: str) -> None:
 @pytest.mark.parametrize(
     "file",
     [
-        web("x-allow-from: 192.0.2.1, deploy: {labels: {covey.route-login: staff}}"),
-        "x-allow-from: &office [192.0.2.1]\n" + web("x-allow-from: *office"),
-        "x-allow-from: {office: &office 192.0.2.1}\n" + web("x-allow-from: [*office]"),
-        "x-a: &a 192.0.2.1\nx-defaults: &defaults {x-allow-from: *a}\n" + web("<<: *defaults"),
-        "x-login: &login {USER: ada}\n" + web("environment: {<<: *login, ALLOW_FROM: a}"),
-        "x-backup: &often '@daily keep-last=1'\n" + web("x-backup: *often, x-backup-command: dump"),
-        "x-logging: {driver: none}\nx-author: ada\n" + web("x-logging: a"),
+        web_with_volumes("x-allow-from: 192.0.2.1, deploy: {labels: {covey.route-login: staff}}"),
+        "x-allow-from: &office [192.0.2.1]\n" + web_with_volumes("x-allow-from: *office"),
+        "x-allow-from: {office: &office 192.0.2.1}\n" + web_with_volumes("x-allow-from: [*office]"),
+        "x-a: &a 192.0.2.1\nx-defaults: &defaults {x-allow-from: *a}\n" + web_with_volumes("<<: *defaults"),
+        "x-login: &login {USER: ada}\n" + web_with_volumes("environment: {<<: *login, ALLOW_FROM: a}"),
+        "x-backup: &often '@daily keep-last=1'\n"
+        + web_with_volumes("x-backup: *often, x-backup-command: dump"),
+        "x-logging: {driver: none}\nx-author: ada\n" + web_with_volumes("x-logging: a"),
         "services: {x-login: {image: a}, b: {image: b, depends_on: {x-login: {condition: service_started}}}}",
     ],
 )

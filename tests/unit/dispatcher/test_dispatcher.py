@@ -2,15 +2,10 @@
 
 import asyncio
 from base64 import b64encode
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import aclosing
-from random import Random
-from typing import Any, cast
 
 import pytest
 from msgspec.structs import replace
 
-from agent.session.manager_streams import unpack
 from covey import limits
 from covey.errors import FailedPrecondition, NotLeader, PeerFault
 from covey.model.assignments import TaskReport
@@ -24,20 +19,17 @@ from covey.model.objects import (
     TunnelKey,
 )
 from covey.model.states import NodeRole, NodeState, TaskState
-from covey.v1 import assignments_pb2, objects_pb2, types_pb2
+from covey.v1 import assignments_pb2, types_pb2
 from covey.v1.dispatcher_pb2 import (
     AgentMessage,
     Heartbeat,
-    ManagerMessage,
     Redirect,
-    Register,
     SignOffRequest,
     StatusReport,
 )
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
 from manager.dispatcher.dispatcher import REGISTRATIONS_PER_TURN, Dispatcher, PendingWrites
-from manager.dispatcher.dispatcher_server import DispatcherServer
 from manager.dispatcher.events import HeartbeatReceived, Registered, WriteNode, WriteStatuses
 from manager.dispatcher.node_writes import REPORTS_PER_COMMIT_MAX, split_writes, write_statuses
 from manager.store.draft import Draft
@@ -45,87 +37,20 @@ from manager.store.store import Store
 from manager.store.watch_queue import WATCH_QUEUE_COMMITS_MAX
 from manager.timeline import AssignmentTimes
 from tests.fakes.fake_log import FakeLog
-from tests.fakes.faulty_log import FaultyLog
 from tests.support.planners.cluster_objects import two_nodes_one_service
+from tests.support.planners.dispatchers import (
+    DESCRIPTION,
+    DispatcherHarness,
+    register,
+    until_kind,
+    with_dispatcher,
+)
 from tests.support.waiting import until
-
-DESCRIPTION = NodeDescription(hostname="host1", data_address="192.0.2.1")
-
-
-class DispatcherHarness:
-    """A dispatcher over a store whose disk can be full, and agents that are queues."""
-
-    def __init__(self, store: Store, log: FaultyLog) -> None:
-        self.store, self.log = store, log
-        self.managers: tuple[str, ...] = ("192.0.2.9:2377",)
-        self.dispatcher = Dispatcher(store, lambda: self.managers, 4789)
-        self.leading: Dispatcher | None = self.dispatcher
-        self.server = DispatcherServer(lambda: self.leading, self.elsewhere, Random(1))
-
-    def elsewhere(self) -> Redirect:
-        return Redirect(leader="192.0.2.8:2377", managers=["192.0.2.8:2377", *self.managers])
-
-    def session(
-        self, said: "asyncio.Queue[AgentMessage]", node_id: str = "n1"
-    ) -> AsyncIterator[ManagerMessage]:
-        async def messages() -> AsyncIterator[AgentMessage]:
-            while True:
-                yield await said.get()
-
-        async def unpacked() -> AsyncIterator[ManagerMessage]:
-            caller = Caller(Role.WORKER, node_id, "c", "192.0.2.1")
-            async with aclosing(cast("Any", self.server._session(messages(), caller))) as sent:
-                async for batch in sent:
-                    for each in unpack(batch):
-                        yield each
-
-        return unpacked()
-
-
-def with_dispatcher(
-    scenario: Callable[[DispatcherHarness], Awaitable[None]],
-    before: Callable[[DispatcherHarness], Awaitable[None]] | None = None,
-) -> None:
-    async def run() -> None:
-        log = FaultyLog(FakeLog())
-        store = await Store.start(log)
-        tables = two_nodes_one_service()
-
-        def fill(draft: Draft) -> None:
-            for rows in tables.objects().values():
-                for item in rows.values():
-                    draft.put(replace(item, meta=type(item)().meta))
-
-        await store.update(fill)
-        harness = DispatcherHarness(store, log)
-        if before is not None:
-            await before(harness)
-        running = asyncio.create_task(harness.dispatcher.run())
-        try:
-            async with asyncio.timeout(60):
-                await scenario(harness)
-        finally:
-            running.cancel()
-            await asyncio.gather(running, return_exceptions=True)
-            await store.close()
-
-    asyncio.run(run())
-
-
-def register(description: NodeDescription = DESCRIPTION) -> AgentMessage:
-    return AgentMessage(register=Register(description=to_message(description, objects_pb2.NodeDescription)))
 
 
 def report(state: TaskState, sequence: int = 1) -> AgentMessage:
     said = to_message(TaskReport("t1", TaskStatus(state=state)), assignments_pb2.TaskReport)
     return AgentMessage(status_report=StatusReport(sequence=sequence, reports=[said]))
-
-
-async def until_kind(messages: AsyncIterator[ManagerMessage], kind: str) -> ManagerMessage:
-    async for message in messages:
-        if message.WhichOneof("kind") == kind:
-            return message
-    raise AssertionError(f"the session ended without {kind}")
 
 
 def test_status_updates_wait_while_the_disk_is_full() -> None:

@@ -32,9 +32,8 @@ from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
 from tests.support.planners.cluster_objects import change
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
+from tests.support.planners.dispatchers import DispatcherHarness, register, until_kind, with_dispatcher
 from tests.support.waiting import until
-
-from .test_dispatcher import DispatcherHarness, register, until_kind, with_dispatcher
 
 
 def volumes(*names: str) -> VolumeReport:

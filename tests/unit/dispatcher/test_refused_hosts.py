@@ -4,84 +4,20 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
-from covey.feature_level import FEATURE_LEVEL
 from covey.model.networks.tables import NetworkTable
-from covey.model.objects import Cluster, ClusterVersion, Node, NodeDescription, NodeHost, NodeStatus
+from covey.model.objects import ClusterVersion, NodeHost, NodeStatus
 from covey.model.states import NodeState
 from covey.problems.nodes import clones, lost_log
 from covey.statemachine import Tick
 from manager.control.clusters import accept_loss
 from manager.dispatcher import events
-from manager.dispatcher.node_writes import write_clones, write_node
-from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
-from tests.support.planners.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.dispatchers import CLONE, ORIGINAL, DispatchingLeader
 from tests.support.planners.problems import texts_of
-
-ORIGINAL, CLONE = NodeHost("192.0.2.1", "boot 1"), NodeHost("192.0.2.7", "boot 7")
-NEVER = ClusterVersion()
-
-
-class Leader:
-    """A dispatcher whose writes are committed at once. The sessions in `beating` send heartbeats."""
-
-    def __init__(self) -> None:
-        self.tables = two_nodes_one_service()
-        change(self.tables, replace(next(iter(self.tables.all(Cluster))), feature_level=FEATURE_LEVEL))
-        self.now_ms = 1_000_000
-        self.effects: list[events.Effect] = []
-        self.elect()
-
-    def elect(self) -> None:
-        self.sessions = Sessions(self.tables)
-        self.beating = set[str]()
-
-    def step(self, event: events.Event | Tick) -> None:
-        for effect in self.sessions.step(event):
-            self.effects.append(effect)
-            draft = Draft(self.tables)
-            if isinstance(effect, events.WriteNode):
-                write_node(draft, effect)
-            elif isinstance(effect, events.WriteClones):
-                write_clones(draft, effect)
-            self.commit(draft)
-
-    def commit(self, draft: Draft) -> None:
-        if objects := draft.transaction().put:
-            self.step(events.CommitApplied(change(self.tables, *objects)))
-
-    def register(
-        self, id: str, host: NodeHost = ORIGINAL, seen: ClusterVersion = NEVER, node: str = "n1"
-    ) -> bool:
-        """Tell whether the session has started at once."""
-        description = NodeDescription(hostname=node, data_address="192.0.2.1", boot_id=host.boot_id)
-        self.step(events.Registered(id, node, host.address, description, seen))
-        self.beating.add(id)
-        return self.sessions.session_id_of(node) == id
-
-    def wait(self, seconds: int) -> None:
-        for _ in range(seconds):
-            for id in sorted(self.beating):
-                self.step(events.HeartbeatReceived(id))
-            self.now_ms += 1000
-            self.step(Tick(self.now_ms))
-
-    def grow(self, entries: int) -> None:
-        for _ in range(entries):
-            self.step(events.CommitApplied(change(self.tables, Node(id=f"more{self.tables.index}"))))
-
-    @property
-    def status(self) -> NodeStatus:
-        node = self.tables.get(Node, "n1")
-        assert node is not None
-        return node.status
-
-    def refusals(self) -> dict[str, str]:
-        return {each.session_id: each.reason for each in self.effects if isinstance(each, events.RefuseClone)}
 
 
 def test_an_agent_that_is_ahead_is_refused_also_when_the_log_has_grown_past_it() -> None:
-    leader = Leader()
+    leader = DispatchingLeader()
     seen = ClusterVersion(1, leader.tables.index + 3)
     leader.grow(10)
     for attempt in range(6):
@@ -96,7 +32,7 @@ def test_an_agent_that_is_ahead_is_refused_also_when_the_log_has_grown_past_it()
 
 
 def test_a_node_that_is_ahead_and_dies_is_down_and_still_ahead() -> None:
-    leader = Leader()
+    leader = DispatchingLeader()
     seen = ClusterVersion(1, leader.tables.index + 1)
     leader.register("s", seen=seen)
     leader.elect()
@@ -108,7 +44,7 @@ def test_a_node_that_is_ahead_and_dies_is_down_and_still_ahead() -> None:
 
 @pytest.mark.parametrize("seen", [ClusterVersion(1, 500), ClusterVersion(2, 0)])
 def test_agents_follow_once_the_loss_is_accepted(seen: ClusterVersion) -> None:
-    leader = Leader()
+    leader = DispatchingLeader()
     with pytest.raises(FailedPrecondition, match="no loss to accept"):
         accept_loss(Draft(leader.tables), 0)
     assert leader.register("before")
@@ -126,7 +62,7 @@ def test_agents_follow_once_the_loss_is_accepted(seen: ClusterVersion) -> None:
 
 
 def test_what_this_or_an_earlier_leader_has_sent_is_not_ahead() -> None:
-    leader = Leader()
+    leader = DispatchingLeader()
     leader.register("s1")
     leader.grow(5)
     assert leader.register("s2", seen=ClusterVersion(1, leader.tables.index))
@@ -135,8 +71,8 @@ def test_what_this_or_an_earlier_leader_has_sent_is_not_ahead() -> None:
     assert leader.register("s3", seen=ClusterVersion(1, leader.tables.index))
 
 
-def with_clone(original: NodeHost = ORIGINAL, clone: NodeHost = CLONE) -> Leader:
-    leader = Leader()
+def with_clone(original: NodeHost = ORIGINAL, clone: NodeHost = CLONE) -> DispatchingLeader:
+    leader = DispatchingLeader()
     leader.register("first", original)
     leader.wait(1)
     assert not leader.register("second", clone)
@@ -169,7 +105,7 @@ def test_a_known_clone_stays_refused_under_a_new_leader_and_while_the_node_is_do
 
 @pytest.mark.parametrize("clone", [CLONE, replace(CLONE, boot_id=ORIGINAL.boot_id)], ids=["disk", "memory"])
 def test_the_original_wins_if_the_clone_finds_a_new_leader_first(clone: NodeHost) -> None:
-    leader = Leader()
+    leader = DispatchingLeader()
     leader.register("first")
     leader.elect()
     assert leader.register("clone", clone)
@@ -191,7 +127,7 @@ def test_the_original_wins_if_the_clone_finds_a_new_leader_first(clone: NodeHost
     ids=["agent restart", "new address", "reboot", "reboot within a second"],
 )
 def test_the_node_itself_is_no_clone(host: NodeHost, silent_s: int, waits_s: int) -> None:
-    leader = Leader()
+    leader = DispatchingLeader()
     leader.register("first")
     leader.wait(2)
     leader.beating.clear()
@@ -203,7 +139,7 @@ def test_the_node_itself_is_no_clone(host: NodeHost, silent_s: int, waits_s: int
 
 
 def test_heartbeats_that_were_under_way_prove_no_clone() -> None:
-    leader = Leader()
+    leader = DispatchingLeader()
     leader.register("first")
     leader.wait(1)
     leader.register("second", replace(ORIGINAL, boot_id="boot 2"))

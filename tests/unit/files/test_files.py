@@ -1,12 +1,10 @@
 """Secrets and configs in the managers' store: versions, the services that use them, and who may have the data."""
 
-from random import Random
-
 import pytest
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, PermissionDenied
-from covey.model.objects import FileContent, Revision, Service, StoredFile, Task, TaskStatus
+from covey.model.objects import FileContent, Revision, StoredFile, Task, TaskStatus
 from covey.model.specs import ContainerSpec, FileReference, ServiceMode, ServiceSpec, StoredFileSpec, TaskSpec
 from covey.model.states import FileKind, ServiceModeKind, TaskState
 from manager.control.files.changes import check_file, create_file, remove_file, update_file
@@ -18,42 +16,8 @@ from manager.control.services.changes import (
     update_service,
 )
 from manager.leader.invariants import validate
-from manager.store.draft import Draft
-from manager.store.tables import Tables
 from tests.support.planners.cluster_objects import change
-
-DB = StoredFileSpec(name="db")
-RNG = Random(1)
-
-
-class World:
-    """A store, and what people do to it."""
-
-    def __init__(self) -> None:
-        self.tables = Tables()
-
-    def do(self, function, *arguments, **options):
-        draft = Draft(self.tables)
-        result = function(draft, *arguments, **options)
-        self.tables.commit(draft.transaction())
-        return result
-
-    def secret(self, name: str = "db") -> StoredFile:
-        (found,) = (file for file in self.tables.all(StoredFile) if file.spec.name == name)
-        return found
-
-    def service(self, name: str = "web") -> Service:
-        (found,) = (service for service in self.tables.all(Service) if service.name == name)
-        return found
-
-    def pins(self, name: str = "web") -> list[tuple[str, int]]:
-        revision = self.tables.get(Revision, self.service(name).revision_id)
-        assert revision is not None
-        return [(each.name, each.version) for each in revision.spec.task.container.secrets]
-
-    def renew(self, data: bytes, **options) -> list[str]:
-        file = self.secret()
-        return self.do(update_file, file.id, file.meta.version, file.spec, data, RNG, 2, **options)[1]
+from tests.support.planners.file_store import DB, RNG, FileStore
 
 
 def web(*secrets: str, name: str = "web", kind: ServiceModeKind = ServiceModeKind.REPLICATED) -> ServiceSpec:
@@ -63,14 +27,14 @@ def web(*secrets: str, name: str = "web", kind: ServiceModeKind = ServiceModeKin
 
 
 @pytest.fixture
-def world() -> World:
-    world = World()
+def world() -> FileStore:
+    world = FileStore()
     world.do(create_file, DB, b"one", RNG, 1)
     return world
 
 
 def test_a_new_version_updates_the_services_that_use_it_and_a_rollback_brings_the_old_one_back(
-    world: World,
+    world: FileStore,
 ) -> None:
     world.do(create_service, web("db"), RNG)
     world.do(create_service, web(name="other"), RNG)
@@ -81,7 +45,7 @@ def test_a_new_version_updates_the_services_that_use_it_and_a_rollback_brings_th
     assert world.pins() == [("db", 1)]
 
 
-def test_other_updates_keep_the_version(world: World) -> None:
+def test_other_updates_keep_the_version(world: FileStore) -> None:
     world.do(create_service, web("db"), RNG)
     assert world.renew(b"two", roll=False) == []
     revision = world.tables.get(Revision, world.service().revision_id)
@@ -92,19 +56,19 @@ def test_other_updates_keep_the_version(world: World) -> None:
     assert world.pins() == [("db", 1)]
 
 
-def test_a_job_does_not_run_again_because_of_a_secret(world: World) -> None:
+def test_a_job_does_not_run_again_because_of_a_secret(world: FileStore) -> None:
     world.do(create_service, web("db", kind=ServiceModeKind.REPLICATED_JOB), RNG)
     assert world.renew(b"two") == []
     assert world.pins() == [("db", 1)]
 
 
-def test_the_same_data_is_no_new_version(world: World) -> None:
+def test_the_same_data_is_no_new_version(world: FileStore) -> None:
     world.do(create_service, web("db"), RNG)
     assert world.renew(b"one") == []
     assert [version.number for version in world.secret().versions] == [1]
 
 
-def test_a_job_whose_version_was_revoked_can_be_updated(world: World) -> None:
+def test_a_job_whose_version_was_revoked_can_be_updated(world: FileStore) -> None:
     world.do(create_service, web("db", kind=ServiceModeKind.REPLICATED_JOB), RNG)
     world.renew(b"two", revoke=True)
     revision = world.tables.get(Revision, world.service().revision_id)
@@ -114,18 +78,18 @@ def test_a_job_whose_version_was_revoked_can_be_updated(world: World) -> None:
     assert world.pins() == [("db", 2)]
 
 
-def test_one_secret_by_two_names_is_refused(world: World) -> None:
+def test_one_secret_by_two_names_is_refused(world: FileStore) -> None:
     with pytest.raises(InvalidArgument, match="'/run/secrets/db' is given twice"):
         world.do(create_service, web("db", world.secret().id), RNG)
 
 
-def test_versions_that_no_revision_needs_are_deleted(world: World) -> None:
+def test_versions_that_no_revision_needs_are_deleted(world: FileStore) -> None:
     world.renew(b"two")
     assert [version.number for version in world.secret().versions] == [2]
     assert [content.data for content in world.tables.all(FileContent)] == [b"two"]
 
 
-def test_a_revoked_version_is_gone_and_a_rollback_takes_the_newest(world: World) -> None:
+def test_a_revoked_version_is_gone_and_a_rollback_takes_the_newest(world: FileStore) -> None:
     world.do(create_service, web("db"), RNG)
     world.renew(b"two", revoke=True)
     assert [content.data for content in world.tables.all(FileContent)] == [b"two"]
@@ -134,7 +98,7 @@ def test_a_revoked_version_is_gone_and_a_rollback_takes_the_newest(world: World)
     assert world.pins() == [("db", 2)]
 
 
-def test_what_a_service_uses_is_not_removed(world: World) -> None:
+def test_what_a_service_uses_is_not_removed(world: FileStore) -> None:
     world.do(create_service, web("db"), RNG)
     with pytest.raises(FailedPrecondition, match="secret db is used by service web"):
         world.do(remove_file, world.secret().id)
@@ -145,7 +109,7 @@ def test_what_a_service_uses_is_not_removed(world: World) -> None:
         world.do(roll_back_service, world.service().id, world.service().meta.version, 1, RNG, now_ns=3)
 
 
-def test_a_service_that_is_being_removed_keeps_no_secret(world: World) -> None:
+def test_a_service_that_is_being_removed_keeps_no_secret(world: FileStore) -> None:
     """`docker stack rm` removes the secrets right after the services, while tasks are still stopping."""
     world.do(create_service, web("db"), RNG)
     service = world.service()
@@ -156,7 +120,7 @@ def test_a_service_that_is_being_removed_keeps_no_secret(world: World) -> None:
     assert not [each for each in validate(world.tables) if "db" in each]
 
 
-def test_tasks_that_an_update_stops_keep_no_secret(world: World) -> None:
+def test_tasks_that_an_update_stops_keep_no_secret(world: FileStore) -> None:
     world.do(create_service, web("db"), RNG)
     old = Task("t1", service_id=world.service().id, revision_id=world.service().revision_id)
     world.do(lambda draft: draft.put(old))
@@ -167,7 +131,7 @@ def test_tasks_that_an_update_stops_keep_no_secret(world: World) -> None:
     world.do(remove_file, world.secret().id)
 
 
-def test_bad_requests_name_the_value(world: World) -> None:
+def test_bad_requests_name_the_value(world: FileStore) -> None:
     with pytest.raises(AlreadyExists, match="secret db already exists"):
         world.do(create_file, DB, b"x", RNG, 1)
     world.do(create_file, replace(DB, kind=FileKind.CONFIG), b"x", RNG, 1)
@@ -199,7 +163,7 @@ def test_what_cannot_be_stored_is_refused(spec: StoredFileSpec, data: bytes, wor
         check_file(spec, data)
 
 
-def test_only_the_node_of_a_live_task_gets_the_data(world: World) -> None:
+def test_only_the_node_of_a_live_task_gets_the_data(world: FileStore) -> None:
     world.do(create_service, web("db"), RNG)
     service, file = world.service(), world.secret()
     task = Task(id="t", service_id=service.id, revision_id=service.revision_id, node_id="n1")

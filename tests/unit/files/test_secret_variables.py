@@ -30,7 +30,7 @@ from manager.control.files.references import variable_warnings
 from manager.control.services.changes import create_service, roll_back_service, update_service
 from manager.control.services.older_clients import with_unknown_fields
 from tests.support.agents.task_host import TaskHost, full, revision, task
-from tests.unit.files.test_files import DB, RNG, World
+from tests.support.planners.file_store import DB, RNG, FileStore
 
 PASSWORD = FileReference("db", "db", env="DB_PASSWORD")
 LONGEST = limits.variable_bytes_max - len("DB_PASSWORD=") - 1
@@ -45,13 +45,13 @@ def web(*secrets: FileReference, labels: dict[str, str] | None = None) -> Servic
     return ServiceSpec("web", labels or {}, TaskSpec(ContainerSpec(image="img:1", secrets=secrets)))
 
 
-def world_with(data: bytes) -> World:
-    world = World()
+def world_with(data: bytes) -> FileStore:
+    world = FileStore()
     world.do(create_file, DB, data, RNG, 1)
     return world
 
 
-def stored(world: World) -> ServiceSpec:
+def stored(world: FileStore) -> ServiceSpec:
     return current_revision(world.tables, world.service()).spec
 
 

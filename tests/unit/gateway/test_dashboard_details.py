@@ -28,7 +28,7 @@ from gateway.dashboard.pages import (
 )
 from gateway.dashboard.pages.problems import useful_advice
 from gateway.read_model import StateTables
-from tests.unit.gateway.test_dashboard_pages import (
+from tests.support.monitoring.dashboard_pages import (
     JOB,
     NOW,
     SECOND,

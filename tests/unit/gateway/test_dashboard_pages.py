@@ -2,9 +2,7 @@
 
 import asyncio
 import dataclasses
-import inspect
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -12,48 +10,19 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.client.cluster import ClusterClient
-from covey.client.host import Host
-from covey.client.views import ClusterStatus
-from covey.errors import InvalidArgument, Unavailable
+from covey.errors import InvalidArgument
 from covey.model import objects as o
 from covey.model import specs
 from covey.model.stacks import NAMESPACE_LABEL
-from covey.model.states import NodeState, RunState, ServiceModeKind, SilenceState, TaskState, UpdateState
-from covey.problems.listing import find_problems
+from covey.model.states import NodeState, RunState, ServiceModeKind, SilenceState, UpdateState
 from covey.v1.control_pb2 import ExplainServiceResponse
-from gateway.dashboard.live_cluster import LiveCluster
-from gateway.dashboard.page import PageHandler, Visit, url
+from gateway.dashboard.page import url
 from gateway.dashboard.pages import cluster_map, networks, nodes, overview, schedules, service, services
-from gateway.dashboard.pages.problems import facts_of
 from gateway.dashboard.pages.states import shown_service
-from gateway.dashboard.rendering import render
-from gateway.dashboard.usage_recorder import UsageRecorder
 from gateway.read_model import StateTables
+from tests.support.monitoring.dashboard_pages import JOB, NOW, WEB, S, html, tables_with, task, visit_of
 
-S, SECOND = TaskState, 10**9
-NOW = 1_000 * SECOND
-WEB, JOB = (
-    specs.ServiceSpec("web"),
-    specs.ServiceSpec("web", mode=specs.ServiceMode(ServiceModeKind.REPLICATED_JOB)),
-)
 MARKUP = "\"'><img src=x>"
-
-
-def task(state: TaskState, *, age_s: int = 100, err: str = "", **fields: object) -> o.Task:
-    wanted = S.SHUTDOWN if state.terminal else S.RUNNING
-    status = o.TaskStatus(state, err=err, at_ns=NOW - age_s * SECOND)
-    return replace(o.Task("", o.Meta(), "s", "r", 1, "n", wanted, status), **fields)
-
-
-def tables_with(tasks: Sequence[o.Task], spec: specs.ServiceSpec = WEB, **fields: object) -> StateTables:
-    """The tasks are made in this order."""
-    made = [replace(each, id=f"t{n}", meta=o.Meta(n, n)) for n, each in enumerate(tasks)]
-    return StateTables(
-        node={"n": o.Node("n", status=o.NodeStatus(NodeState.READY))},
-        service={"s": replace(o.Service("s", name=spec.name, revision_id="r"), **fields)},
-        revision={"r": o.Revision("r", service_id="s", number=1, spec=spec)},
-        task={each.id: each for each in made},
-    )
 
 
 def standing(tasks: Sequence[o.Task], spec: specs.ServiceSpec = WEB, **fields: object) -> str:
@@ -120,31 +89,6 @@ def test_a_route_that_fails_shows_on_its_service_and_on_the_first_page() -> None
     assert shown_service(tables, tables.service["s"], NOW).standing == ("bad", "Route fails")
     assert "nothing is listening on port 81" in html(overview.overview, tables)
     assert "nothing is listening on port 81" in html(service.service, tables, {"name": "web"})
-
-
-def _lost() -> ClusterClient:
-    raise Unavailable("no manager answers")
-
-
-def visit_of(tables: StateTables, match: dict[str, str] | None = None, **query: str) -> Visit:
-    status = ClusterStatus(has_quorum=True, problems=tuple(find_problems(facts_of(tables, NOW))))
-    usage = UsageRecorder(LiveCluster(Host(Path("/nonexistent"))))
-    return Visit(
-        tables=tables, status=status, client=_lost, now_ns=NOW, read_only=False,
-        path=(), match=match or {}, query=query, form={}, usage=usage,
-    )  # fmt: skip
-
-
-def html(handler: PageHandler, tables: StateTables, match: dict[str, str] | None = None, **query: str) -> str:
-    return html_of(handler, visit_of(tables, match, **query))
-
-
-def html_of(handler: PageHandler, visit: Visit) -> str:
-    made = handler(visit)
-    page = asyncio.run(made) if inspect.iscoroutine(made) else made
-    frame = {"visit": visit, "root": "/t/", "live": True, "lost": "", "has_quorum": True}
-    frame |= {"refused": "", "cluster_name": "m1", "troubles": []}
-    return render(page.template, **frame, **page.values)
 
 
 def test_without_a_manager_the_overview_still_has_the_failure_and_its_log() -> None:

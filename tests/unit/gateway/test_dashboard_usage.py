@@ -23,7 +23,7 @@ from gateway.dashboard.node_use import node_use
 from gateway.dashboard.page import Visit
 from gateway.dashboard.pages import nodes, overview
 from gateway.read_model import StateTables
-from tests.unit.gateway.test_dashboard_pages import SECOND, S, html_of, tables_with, task, visit_of
+from tests.support.monitoring.dashboard_pages import SECOND, S, html_of, tables_with, task, visit_of
 
 GIB = 2**30
 

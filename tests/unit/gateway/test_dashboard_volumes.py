@@ -17,7 +17,7 @@ from covey.model.standbys import StandbyStatus
 from gateway.dashboard.page import Visit
 from gateway.dashboard.pages import volumes
 from gateway.read_model import StateTables
-from tests.unit.gateway.test_dashboard_pages import SECOND, html_of, visit_of
+from tests.support.monitoring.dashboard_pages import SECOND, html_of, visit_of
 
 
 class Manager:

@@ -3,7 +3,7 @@
 import asyncio
 import dataclasses
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import pytest
@@ -12,11 +12,10 @@ from msgspec.structs import replace
 from covey import usage_metrics as metrics
 from covey.client.cluster import ClusterClient
 from covey.client.usage_history import Usage, UsageHistory, read_history
-from covey.errors import InvalidArgument, Unavailable
+from covey.errors import InvalidArgument
 from covey.model import objects as o
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import NodeState, TaskState
-from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.usage_pb2 import UsageSeries
 from covey.wording.usage_history import gap_notes, history_json, history_rows, table_notes
 from gateway.dashboard.charts import TimeAxis
@@ -24,47 +23,17 @@ from gateway.dashboard.history_plots import history_plots, task_events
 from gateway.dashboard.page import Visit
 from gateway.dashboard.pages import usage, usage_history
 from gateway.read_model import StateTables
-from tests.unit.gateway.test_dashboard_pages import WEB, html_of, tables_with, task, visit_of
-
-START = 20_000 * 86_400
-MEMORY = 2**20
-
-
-class Nodes:
-    """`web` runs on `a` for two minutes, and after three more on `b`. `a` is off meanwhile, and `hangs` fails."""
-
-    def __init__(self, step_of_b: int = 60) -> None:
-        self.step_of_b = step_of_b
-
-    async def exchange(
-        self, _: Any, requests: AsyncIterator[NodeCallRequest], *__: Any, **___: Any
-    ) -> AsyncGenerator[NodeCallResponse, None]:
-        request = await anext(requests)
-        asked, is_a = request.read_usage_history, request.node_id == "a"
-        if request.node_id == "hangs":
-            raise Unavailable("it does not answer")
-        step_s = max(asked.step_s, 60 if is_a else self.step_of_b)
-        minutes = {
-            "": {*range(10)} - ({2, 3, 4} if is_a else set()),
-            "web": {0, 1} if is_a else {*range(5, 10)},
-        }
-        for name in ("", "web") if asked.all_services or asked.services else ("",):
-            series = UsageSeries(service_name=name, start_s=asked.since_s // step_s * step_s, step_s=step_s)
-            for at_s in range(series.start_s, asked.until_s + 1, step_s):
-                ran = [each for each in minutes[name] if at_s <= START + 60 * each < at_s + step_s]
-                series.sampled_ms.append(60_000 * len(ran))
-                values = {"memory": (60 * MEMORY * len(ran), MEMORY * bool(ran))}
-                values |= {"cpu": (6 * 10**6 * len(ran), 15 * 10**6 if 6 in ran else 15 * 10**5 * bool(ran))}
-                values |= {"restarts": (int(5 in ran and not is_a),) * 2}
-                for metric, (total, peak) in values.items():
-                    series.metrics[metric].sums.append(total)
-                    series.metrics[metric].peaks.append(peak)
-            yield NodeCallResponse(usage_series=series)
-
-
-def node(id: str, state: NodeState = NodeState.READY) -> o.Node:
-    return o.Node(id, status=o.NodeStatus(state), description=o.NodeDescription(id))
-
+from tests.support.monitoring.dashboard_pages import (
+    MEMORY,
+    START,
+    WEB,
+    NodesWithUsage,
+    html_of,
+    node,
+    tables_with,
+    task,
+    visit_of,
+)
 
 NODES = (node("a"), node("b"), node("hangs"), node("off", NodeState.DOWN))
 
@@ -74,7 +43,7 @@ def history_of(channel: Any) -> UsageHistory:
 
 
 def test_a_service_has_no_points_while_no_node_had_its_tasks_and_missing_nodes_are_named() -> None:
-    history = history_of(Nodes())
+    history = history_of(NodesWithUsage())
     web = history.services["web"]
     assert [(each.at_s - START) // 60 for each in web.points(metrics.CPU)] == [0, 1, 5, 6, 7, 8, 9]
     assert web.summary(metrics.CPU) == (START + 360, 10, 100, 42)
@@ -108,7 +77,7 @@ def test_notes_name_the_nodes_that_lack_a_part_of_the_range() -> None:
 
 
 def test_all_nodes_send_the_longest_step_of_one_and_a_task_that_moves_counts_once_in_the_mean() -> None:
-    web = history_of(Nodes(step_of_b=600)).services["web"]
+    web = history_of(NodesWithUsage(step_of_b=600)).services["web"]
     assert (web.step_s, [each.mean for each in web.points(metrics.MEMORY)]) == (600, [MEMORY])
 
 
@@ -176,7 +145,7 @@ def test_a_crash_loop_is_one_event_and_no_service_is_blamed_for_the_restart_of_a
 
 
 def page(handler: Any, id: str = "", **query: str) -> str:
-    channel: Any = Nodes()
+    channel: Any = NodesWithUsage()
     visit = visit_of(StateTables(node={each.id: each for each in NODES}), {"id": id}, **query)
     now_ns = (START + 599) * 10**9
     return html_of(handler, dataclasses.replace(visit, client=lambda: ClusterClient(channel), now_ns=now_ns))
@@ -232,7 +201,7 @@ def test_the_page_of_a_service_marks_its_releases_and_its_other_revisions() -> N
             changed = (o.ReleasedService("web", "s", 7, changed=True),)
             return [o.Release(stack=name, number=4, started_at_ns=(START + 310) * 10**9, services=changed)]
 
-    channel: Any = Nodes()
+    channel: Any = NodesWithUsage()
     tables = tables_with([], replace(WEB, labels={NAMESPACE_LABEL: "shop"}))
     tables.node = {each.id: each for each in NODES}
     (first,) = tables.revision.values()

@@ -34,10 +34,10 @@ from manager.store.tables import Tables
 from manager.timeline import AssignmentTimes
 from tests.support.agents.task_host import TaskHost, full, task
 from tests.support.planners.cluster_objects import change
+from tests.support.planners.dispatchers import DispatchingLeader
 from tests.support.planners.earlier_data import as_of_level
 from tests.support.planners.moving_cluster import MovingCluster
-from tests.unit.dispatcher.test_refused_hosts import Leader
-from tests.unit.stacks.test_moved_ports import Shop, host, mesh
+from tests.support.stacks.stack_clusters import ShopWithPorts, host, mesh
 
 
 @pytest.mark.parametrize("state", [NodeState.DOWN, NodeState.READY], ids=["silent", "drained"])
@@ -78,7 +78,7 @@ def test_a_wait_for_a_move() -> None:
 
 
 def test_a_port_that_is_soon_free() -> None:
-    shop = Shop({"old": [host(80)]})
+    shop = ShopWithPorts({"old": [host(80)]})
     shop.deploy({"new": [mesh(80)]})
     shop.plan()
     service = shop.members()["new"]
@@ -94,7 +94,7 @@ def test_a_port_that_is_soon_free() -> None:
 
 
 def test_a_node_that_is_ahead() -> None:
-    leader = Leader()
+    leader = DispatchingLeader()
     leader.register("s", seen=ClusterVersion(1, 500))
     assert leader.status.message == (
         "it has seen changes that the managers have lost; its tasks keep running (see `covey cluster status`)"
@@ -107,7 +107,7 @@ def test_a_node_that_is_ahead() -> None:
 
 
 def test_a_former_manager_after_a_recovery_and_a_restore() -> None:
-    tables = Leader().tables
+    tables = DispatchingLeader().tables
     change(tables, Node(id="m2", role=NodeRole.MANAGER, status=NodeStatus(reason="left")))
     draft, (cluster,) = Draft(tables), tables.all(Cluster)
     assert make_sole_manager(draft, "n1", cluster.epoch + 1)

@@ -9,7 +9,7 @@ from agent.network.io import conntrack
 from agent.network.io.conntrack_cleaner import ENTRIES_PER_TURN, ConntrackCleaner
 from agent.network.stale_flows import Flow
 from covey.model.states import EndpointState
-from tests.unit.network.test_stale_flows import ITS, VIP, facts
+from tests.support.networks.network_facts import ENDPOINT_ADDRESS, VIP, facts
 
 ENTRIES = 10 * ENTRIES_PER_TURN + 1
 
@@ -36,7 +36,7 @@ class BusyNode:
     def _decode(self, entries: list[bytes]) -> list[Flow]:
         self.turns[-1] += len(entries)
         self.facts = facts(self.facts, "new", EndpointState.ACTIVE, "n2")  # it must not inherit the rest
-        return [Flow(VIP, ITS, id=each) for each in entries]
+        return [Flow(VIP, ENDPOINT_ADDRESS, id=each) for each in entries]
 
 
 def test_all_stale_entries_are_deleted_in_short_turns(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,14 +8,9 @@ from msgspec.structs import replace
 
 from agent.network import stale_flows as sweeping
 from agent.network.desired import NetworkFacts
-from agent.network.desired.facts import NetworkHostInfo
-from agent.network.desired.gateway import choose
-from agent.network.networks import Attachment, Sandbox
 from agent.network.stale_flows import Flow, StaleFlowFilter
-from covey.model.networks.tables import EndpointRow, NetworkTable, ServiceRow
-from covey.model.objects import Endpoint, Network, Subnet
-from covey.model.specs import NetworkSpec
 from covey.model.states import EndpointState
+from tests.support.networks.network_facts import ENDPOINT_ADDRESS, VIP, facts
 
 VIPS = StaleFlowFilter("t1", frozenset({"10.1.0.100"}), (), frozenset({"10.1.0.2"}))
 MESH = StaleFlowFilter("", frozenset(), (IPv4Network("10.255.0.0/16"),), frozenset({"10.255.0.2"}))
@@ -39,25 +34,9 @@ def test_a_flow_is_stale_if_nobody_answers(sweep: StaleFlowFilter, flow: Flow, s
     assert sweep.is_stale(flow) is stale
 
 
-NETWORK = Network("net", spec=NetworkSpec(name="net"), vni=4096, subnets=(Subnet("10.1.0.0/29"),))
-VIP, ITS = "10.1.0.6", "10.1.0.5"
-
-
-def facts(known: NetworkFacts | None, id: str, state: EndpointState, node: str) -> NetworkFacts:
-    """A node with a task, and a service with one endpoint, computed from an earlier table."""
-    row = EndpointRow(id, 5, (ITS,), node, "192.0.2.9", state, f"t-{id}", service_id="web")
-    table = NetworkTable("net", endpoints=(row,), services=(ServiceRow("web", virtual_ips=(VIP,)),))
-    boxes = {"me": Sandbox("me", (Attachment(NETWORK, Endpoint("e-me", addresses=("10.1.0.2",))),))}
-    if node == "n1":
-        own = Endpoint(id, number=5, addresses=(ITS,))
-        boxes[f"t-{id}"] = Sandbox(f"t-{id}", (Attachment(NETWORK, own),))
-    first = known or NetworkFacts(NetworkHostInfo("n1", "192.0.2.1", 1500), choose([]), {"net": NETWORK})
-    return with_(first, tables={"net": table}, sandboxes=boxes)
-
-
 @pytest.mark.parametrize("node", ["n1", "n2"])
 def test_an_endpoint_inherits_no_connections_with_its_address(node: str) -> None:
-    flow = Flow(VIP, ITS)
+    flow = Flow(VIP, ENDPOINT_ADDRESS)
 
     def stale(now: NetworkFacts) -> bool:
         look = sweeping.stale_flow_filter(now, "me", ["net"])

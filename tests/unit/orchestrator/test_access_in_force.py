@@ -10,7 +10,7 @@ from covey.model.specs import PortConfig, ServiceSpec, StoredFileSpec, UpdateCon
 from covey.model.states import FailureAction, PublishMode, TaskState, UpdateState
 from manager.control.files.changes import create_file, remove_file
 from manager.dispatcher.assignments import assignment_set
-from tests.unit.orchestrator.test_stable_revision import Shop, with_image
+from tests.support.planners.trial_cluster import TrialCluster, with_image
 
 OFFICE, HOME, BOTH = ("192.0.2.0/24",), ("2001:db8::/32",), ("192.0.2.0/24", "2001:db8::/32")
 
@@ -19,7 +19,7 @@ def limited(spec: ServiceSpec, allow_from: tuple[str, ...], login: str = "") -> 
     return replace(spec, endpoint=replace(spec.endpoint, allow_from=allow_from, route_login=login))
 
 
-def told(shop: Shop) -> tuple[str, ...]:
+def told(shop: TrialCluster) -> tuple[str, ...]:
     """Return the allow list that nodes get. It is the same for the mesh and for the ports of each task."""
     (row,) = shop.table("ingress").services
     sets = (assignment_set(shop.tables, node.id) for node in shop.tables.all(Node))
@@ -42,7 +42,7 @@ def told(shop: Shop) -> tuple[str, ...]:
 def test_a_new_or_narrower_list_holds_at_once_and_a_wider_one_after_the_promotion(
     before: tuple[str, ...], asked: tuple[str, ...], during: tuple[str, ...]
 ) -> None:
-    shop = Shop()
+    shop = TrialCluster()
     tasks = shop.ids()
     shop.ask(limited(shop.spec, before))
     assert (told(shop), shop.ids()) == (before, tasks)
@@ -53,7 +53,7 @@ def test_a_new_or_narrower_list_holds_at_once_and_a_wider_one_after_the_promotio
 
 
 def test_running_tasks_get_the_list_for_their_ports_in_host_mode() -> None:
-    shop = Shop("0")
+    shop = TrialCluster("0")
     port = PortConfig(target_port=81, published_port=81, publish_mode=PublishMode.HOST)
     endpoint = shop.spec.endpoint
     shop.ask(replace(shop.spec, endpoint=replace(endpoint, ports=(*endpoint.ports, port))), 60)
@@ -63,7 +63,7 @@ def test_running_tasks_get_the_list_for_their_ports_in_host_mode() -> None:
 
 
 def test_a_port_in_host_mode_that_goes_with_its_list_is_not_open_until_its_task_ends() -> None:
-    shop = Shop("0")
+    shop = TrialCluster("0")
     without = shop.spec
     port = PortConfig(target_port=81, published_port=81, publish_mode=PublishMode.HOST)
     shop.ask(replace(without, endpoint=replace(without.endpoint, ports=(*without.endpoint.ports, port))), 60)
@@ -83,11 +83,11 @@ def test_lists_are_compared_by_their_addresses() -> None:
     assert without_loosening(Access(("::/0",)), Access(("0.0.0.0/0",))).allow_from == ("0.0.0.0/0",)
 
 
-def with_login(shop: Shop) -> None:
+def with_login(shop: TrialCluster) -> None:
     shop.write(lambda draft: create_file(draft, StoredFileSpec(name="staff"), b"ada:pw", shop.rng, 1))
 
 
-def login_told(shop: Shop) -> str:
+def login_told(shop: TrialCluster) -> str:
     return shop.table("ingress").services[0].route_login
 
 
@@ -98,7 +98,7 @@ def login_told(shop: Shop) -> str:
 def test_an_automatic_rollback_admits_nobody_anew(
     canaries: str, before: tuple[str, ...], asked: tuple[str, ...], after: tuple[str, ...]
 ) -> None:
-    shop = Shop(canaries, update=UpdateConfig(failure_action=FailureAction.ROLLBACK))
+    shop = TrialCluster(canaries, update=UpdateConfig(failure_action=FailureAction.ROLLBACK))
     with_login(shop)
     shop.ask(limited(shop.spec, before))
     shop.fails = lambda task: TaskState.FAILED if shop.spec_of(task).task.container.image == "v2" else None
@@ -108,7 +108,7 @@ def test_an_automatic_rollback_admits_nobody_anew(
 
 
 def test_a_login_that_canaries_give_up_stays_with_its_secret_until_their_promotion() -> None:
-    shop = Shop()
+    shop = TrialCluster()
     with_login(shop)
     shop.ask(limited(shop.spec, (), "staff"))
     shop.ask(limited(with_image(shop.spec, "v2"), ()))

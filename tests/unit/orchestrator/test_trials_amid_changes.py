@@ -6,20 +6,20 @@ from covey.model.specs import Autoscale
 from covey.model.states import Availability, TaskState
 from covey.parse.canary import canary
 from manager.control.services import changes
-from tests.unit.orchestrator.test_stable_revision import Shop, _gathered, endpoint
+from tests.support.planners.trial_cluster import TrialCluster, endpoint, gathered
 
 
-def start_nothing(shop: Shop) -> None:
+def start_nothing(shop: TrialCluster) -> None:
     shop.holds = lambda task, state: state is TaskState.RUNNING
 
 
-def start_everything(shop: Shop) -> None:
+def start_everything(shop: TrialCluster) -> None:
     shop.holds = lambda task, state: False
     shop.run(30)
 
 
 def test_a_drain_does_not_leave_the_requests_to_canaries() -> None:
-    shop = _gathered(settings="all")
+    shop = gathered(settings="all")
     start_nothing(shop)
     shop.set_node("x", availability=Availability.DRAIN)
     shop.run(6)
@@ -30,7 +30,7 @@ def test_a_drain_does_not_leave_the_requests_to_canaries() -> None:
 
 
 def test_a_forced_promotion_of_canaries_that_do_not_serve_keeps_to_the_parallelism() -> None:
-    shop = Shop()
+    shop = TrialCluster()
     start_nothing(shop)
     shop.deploy("v2")
     shop.write(lambda draft: changes.promote_service(draft, shop.id, shop.now_ns(), force=True))
@@ -41,7 +41,7 @@ def test_a_forced_promotion_of_canaries_that_do_not_serve_keeps_to_the_paralleli
 
 
 def test_a_forced_promotion_counts_the_slot_that_a_restart_has_taken_down() -> None:
-    shop = Shop("1,preview=next")
+    shop = TrialCluster("1,preview=next")
     shop.deploy("v2")
     shop.holds = lambda task, state: (
         state is TaskState.RUNNING and (task.slot == 2 or shop.spec_of(task).task.container.image == "v2")
@@ -56,7 +56,7 @@ def test_a_forced_promotion_counts_the_slot_that_a_restart_has_taken_down() -> N
 
 
 def test_a_further_candidate_does_not_hurry_the_restart_of_the_old_tasks() -> None:
-    shop = Shop()
+    shop = TrialCluster()
     shop.deploy("v2")
     start_nothing(shop)
     shop.ask(shop.spec, force=True)
@@ -68,7 +68,7 @@ def test_a_further_candidate_does_not_hurry_the_restart_of_the_old_tasks() -> No
 
 
 def test_autoscaling_begins_with_the_tasks_that_serve_if_a_candidate_had_fewer() -> None:
-    shop = Shop()
+    shop = TrialCluster()
     shop.deploy("v2", replicas=1)
     shop.ask(replace(shop.spec, autoscale=Autoscale(1, 5, connections=10), canary=canary("1")))
     shop.promote()
@@ -76,7 +76,7 @@ def test_autoscaling_begins_with_the_tasks_that_serve_if_a_candidate_had_fewer()
 
 
 def test_a_hold_that_begins_during_a_revocation_does_not_stop_it() -> None:
-    shop = Shop()
+    shop = TrialCluster()
     start_nothing(shop)
     shop.new_secret(b"fresh")
     shop.run(3)
@@ -87,7 +87,7 @@ def test_a_hold_that_begins_during_a_revocation_does_not_stop_it() -> None:
 
 
 def test_a_hold_that_begins_right_after_a_promotion_keeps_what_was_promoted() -> None:
-    shop = Shop("1,preview=next")
+    shop = TrialCluster("1,preview=next")
     shop.scale_to(5)
     shop.deploy("v2", endpoint=endpoint(80, 9090, "new.test"))
     start_nothing(shop)

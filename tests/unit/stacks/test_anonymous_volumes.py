@@ -10,82 +10,52 @@ from msgspec.structs import replace
 from covey.errors import NotFound
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster
-from covey.model.project_data import FIRST_GENERATION, GENERATION_LABEL, kept_volumes, with_label
+from covey.model.project_data import FIRST_GENERATION, GENERATION_LABEL, with_label
 from covey.model.specs import Canary, Mount, ServiceMode, ServiceSpec
 from covey.model.stacks import StackMaker
 from covey.model.states import MountKind, ServiceModeKind
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
-from covey.validation.validate import check_service
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
 from manager.control.services.changes import stop_service
 from manager.control.services.spec_checker import SpecChecker
-from manager.control.stacks.deploy import Deployment, _StackWriter
-from manager.control.stacks.stack_server import StackServer, with_maker_labels
+from manager.control.stacks.deploy import _StackWriter
+from manager.control.stacks.stack_server import StackServer
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
-from tests.support.planners.cluster_objects import change
 from tests.support.planners.data_cluster import with_constraints, with_mounts
-from tests.unit.stacks.test_deploy_stack import World, service, stack
+from tests.support.stacks.stack_store import CACHE, DB, StoreWithDatabase, service
 
-CACHE = Mount(MountKind.VOLUME, target="/cache")
-DB = with_mounts(service("db"), CACHE)
 CHANGED = with_mounts(service("db", "web:2"), CACHE)
 
 
-class Project(World):
-    """A store on which the service `db` is deployed, whose image declares `/data`."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        (cluster,) = self.tables.all(Cluster)
-        change(self.tables, replace(cluster, feature_level=FEATURE_LEVEL))
-
-    def up(
-        self,
-        spec: ServiceSpec = DB,
-        declared: tuple[str, ...] | None = ("/data/",),
-        maker: StackMaker = StackMaker.COMPOSE,
-    ) -> Deployment:
-        done = self.deploy(with_maker_labels(stack(spec, maker=maker, image_volumes={spec.name: declared})))
-        check_service(self.spec("db"), 4789, 2377)
-        return done
-
-    def replaces(self, spec: ServiceSpec = DB, declared: tuple[str, ...] | None = ("/data/",)) -> bool:
-        return self.up(spec, declared).parts[-1].replaces_tasks
-
-    @property
-    def kept(self) -> dict[str, str]:
-        return kept_volumes(self.spec("db"))
-
-
 @pytest.fixture
-def new() -> Project:
-    project = Project()
+def new() -> StoreWithDatabase:
+    project = StoreWithDatabase()
     assert not project.up().warnings
     return project
 
 
 @pytest.fixture
-def old() -> Project:
+def old() -> StoreWithDatabase:
     """A project that was deployed by release 0.3.0, which named no volumes."""
-    project = Project()
+    project = StoreWithDatabase()
     with patch.object(_StackWriter, "_with_named_volumes", lambda _, spec, __: spec):
         project.up()
     assert not project.kept
     return project
 
 
-def test_each_slot_of_this_service_has_its_own_volumes(new: Project) -> None:
+def test_each_slot_of_this_service_has_its_own_volumes(new: StoreWithDatabase) -> None:
     assert sorted(new.kept) == ["/cache", "/data"]
     assert len(set(new.kept.values())) == 2
     assert all(each.endswith("-{{.Service.ID}}-{{.Task.Slot}}") for each in new.kept.values())
 
 
-def test_a_deploy_of_the_same_files_writes_nothing(new: Project) -> None:
+def test_a_deploy_of_the_same_files_writes_nothing(new: StoreWithDatabase) -> None:
     index = new.tables.index
     new.up()
     assert new.tables.index == index
@@ -93,7 +63,7 @@ def test_a_deploy_of_the_same_files_writes_nothing(new: Project) -> None:
 
 @pytest.mark.parametrize("declared", [("/data",), None])
 def test_changed_settings_keep_the_volumes_even_if_the_image_cannot_be_read(
-    new: Project, declared: tuple[str, ...] | None
+    new: StoreWithDatabase, declared: tuple[str, ...] | None
 ) -> None:
     before = new.kept
     assert new.replaces(CHANGED, declared)
@@ -103,7 +73,7 @@ def test_changed_settings_keep_the_volumes_even_if_the_image_cannot_be_read(
     assert new.kept == before
 
 
-def test_another_generation_has_new_volumes_that_then_stay(new: Project) -> None:
+def test_another_generation_has_new_volumes_that_then_stay(new: StoreWithDatabase) -> None:
     before = new.kept
     assert new.replaces(with_label(DB, GENERATION_LABEL, "x"))
     after = new.kept
@@ -113,18 +83,18 @@ def test_another_generation_has_new_volumes_that_then_stay(new: Project) -> None
     assert new.kept == after
 
 
-def test_a_mount_of_the_files_takes_the_place_of_the_images_volume(new: Project) -> None:
+def test_a_mount_of_the_files_takes_the_place_of_the_images_volume(new: StoreWithDatabase) -> None:
     new.up(with_mounts(DB, Mount(MountKind.VOLUME, "shop_data", "/data")))
     assert not new.kept
 
 
 def test_odd_paths_of_an_image_are_left_to_its_containers() -> None:
-    project = Project()
+    project = StoreWithDatabase()
     project.up(service("db"), ("/", "/a/../b", "/{{x", "rel", "/ü b", "/rel/"))
     assert sorted(project.kept) == ["/rel", "/ü b"]
 
 
-def test_an_old_project_keeps_its_tasks_while_nothing_changes(old: Project) -> None:
+def test_an_old_project_keeps_its_tasks_while_nothing_changes(old: StoreWithDatabase) -> None:
     revision_id = services_of(old.tables, "shop")["shop_db"].revision_id
     old.up()
     assert services_of(old.tables, "shop")["shop_db"].revision_id == revision_id
@@ -136,12 +106,14 @@ def test_an_old_project_keeps_its_tasks_while_nothing_changes(old: Project) -> N
     "spec",
     [CHANGED, with_constraints(DB, "node.role==worker"), with_label(DB, GENERATION_LABEL, FIRST_GENERATION)],
 )
-def test_an_old_project_gets_lasting_volumes_with_its_next_tasks(old: Project, spec: ServiceSpec) -> None:
+def test_an_old_project_gets_lasting_volumes_with_its_next_tasks(
+    old: StoreWithDatabase, spec: ServiceSpec
+) -> None:
     assert old.replaces(spec), "the plan says so, and `up` asks"
     assert sorted(old.kept) == ["/cache", "/data"]
 
 
-def test_an_old_project_that_is_stopped_has_nothing_to_lose(old: Project) -> None:
+def test_an_old_project_that_is_stopped_has_nothing_to_lose(old: StoreWithDatabase) -> None:
     draft = Draft(old.tables)
     stop_service(draft, services_of(draft, "shop")["shop_db"].id)
     old.tables.commit(draft.transaction())
@@ -149,7 +121,7 @@ def test_an_old_project_that_is_stopped_has_nothing_to_lose(old: Project) -> Non
     assert sorted(old.kept) == ["/cache", "/data"]
 
 
-def test_canaries_stay_possible_and_the_volumes_return_without_them(new: Project) -> None:
+def test_canaries_stay_possible_and_the_volumes_return_without_them(new: StoreWithDatabase) -> None:
     before = new.kept
     (warning,) = new.up(replace(DB, canary=Canary(1))).warnings
     assert "without the files in /cache, /data" in warning
@@ -160,7 +132,7 @@ def test_canaries_stay_possible_and_the_volumes_return_without_them(new: Project
 
 
 def test_a_job_is_left_alone() -> None:
-    project = Project()
+    project = StoreWithDatabase()
     job = replace(DB, mode=ServiceMode(ServiceModeKind.REPLICATED_JOB, total_completions=1, max_concurrent=1))
     assert not project.up(job).warnings
     assert not project.kept
@@ -168,7 +140,7 @@ def test_a_job_is_left_alone() -> None:
 
 
 def test_a_stack_keeps_the_meaning_of_swarm_and_warns_when_tasks_begin() -> None:
-    project = Project()
+    project = StoreWithDatabase()
     for spec, warns in ((DB, True), (DB, False), (CHANGED, True)):
         warnings = project.up(spec, maker=StackMaker.STACK).warnings
         assert ["without the files in /cache, /data" in each for each in warnings] == [True] * warns

@@ -10,9 +10,8 @@ from covey.model.specs import ServiceSpec
 from covey.model.stacks import IMAGE_LABEL
 from covey.wording.releases import history_json, history_table
 from manager.releases.stacks import stored_history
-from tests.unit.stacks.test_deploy_stack import secret, service, stack
-from tests.unit.stacks.test_releases import history, roll_back, started
-from tests.unit.stacks.test_revoked_data import Shop
+from tests.support.stacks.release_scenarios import history, roll_back, started
+from tests.support.stacks.stack_store import StoreWithSecret, secret, service, stack
 
 
 def web(*env: str, digest: str = "") -> ServiceSpec:
@@ -22,18 +21,18 @@ def web(*env: str, digest: str = "") -> ServiceSpec:
 
 
 @pytest.fixture
-def shop() -> Shop:
-    made = Shop()
+def shop() -> StoreWithSecret:
+    made = StoreWithSecret()
     made.set_level(FEATURE_LEVEL)
     made.deploy(stack(web(), files=(secret(b"first"),)))
     return made
 
 
-def table(shop: Shop) -> str:
+def table(shop: StoreWithSecret) -> str:
     return history_table(stored_history(shop.tables, "shop"), 1)
 
 
-def test_each_line_names_the_settings_without_their_values(shop: Shop) -> None:
+def test_each_line_names_the_settings_without_their_values(shop: StoreWithSecret) -> None:
     shop.deploy(stack(web("TOKEN=hunter2"), files=(secret(b"first"),)))
     shop.deploy(stack(web("TOKEN=hunter2"), files=(secret(b"hunter3"),)))
     built = web("TOKEN=hunter2", digest="sha256:" + "a" * 64)
@@ -44,14 +43,14 @@ def test_each_line_names_the_settings_without_their_values(shop: Shop) -> None:
     assert "'changes': ['env TOKEN']" in str(history_json(stored_history(shop.tables, "shop")))
 
 
-def test_many_long_names_are_bounded_and_fit_the_table(shop: Shop) -> None:
+def test_many_long_names_are_bounded_and_fit_the_table(shop: StoreWithSecret) -> None:
     shop.deploy(stack(web(*(f"V{number}_{'X' * 500}=1" for number in range(100)))))
     (entry,) = stored_history(shop.tables, "shop")[-1].services
     assert (len(entry.changes), entry.changes[-1]) == (9, "and more")
     assert max(map(len, table(shop).splitlines())) <= 120
 
 
-def test_a_release_that_changes_no_service_says_what_it_changes(shop: Shop) -> None:
+def test_a_release_that_changes_no_service_says_what_it_changes(shop: StoreWithSecret) -> None:
     shop.deploy(stack(service("web")))
     shop.deploy(stack(service("web"), files=(secret(b"second"),)))
     assert "changed: secret shop_key" in table(shop)

@@ -10,7 +10,7 @@ from cli.show.convergence import Convergence
 from cli.show.service_convergence import ConvergeGoal, assess_service
 from cli.show.stacks import summary_text
 from covey.client.views import Progress, ServiceDetail
-from covey.model.objects import Revision, Task
+from covey.model.objects import Task
 from covey.model.states import TaskState
 from covey.wire.codec import from_message
 from manager.control.diagnostics.explainer import explain
@@ -22,52 +22,20 @@ from manager.control.stacks.parts import parts_of
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from tests.support.planners.scenario import World, spec_with
-
-JOB = "mode=replicated-job restart=none"
-ONE_SHOT = "restart=none"
-
-
-def deployed(job: str = JOB, app: str = "") -> World:
-    """Make a cluster on which version 1 of a migration has completed, and version 1 of its app runs."""
-    world = World()
-    world.play("nodes a b")
-    world.play(
-        f"deploy app image=app:1 depends=migrate:completed start-deadline=2s {app}; migrate image=m:1 {job}"
-    )
-    world.run(0.5)
-    complete(world)
-    assert set(running(world)) == {"app:1"}
-    return world
-
-
-def failed(job: str = JOB, app: str = "") -> World:
-    """Go on from `deployed`: version 2 of both is deployed, and the migration has failed."""
-    world = deployed(job, app)
-    world.play("break m:2\ndeploy app image=app:2; migrate image=m:2\nrun 3s")
-    return world
-
-
-def complete(world: World) -> None:
-    for task in world.running("svc-migrate"):
-        world.report(task, TaskState.COMPLETE)
-    world.run(1)
-
-
-def running(world: World, name: str = "app") -> list[str]:
-    revisions = (world.tables.get(Revision, task.revision_id) for task in world.running(f"svc-{name}"))
-    return sorted(each.spec.task.container.image for each in revisions if each)
+from tests.support.stacks.release_scenarios import (
+    JOB,
+    ONE_SHOT,
+    complete,
+    deployed,
+    failed,
+    running,
+    update_app,
+)
 
 
 def paused_for(world: World) -> str:
     status = world.service("svc-app").update_status
     return status.message if status.state.paused else ""
-
-
-def update(world: World, *words: str, force: bool = False) -> None:
-    """Update the app alone, as the control API does."""
-    version, spec = world.service("svc-app").meta.version, spec_with(world.revision("svc-app").spec, [*words])
-    world.write(lambda draft: changes.update_service(draft, "svc-app", version, spec, world.rng, force=force))
-    world.run(2)
 
 
 @pytest.mark.parametrize(
@@ -155,12 +123,12 @@ def test_a_new_app_never_starts_in_a_version_whose_job_failed(app: str) -> None:
 @pytest.mark.parametrize(
     ("act", "runs"),
     [
-        (lambda world: update(world), ["app:2"]),
-        (lambda world: update(world, force=True), ["app:2"]),
-        (lambda world: update(world, "image=app:3"), ["app:3"]),
-        (lambda world: update(world, "depends=app"), ["app:2"]),
-        (lambda world: update(world, "replicas=2"), ["app:1", "app:1"]),
-        (lambda world: [update(world, f"replicas={n}") for n in (0, 2)], ["app:1", "app:1"]),
+        (lambda world: update_app(world), ["app:2"]),
+        (lambda world: update_app(world, force=True), ["app:2"]),
+        (lambda world: update_app(world, "image=app:3"), ["app:3"]),
+        (lambda world: update_app(world, "depends=app"), ["app:2"]),
+        (lambda world: update_app(world, "replicas=2"), ["app:1", "app:1"]),
+        (lambda world: [update_app(world, f"replicas={n}") for n in (0, 2)], ["app:1", "app:1"]),
         (lambda world: world.play("stop app\nrun 1s\nstart app\nrun 3s"), ["app:1"]),
         (lambda world: world.play("deploy app image=app:3\nrun 3s"), ["app:1"]),
     ],
@@ -353,7 +321,7 @@ def test_the_rollback_of_a_canary_does_not_release_its_dependents(restarted: boo
 
 def test_a_deploy_that_only_stops_canaries_holds_nothing() -> None:
     world = deployed(app="canary=1")
-    update(world, "image=app:2")
+    update_app(world, "image=app:2")
     assert running(world) == ["app:1", "app:2"]
     world.play("deploy app image=app:1; migrate image=m:2\nrun 1s")
     assert (world.service("svc-app").hold, running(world)) == (None, ["app:1"])

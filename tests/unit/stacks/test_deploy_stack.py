@@ -1,7 +1,5 @@
 """What deploying a stack changes: pure, from what stands and what is wanted."""
 
-from random import Random
-
 import pytest
 from msgspec.structs import replace
 
@@ -18,81 +16,27 @@ from covey.model.specs import (
     Mount,
     NetworkAttachmentSpec,
     NetworkSpec,
-    PortConfig,
     ServiceMode,
-    ServiceSpec,
-    StoredFileSpec,
     TaskSpec,
     UpdateConfig,
 )
-from covey.model.stacks import NAMESPACE_LABEL, NewFile
-from covey.model.states import FileKind, MeshMode, MountKind, ServiceModeKind, UpdateOrder
-from covey.v1.control_pb2 import StackAction
-from manager.control.services import create_service, roll_back_service, update_service
-from manager.control.stacks.deploy import Deployment, WantedStack, deploy_stack
+from covey.model.states import MeshMode, MountKind, ServiceModeKind, UpdateOrder
+from manager.control.services import create_service, roll_back_service
+from manager.control.stacks.deploy import WantedStack
 from manager.control.stacks.parts import parts_of
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from tests.support.planners.cluster_objects import change
-
-LABELS = {NAMESPACE_LABEL: "shop"}
-NET = NetworkSpec("shop_default", LABELS)
-
-
-def service(name: str, image: str = "web:1", secrets: tuple[str, ...] = (), port: int = 0) -> ServiceSpec:
-    container = ContainerSpec(image=image, secrets=tuple(FileReference(each) for each in secrets))
-    ports = (PortConfig(target_port=80, published_port=port),) if port else ()
-    task = TaskSpec(container, networks=(NetworkAttachmentSpec(NET.name),))
-    return ServiceSpec(f"shop_{name}", LABELS, task, endpoint=EndpointSpec(ports=ports))
-
-
-def secret(data: bytes) -> NewFile:
-    return NewFile(StoredFileSpec(FileKind.SECRET, "shop_key", LABELS), data)
-
-
-def stack(*services: ServiceSpec, prune: bool = False, **others: object) -> WantedStack:
-    names = frozenset(each.name for each in services)
-    return replace(WantedStack("shop", (NET,), (), services, names, prune), **others)
-
-
-class World:
-    """A store on which stacks are deployed."""
-
-    def __init__(self) -> None:
-        self.tables = Tables()
-        self.rng = Random(1)
-        change(self.tables, Cluster(id="c"))
-
-    def deploy(self, wanted: WantedStack) -> Deployment:
-        draft = Draft(self.tables)
-        done = deploy_stack(draft, wanted, self.rng, 1, "anna")
-        if transaction := draft.transaction():
-            self.tables.commit(transaction)
-        return done
-
-    def actions(self, wanted: WantedStack) -> dict[str, str]:
-        """Deploy a stack, and return what happened to each part."""
-        parts = self.deploy(wanted).parts
-        return {part.name: StackAction.Name(part.action).removeprefix("STACK_ACTION_") for part in parts}
-
-    def spec(self, name: str) -> ServiceSpec:
-        revision = self.tables.get(Revision, services_of(self.tables, "shop")[f"shop_{name}"].revision_id)
-        assert revision is not None
-        return revision.spec
-
-    def update(self, name: str, spec: ServiceSpec) -> None:
-        present, draft = services_of(self.tables, "shop")[f"shop_{name}"], Draft(self.tables)
-        update_service(draft, present.id, present.meta.version, spec, self.rng)
-        self.tables.commit(draft.transaction())
+from tests.support.stacks.stack_store import LABELS, NET, StackStore, secret, service, stack
 
 
 @pytest.fixture
-def world() -> World:
-    return World()
+def world() -> StackStore:
+    return StackStore()
 
 
-def test_only_what_differs_is_changed(world: World) -> None:
+def test_only_what_differs_is_changed(world: StackStore) -> None:
     first = stack(service("web", secrets=("shop_key",)), service("db"), files=(secret(b"one"),))
     assert set(world.actions(first).values()) == {"CREATE"}
     index = world.tables.index
@@ -105,7 +49,7 @@ def test_only_what_differs_is_changed(world: World) -> None:
     assert [(each.path, each.before, each.after) for each in changed.changes] == [("image", "web:1", "db:2")]
 
 
-def test_new_data_of_a_secret_updates_those_who_use_it(world: World) -> None:
+def test_new_data_of_a_secret_updates_those_who_use_it(world: StackStore) -> None:
     """Those of other stacks, too."""
     world.deploy(stack(service("web", secrets=("shop_key",)), service("db"), files=(secret(b"one"),)))
     draft = Draft(world.tables)
@@ -130,7 +74,7 @@ def test_new_data_of_a_secret_updates_those_who_use_it(world: World) -> None:
     ]
 
 
-def test_the_files_from_before_restart_nothing_after_a_rollback(world: World) -> None:
+def test_the_files_from_before_restart_nothing_after_a_rollback(world: StackStore) -> None:
     def wanted(data: bytes) -> WantedStack:
         return stack(service("web", secrets=("shop_key",)), files=(secret(data),))
 
@@ -147,7 +91,7 @@ def test_the_files_from_before_restart_nothing_after_a_rollback(world: World) ->
     assert world.actions(wanted(b"new"))["shop_web"] == "UPDATE"
 
 
-def test_other_services_stay_unless_pruned(world: World) -> None:
+def test_other_services_stay_unless_pruned(world: StackStore) -> None:
     world.deploy(stack(service("web", port=80), service("old")))
     assert world.actions(stack(service("web", port=80))) == {
         "shop_default": "KEEP",
@@ -163,7 +107,7 @@ def test_other_services_stay_unless_pruned(world: World) -> None:
     }
 
 
-def test_what_no_file_can_say_stays(world: World) -> None:
+def test_what_no_file_can_say_stays(world: StackStore) -> None:
     """As in Docker, the file decides the rest, such as the number of replicas."""
     wanted = stack(service("web", port=80))
     world.deploy(wanted)
@@ -182,7 +126,7 @@ def test_what_no_file_can_say_stays(world: World) -> None:
     assert world.spec("web") == replace(by_hand, mode=ServiceMode(replicas=1))
 
 
-def test_all_problems_are_named_and_nothing_is_changed(world: World) -> None:
+def test_all_problems_are_named_and_nothing_is_changed(world: StackStore) -> None:
     world.deploy(stack(service("web")))
     before = world.tables.objects()
     job = replace(service("web"), mode=ServiceMode(ServiceModeKind.GLOBAL))
@@ -196,7 +140,7 @@ def test_all_problems_are_named_and_nothing_is_changed(world: World) -> None:
     assert invalid.value.field == "mode"
 
 
-def test_networks_cannot_be_changed_or_taken_over(world: World) -> None:
+def test_networks_cannot_be_changed_or_taken_over(world: StackStore) -> None:
     world.deploy(stack(service("web")))
     done = world.deploy(stack(service("web"), networks=(replace(NET, ipv6=True, driver="macvlan"),)))
     (warning,) = done.warnings
@@ -214,7 +158,7 @@ def test_networks_cannot_be_changed_or_taken_over(world: World) -> None:
     ],
 )
 def test_a_protection_that_a_network_cannot_get_is_refused(
-    world: World, protected: NetworkSpec, named: str
+    world: StackStore, protected: NetworkSpec, named: str
 ) -> None:
     world.deploy(stack(web := service("web")))
     with pytest.raises(
@@ -227,14 +171,16 @@ def test_a_protection_that_a_network_cannot_get_is_refused(
 
 
 @pytest.mark.parametrize("options", [{}, {"encrypted": "true"}])
-def test_a_network_that_was_encrypted_later_is_no_difference(world: World, options: dict[str, str]) -> None:
+def test_a_network_that_was_encrypted_later_is_no_difference(
+    world: StackStore, options: dict[str, str]
+) -> None:
     world.deploy(stack(service("web")))
     (network,) = world.tables.all(Network)
     change(world.tables, replace(network, spec=replace(network.spec, options={"encrypted": ""})))
     assert not world.deploy(stack(service("web"), networks=(replace(NET, options=options),))).warnings
 
 
-def test_encryption_by_the_cluster_is_no_difference_from_the_file(world: World) -> None:
+def test_encryption_by_the_cluster_is_no_difference_from_the_file(world: StackStore) -> None:
     world.tables = Tables()
     change(
         world.tables, Cluster(id="c", feature_level=FEATURE_LEVEL, spec=ClusterSpec(encrypt_networks=True))
@@ -244,7 +190,7 @@ def test_encryption_by_the_cluster_is_no_difference_from_the_file(world: World) 
     assert not world.deploy(stack(service("web"))).warnings
 
 
-def test_a_large_stack_is_divided(world: World) -> None:
+def test_a_large_stack_is_divided(world: StackStore) -> None:
     whole = stack(*(service(f"s{number}") for number in range(20)), files=(secret(b"x" * 900),), prune=True)
     assert parts_of(whole) == [whole]
     parts = parts_of(whole, 1000)
@@ -260,13 +206,13 @@ SCALES = replace(service("web"), autoscale=Autoscale(max_replicas=10, connection
 
 
 @pytest.mark.parametrize("in_file", [1, 8])
-def test_turning_autoscaling_on_keeps_the_number_of_tasks(world: World, in_file: int) -> None:
+def test_turning_autoscaling_on_keeps_the_number_of_tasks(world: StackStore, in_file: int) -> None:
     world.deploy(stack(with_replicas(service("web"), 5)))
     world.deploy(stack(with_replicas(SCALES, in_file)))
     assert world.spec("web").mode.replicas == 5
 
 
-def test_a_suspension_by_hand_outlasts_deploys(world: World) -> None:
+def test_a_suspension_by_hand_outlasts_deploys(world: StackStore) -> None:
     world.deploy(stack(SCALES))
     world.update("web", with_replicas(world.spec("web"), 0))
     index = world.tables.index
@@ -278,7 +224,7 @@ def test_a_suspension_by_hand_outlasts_deploys(world: World) -> None:
     assert world.spec("web").mode.replicas == 0
 
 
-def test_files_end_the_suspension_that_files_began(world: World) -> None:
+def test_files_end_the_suspension_that_files_began(world: StackStore) -> None:
     change(world.tables, replace(world.tables.get(Cluster, "c"), feature_level=FEATURE_LEVEL))
     for in_file, stored in ((2, 2), (0, 0), (0, 0), (3, 3)):
         assert not world.deploy(stack(with_replicas(SCALES, in_file))).warnings
@@ -286,7 +232,7 @@ def test_files_end_the_suspension_that_files_began(world: World) -> None:
 
 
 def test_a_secret_gets_data_that_no_variable_can_have_only_if_it_becomes_a_file() -> None:
-    world, file = World(), service("web", secrets=("shop_key",))
+    world, file = StackStore(), service("web", secrets=("shop_key",))
     change(world.tables, replace(next(iter(world.tables.all(Cluster))), feature_level=FEATURE_LEVEL))
     container = replace(file.task.container, secrets=(FileReference("shop_key", env="KEY"),))
     variable = replace(file, task=replace(file.task, container=container))
@@ -298,7 +244,7 @@ def test_a_secret_gets_data_that_no_variable_can_have_only_if_it_becomes_a_file(
     assert world.actions(stack(file, files=(secret(b"\0"),)))["shop_web"] == "UPDATE"
 
 
-def test_start_first_with_a_volume_is_warned_of_only_when_it_is_set(world: World) -> None:
+def test_start_first_with_a_volume_is_warned_of_only_when_it_is_set(world: StackStore) -> None:
     def warns(image: str) -> bool:
         container = ContainerSpec(image=image, mounts=(Mount(MountKind.VOLUME, "data", "/data"),))
         spec = replace(

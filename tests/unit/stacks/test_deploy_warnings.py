@@ -3,93 +3,27 @@
 import ast
 import inspect
 from collections.abc import AsyncIterator
-from random import Random
-from typing import NoReturn
 
 import pytest
 from msgspec.structs import replace
 
-from cli.compose import LoadedStack, convert, load_stack, read_file
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Cluster, Service
+from covey.model.objects import Cluster
 from covey.model.stacks import StackSpecs
-from covey.v1 import control_pb2 as pb
-from covey.v1 import specs_pb2
-from covey.wire.codec import to_message
-from covey.wire.method import Caller, Role
 from manager.control.services import change_warnings, service_server, spec_checker
-from manager.control.services.service_server import ServiceServer
-from manager.control.services.spec_checker import SpecChecker
 from manager.control.stacks import deploy, rollback
-from manager.control.stacks.stack_server import StackServer
-from manager.releases.stacks import services_of
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
+from tests.support.stacks.stack_servers import DATA, StackServers, file_of, specs_of
 
 pytestmark = pytest.mark.anyio
-CALLER = Caller(Role.LOCAL)
-DATA = "volumes: [data:/data]"
-
-
-def file_of(*keys: str, rest: str = "", folder: str = "/app") -> LoadedStack:
-    text = "\n    ".join(("services:\n  web:", "image: web:1", *keys)) + f"\nvolumes:\n  data:\n{rest}\n"
-
-    def read(path: str, required: bool = True) -> bytes | None:
-        return text.encode() if path.endswith(".yml") else None
-
-    return load_stack([f"{folder}/stack.yml"], {}, read, folder)
-
-
-def specs_of(loaded: LoadedStack) -> StackSpecs:
-    return convert(loaded, "shop", read_file)
-
-
-class Manager:
-    """The servers of one manager."""
-
-    def __init__(self, store: Store) -> None:
-        async def ask(*_: object) -> NoReturn:
-            raise AssertionError("no registry is asked")
-
-        self.store = store
-        self.stacks = StackServer(store, Random(1), SpecChecker(store, ask), "")
-        self.services = ServiceServer(store, Random(2), ask, "")
-
-    @property
-    def web(self) -> Service:
-        return services_of(self.store, "shop")["shop_web"]
-
-    async def deploy(self, specs: StackSpecs, *, plan: bool = False) -> list[str]:
-        request = pb.DeployStackRequest(
-            name="shop",
-            feature_level=FEATURE_LEVEL,
-            networks=[to_message(each, specs_pb2.NetworkSpec) for each in specs.networks],
-            services=[to_message(each, specs_pb2.ServiceSpec) for each in specs.services],
-            resolve_images=pb.RESOLVE_IMAGES_NEVER,
-            known_warnings=specs.known_warnings,
-            plan=plan,
-        )
-        return list((await self.stacks._deploy_stack(request, CALLER)).warnings)
-
-    async def update(self, specs: StackSpecs) -> list[str]:
-        request = pb.UpdateServiceRequest(
-            service_id=self.web.id,
-            version=self.web.meta.version,
-            spec=to_message(specs.services[0], specs_pb2.ServiceSpec),
-            feature_level=FEATURE_LEVEL,
-        )
-        return list((await self.services._update_service(request, CALLER)).warnings)
-
-    async def roll_back(self) -> list[str]:
-        request = pb.RollBackStackRequest(name="shop")
-        return list((await self.stacks._roll_back_stack(request, CALLER)).warnings)
 
 
 @pytest.fixture
-async def manager() -> AsyncIterator[Manager]:
+async def manager() -> AsyncIterator[StackServers]:
     store = await Store.start(FakeLog())
     await store.update(lambda draft: draft.put(Cluster(id="c", feature_level=FEATURE_LEVEL)))
-    yield Manager(store)
+    yield StackServers(store)
     await store.close()
 
 
@@ -106,7 +40,7 @@ async def manager() -> AsyncIterator[Manager]:
     ],
 )
 async def test_a_deploy_an_update_and_a_rollback_say_the_same(
-    manager: Manager, before: list[str], after: list[str], said: str
+    manager: StackServers, before: list[str], after: list[str], said: str
 ) -> None:
     old, new = specs_of(file_of(*before)), specs_of(file_of(*after))
     await manager.deploy(old)
@@ -127,7 +61,7 @@ async def test_a_deploy_an_update_and_a_rollback_say_the_same(
     ],
 )
 async def test_what_a_spec_shows_by_itself_is_said_once_by_the_reader(
-    manager: Manager, keys: list[str]
+    manager: StackServers, keys: list[str]
 ) -> None:
     plain, specs = specs_of(file_of(DATA)), specs_of(loaded := file_of(*keys))
     await manager.deploy(plain)
@@ -162,7 +96,7 @@ def test_no_request_collects_the_warnings_of_specs_by_itself() -> None:
         assert names - shared - of_other_things == own, module.__name__
 
 
-async def test_a_harmless_matter_is_news_when_it_begins_or_changes(manager: Manager) -> None:
+async def test_a_harmless_matter_is_news_when_it_begins_or_changes(manager: StackServers) -> None:
     def with_network(settings: str) -> StackSpecs:
         return specs_of(file_of(rest=f"networks:\n  default: {{{settings}}}"))
 
@@ -181,7 +115,7 @@ async def test_a_harmless_matter_is_news_when_it_begins_or_changes(manager: Mana
         )
 
 
-async def test_the_digests_of_the_files_stay_until_the_next_deploy(manager: Manager) -> None:
+async def test_the_digests_of_the_files_stay_until_the_next_deploy(manager: StackServers) -> None:
     specs = specs_of(file_of(DATA))
     await manager.deploy(replace(specs, known_warnings=("b", "a" * 99)))
     await manager.deploy(specs, plan=True)
@@ -201,7 +135,7 @@ def test_a_mount_that_holds_no_data_needs_no_backup_or_standby() -> None:
     assert not loaded.warnings
 
 
-async def test_that_a_database_is_stopped_first_is_said_once(manager: Manager) -> None:
+async def test_that_a_database_is_stopped_first_is_said_once(manager: StackServers) -> None:
     keys = (DATA, "x-backup-database: redis", "deploy: {update_config: {order: start-first}}")
     assert "using stop-first" in "".join(await manager.deploy(specs_of(file_of(*keys))))
     assert await manager.deploy(specs_of(file_of(*keys, "user: nobody"))) == []

@@ -4,72 +4,27 @@ import pytest
 from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Release, Revision, Service, StoredFile, Task, Timeline
+from covey.model.objects import Release, Service, StoredFile, Task, Timeline
 from covey.model.services.timeline import Stage
-from covey.model.specs import FileReference, Mount, ServiceSpec, StoredFileSpec
+from covey.model.specs import FileReference, StoredFileSpec
 from covey.model.stacks import NAMESPACE_LABEL, NewFile
-from covey.model.states import HealthState, MountKind, TaskState, UpdateState
-from manager.control.stacks.follow_ups import store_follow_up
+from covey.model.states import HealthState, TaskState, UpdateState
 from manager.control.stacks.rollback import roll_back_stack
-from manager.releases.stacks import services_of, stored_history
-from tests.support.planners.planner_cluster import PlannerCluster
 from tests.support.planners.problems import problems_of, summary
-from tests.support.planners.scenario import FRESH, spec_with
-from tests.support.planners.stack_file import STACK, StackFile
-
-
-class Stack(PlannerCluster):
-    """Tasks with the image `bad` fail before they run."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.node("a")
-        self.describe("a", feature_level=FEATURE_LEVEL)
-        self.file, self.files = StackFile(self), tuple[NewFile, ...]()
-        self.fails = lambda task: TaskState.FAILED if self.image_of(task.revision_id) == "bad" else None
-        self.file.services["db"] = with_volume(replace(FRESH, name="db"), "old")
-        self.deploy(web="monitor=1s", db="monitor=5s", old="monitor=1s", careful=False)
-        self.run(4)
-
-    def image_of(self, revision_id: str) -> str:
-        return self.tables.get(Revision, revision_id).spec.task.container.image
-
-    def deploy(self, *, careful: bool = True, prunes: tuple[str, ...] = (), **words: str) -> None:
-        for name, text in words.items():
-            spec = self.file.services.get(name, replace(FRESH, name=name))
-            self.file.services[name] = spec_with(spec, text.split())
-        for name in prunes:
-            del self.file.services[name]
-        done = self.file.deploy(replace(self.file.wanted(), files=self.files))
-        if careful:
-            self.write(lambda draft: store_follow_up(draft, STACK, [done], prunes))
-
-    @property
-    def images(self) -> dict[str, str]:
-        return {
-            name: self.image_of(each.revision_id) for name, each in services_of(self.tables, STACK).items()
-        }
-
-    @property
-    def volume_of_db(self) -> str:
-        return self.revision("svc-db").spec.task.container.mounts[0].source
-
-    def release(self, number: int) -> Release:
-        return stored_history(self.tables, STACK)[number - 1]
-
-
-def with_volume(spec: ServiceSpec, name: str) -> ServiceSpec:
-    container = replace(spec.task.container, mounts=(Mount(MountKind.VOLUME, name, "/data"),))
-    return replace(spec, task=replace(spec.task, container=container))
+from tests.support.planners.scenario import spec_with
+from tests.support.planners.stack_file import STACK
+from tests.support.stacks.stack_clusters import FailingStack, with_volume
 
 
 @pytest.fixture
-def stack() -> Stack:
-    return Stack()
+def stack() -> FailingStack:
+    return FailingStack()
 
 
 @pytest.mark.parametrize("new_leader_after_s", [0, 1, 3])
-def test_a_failed_release_is_undone_with_all_that_it_created(stack: Stack, new_leader_after_s: int) -> None:
+def test_a_failed_release_is_undone_with_all_that_it_created(
+    stack: FailingStack, new_leader_after_s: int
+) -> None:
     before, web = stack.images, stack.file.services["web"]
     stack.files = (NewFile(StoredFileSpec(name="key", labels={NAMESPACE_LABEL: STACK}), b"1"),)
     container = replace(web.task.container, secrets=(FileReference("key", "key"),))
@@ -82,7 +37,7 @@ def test_a_failed_release_is_undone_with_all_that_it_created(stack: Stack, new_l
     assert (stack.release(2).follow_up, stack.release(3).restores) == (None, 1)
 
 
-def test_a_job_that_runs_again_is_named(stack: Stack) -> None:
+def test_a_job_that_runs_again_is_named(stack: FailingStack) -> None:
     stack.deploy(job="mode=replicated-job restart=none", careful=False)
     stack.run(5)
     stack.deploy(job="image=bad")
@@ -92,7 +47,7 @@ def test_a_job_that_runs_again_is_named(stack: Stack) -> None:
     assert stack.release(3).notes[0].startswith("Job job runs again in its earlier version")
 
 
-def test_a_good_release_prunes_what_nobody_has_changed(stack: Stack) -> None:
+def test_a_good_release_prunes_what_nobody_has_changed(stack: FailingStack) -> None:
     stack.deploy(web="image=web:2", prunes=("old", "db"))
     stack.update("svc-db", lambda spec: spec_with(spec, ["image=web:3"]))
     stack.plan()
@@ -106,14 +61,14 @@ def test_a_good_release_prunes_what_nobody_has_changed(stack: Stack) -> None:
 
 
 @pytest.mark.parametrize("image", ["bad", "web:2"])
-def test_a_later_release_cancels_both(stack: Stack, image: str) -> None:
+def test_a_later_release_cancels_both(stack: FailingStack, image: str) -> None:
     stack.deploy(web=f"image={image}", prunes=("old",))
     stack.deploy(db="image=web:2", careful=False)
     stack.run(10, step_ms=250)
     assert stack.images == {"web": image, "db": "web:2", "old": "web:1"}
 
 
-def test_a_service_that_was_changed_since_stays(stack: Stack) -> None:
+def test_a_service_that_was_changed_since_stays(stack: FailingStack) -> None:
     stack.deploy(web="image=bad", old="image=web:2", new="image=web:2")
     for id in ("svc-old", "svc-new"):
         stack.update(id, lambda spec: spec_with(spec, ["image=web:3"]))
@@ -122,7 +77,7 @@ def test_a_service_that_was_changed_since_stays(stack: Stack) -> None:
 
 
 def test_a_failed_first_deploy_leaves_nothing() -> None:
-    stack = Stack()
+    stack = FailingStack()
     for name in list(stack.file.services):
         stack.remove(f"svc-{name}")
     stack.file.services.clear()
@@ -133,7 +88,7 @@ def test_a_failed_first_deploy_leaves_nothing() -> None:
     assert [list(stack.tables.all(kind)) for kind in (Service, StoredFile, Release)] == [[], [], []]
 
 
-def test_a_rollback_by_hand_goes_on_past_an_earlier_failed_deploy(stack: Stack) -> None:
+def test_a_rollback_by_hand_goes_on_past_an_earlier_failed_deploy(stack: FailingStack) -> None:
     stack.deploy(web="image=bad", old="image=web:2", careful=False)
     stack.run(4)
     stack.deploy(db="image=bad", old="image=web:3")
@@ -143,7 +98,7 @@ def test_a_rollback_by_hand_goes_on_past_an_earlier_failed_deploy(stack: Stack) 
     assert set(stack.images.values()) == {"web:1"}
 
 
-def test_a_database_that_has_served_on_a_new_volume_is_skipped(stack: Stack) -> None:
+def test_a_database_that_has_served_on_a_new_volume_is_skipped(stack: FailingStack) -> None:
     stack.file.services["db"] = with_volume(stack.file.services["db"], "new")
     stack.deploy(web="image=bad")
     stack.run(10, step_ms=250)
@@ -154,7 +109,7 @@ def test_a_database_that_has_served_on_a_new_volume_is_skipped(stack: Stack) -> 
     assert "rollback-skipped:db rollback-skipped warning" in summary(stack)
 
 
-def test_a_replica_that_has_served_on_a_volume_of_its_own_stays(stack: Stack) -> None:
+def test_a_replica_that_has_served_on_a_volume_of_its_own_stays(stack: FailingStack) -> None:
     stack.node("b")
     stack.describe("b", feature_level=FEATURE_LEVEL)
     stack.deploy(db="replicas=2", web="image=bad")
@@ -172,7 +127,7 @@ def test_a_replica_that_has_served_on_a_volume_of_its_own_stays(stack: Stack) ->
     ],
 )
 def test_the_failure_action_pauses_only_if_the_task_has_served(
-    stack: Stack, health: HealthState, reached: dict[str, int], is_kept: bool
+    stack: FailingStack, health: HealthState, reached: dict[str, int], is_kept: bool
 ) -> None:
     stack.file.services["db"] = with_volume(stack.file.services["db"], "new")
     stack.deploy(db="action=rollback", careful=False)

@@ -7,7 +7,7 @@ from covey.model.images.reference import Reference
 from covey.model.specs import RegistryAuth
 from manager.control.services.spec_checker import SpecChecker
 from manager.store.tables import Tables
-from tests.unit.stacks.test_deploy_stack import service
+from tests.support.stacks.stack_store import service
 
 
 def test_each_image_is_looked_up_once() -> None:

@@ -31,7 +31,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import history_of
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
-from tests.unit.stacks.test_deploy_warnings import CALLER, DATA, Manager, file_of, specs_of
+from tests.support.stacks.stack_servers import CALLER, DATA, StackServers, file_of, specs_of
 
 pytestmark = pytest.mark.anyio
 EXPOSED = ("ports: ['8080:80']", "x-route: a.test", DATA)
@@ -74,7 +74,7 @@ def files(*keys: str) -> StackSpecs:
     return specs_of(file_of(*EXPOSED, *keys))
 
 
-class Shop(Manager):
+class Shop(StackServers):
     @property
     def spec(self) -> ServiceSpec:
         return current_revision(self.store, self.web).spec

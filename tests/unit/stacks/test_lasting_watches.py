@@ -15,23 +15,21 @@ from manager.control.files.changes import update_file
 from manager.control.services.changes import stop_service
 from manager.releases.stacks import stored_history
 from tests.support.planners.stack_file import STACK
-from tests.unit.stacks.test_error_watches import Shop
-from tests.unit.stacks.test_follow_ups import Stack
-from tests.unit.stacks.test_own_outages import keep_starting, push
+from tests.support.stacks.stack_clusters import FailingStack, WatchedShop, keep_starting, push
 
 
 @pytest.fixture
-def shop() -> Shop:
-    shop = Shop()
+def shop() -> WatchedShop:
+    shop = WatchedShop()
     shop.checked = False  # minutes pass, and `test_error_watches` checks the planners' invariants
     return shop
 
 
-def last(shop: Shop) -> Release:
+def last(shop: WatchedShop) -> Release:
     return stored_history(shop.tables, STACK)[-1]
 
 
-def crash_at_start(shop: Shop) -> None:
+def crash_at_start(shop: WatchedShop) -> None:
     """Let all tasks with the image `crash` fail."""
     names = {f"svc-{name}": name for name in ("web", "nginx", "worker", "migrate")}
     shop.fails = lambda task: (
@@ -42,7 +40,7 @@ def crash_at_start(shop: Shop) -> None:
     )
 
 
-def give_secret(shop: Shop, name: str) -> None:
+def give_secret(shop: WatchedShop, name: str) -> None:
     spec = shop.file.services[name]
     container = replace(spec.task.container, secrets=(FileReference("key", "key"),))
     shop.file.services[name] = replace(spec, task=replace(spec.task, container=container))
@@ -51,7 +49,7 @@ def give_secret(shop: Shop, name: str) -> None:
     shop.serve(70)
 
 
-def update_secret(shop: Shop) -> None:
+def update_secret(shop: WatchedShop) -> None:
     (key,) = shop.tables.all(StoredFile)
     shop.write(
         lambda draft: update_file(draft, key.id, key.meta.version, key.spec, b"2", shop.rng, shop.now_ns())
@@ -63,7 +61,7 @@ def update_secret(shop: Shop) -> None:
 @pytest.mark.parametrize("name", ["web", "nginx"])
 @pytest.mark.parametrize("by_pipeline", [False, True])
 def test_new_tasks_of_the_same_version_keep_the_watch(
-    shop: Shop, name: str, act: str, seconds: int, by_pipeline: bool
+    shop: WatchedShop, name: str, act: str, seconds: int, by_pipeline: bool
 ) -> None:
     give_secret(shop, name)
     if by_pipeline:
@@ -82,7 +80,7 @@ def test_new_tasks_of_the_same_version_keep_the_watch(
     assert shop.revision(f"svc-{name}").spec.task.container.secrets[0].version == 1 + (act == "secret")
 
 
-def test_a_good_release_succeeds_despite_a_restart(shop: Shop) -> None:
+def test_a_good_release_succeeds_despite_a_restart(shop: WatchedShop) -> None:
     shop.deploy(web="image=web:2")
     shop.update("svc-web", lambda spec: spec, force=True)
     shop.serve(90)
@@ -90,7 +88,7 @@ def test_a_good_release_succeeds_despite_a_restart(shop: Shop) -> None:
 
 
 def test_a_restart_keeps_the_stored_rollback() -> None:
-    stack = Stack()
+    stack = FailingStack()
     stack.deploy(web="image=bad")
     stack.update("svc-web", lambda spec: spec, force=True)
     stack.run(15, step_ms=250)
@@ -98,7 +96,7 @@ def test_a_restart_keeps_the_stored_rollback() -> None:
 
 
 @pytest.mark.parametrize("name", ["web", "nginx"])
-def test_a_release_that_crashes_at_its_start_is_rolled_back(shop: Shop, name: str) -> None:
+def test_a_release_that_crashes_at_its_start_is_rolled_back(shop: WatchedShop, name: str) -> None:
     crash_at_start(shop)
     shop.deploy(**{name: "image=crash"})
     shop.serve(50, lambda: shop.image(name) == "crash")
@@ -108,7 +106,7 @@ def test_a_release_that_crashes_at_its_start_is_rolled_back(shop: Shop, name: st
     assert "with a server error" in reason
 
 
-def test_a_worker_that_crashes_does_not_shield_a_faulty_web(shop: Shop) -> None:
+def test_a_worker_that_crashes_does_not_shield_a_faulty_web(shop: WatchedShop) -> None:
     shop.deploy(worker="replicas=3")
     shop.serve(70)
     crash_at_start(shop)
@@ -117,21 +115,21 @@ def test_a_worker_that_crashes_does_not_shield_a_faulty_web(shop: Shop) -> None:
     assert (shop.outcomes[1], shop.image("web"), shop.image("worker")) == ("deploy failed", "web:1", "web:1")
 
 
-def test_an_image_of_a_pipeline_that_crashes_is_rolled_back(shop: Shop) -> None:
+def test_an_image_of_a_pipeline_that_crashes_is_rolled_back(shop: WatchedShop) -> None:
     crash_at_start(shop)
     push(shop, "web", "crash")
     shop.serve(50, lambda: shop.image("web") == "crash")
     assert (shop.outcomes[0], shop.image("web")) == ("image_change failed", "web:1")
 
 
-def test_a_failed_job_alone_is_not_judged(shop: Shop) -> None:
+def test_a_failed_job_alone_is_not_judged(shop: WatchedShop) -> None:
     crash_at_start(shop)
     shop.deploy(migrate="image=crash")
     shop.serve(90, lambda: shop.outcomes == ["deploy failed"])
     assert (shop.watch.outcome, shop.outcomes) == (WatchOutcome.CANCELLED, ["deploy failed"])
 
 
-def test_a_stop_during_the_rollout_abandons_the_release(shop: Shop) -> None:
+def test_a_stop_during_the_rollout_abandons_the_release(shop: WatchedShop) -> None:
     shop.deploy(web="image=web:2")
     keep_starting(shop, 5)
     shop.write(lambda draft: stop_service(draft, "svc-web"))
@@ -142,7 +140,7 @@ def test_a_stop_during_the_rollout_abandons_the_release(shop: Shop) -> None:
     assert verdict.text.endswith("was abandoned: web: it was stopped during its rollout.")
 
 
-def test_a_deploy_to_a_stopped_service_is_marked(shop: Shop) -> None:
+def test_a_deploy_to_a_stopped_service_is_marked(shop: WatchedShop) -> None:
     shop.deploy(worker="image=web:1")
     shop.serve(70)
     shop.write(lambda draft: stop_service(draft, "svc-worker"))
@@ -155,7 +153,7 @@ def test_a_deploy_to_a_stopped_service_is_marked(shop: Shop) -> None:
     )
 
 
-def test_a_first_start_is_not_why_nothing_was_judged(shop: Shop) -> None:
+def test_a_first_start_is_not_why_nothing_was_judged(shop: WatchedShop) -> None:
     shop.deploy(web="image=web:2")
     keep_starting(shop, 8, requests=0)
     shop.serve(90, requests=0)

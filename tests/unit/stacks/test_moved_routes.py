@@ -11,12 +11,11 @@ from covey.parse.routes import routes
 from manager.control.services.route_notes import route_warnings
 from manager.control.stacks.deploy import deploy_stack
 from manager.store.routes import current_routes
-from tests.unit.stacks.test_anonymous_volumes import Project
-from tests.unit.stacks.test_deploy_stack import service, stack
-from tests.unit.stacks.test_moved_ports import Shop, mesh
+from tests.support.stacks.stack_clusters import ShopWithPorts, mesh
+from tests.support.stacks.stack_store import StoreWithDatabase, service, stack
 
 
-def deploy(shop: Shop, **routed: str) -> dict[str, str]:
+def deploy(shop: ShopWithPorts, **routed: str) -> dict[str, str]:
     """Deploy services with these routes, and return the service of each host."""
     specs = (
         replace(service(name), endpoint=EndpointSpec(routes=routes(text))) for name, text in routed.items()
@@ -28,7 +27,7 @@ def deploy(shop: Shop, **routed: str) -> dict[str, str]:
 
 
 def test_routes_are_swapped_but_not_shared() -> None:
-    shop = Shop({})
+    shop = ShopWithPorts({})
     deploy(shop, a="a.test", b="b.test")
     assert deploy(shop, a="b.test", b="a.test") == {"b.test": "shop_a", "a.test": "shop_b"}
     with pytest.raises(Refused, match=r"service shop_a: route a\.test is taken by service shop_b"):
@@ -37,12 +36,12 @@ def test_routes_are_swapped_but_not_shared() -> None:
 
 @pytest.mark.parametrize("others", [{}, {"proxy": ""}])
 def test_routes_take_over_the_ports_of_a_proxy(others: dict[str, str]) -> None:
-    shop = Shop({"a": [], "proxy": [mesh(80), mesh(443)]})
+    shop = ShopWithPorts({"a": [], "proxy": [mesh(80), mesh(443)]})
     assert deploy(shop, a="a.test", **others) == {"a.test": "shop_a"}
 
 
 def test_a_redirect_turns_around_in_one_deploy_but_closes_no_loop() -> None:
-    shop = Shop({})
+    shop = ShopWithPorts({})
     for node in shop.tables.all(Node):
         shop.describe(node.id, feature_level=FEATURE_LEVEL)
     deploy(shop, a="a.test", b="b.test,redirect=a.test")
@@ -62,7 +61,7 @@ def routed(name: str, allow_from: tuple[str, ...] = (), login: str = "", at: str
 
 @pytest.mark.parametrize("others", [(), (routed("a", ("192.0.2.0/24",), at="b.test"),)])
 def test_a_route_leaves_its_limits_behind_only_on_request(others: tuple[ServiceSpec, ...]) -> None:
-    project = Project()
+    project = StoreWithDatabase()
     project.deploy(stack(routed("a", ("192.0.2.0/24",))))
     with pytest.raises(
         Refused, match=r"shop_b: it would take route a\.test from shop_a, but not its allow list"
@@ -74,7 +73,7 @@ def test_a_route_leaves_its_limits_behind_only_on_request(others: tuple[ServiceS
 
 
 def said(before: list[ServiceSpec], after: list[ServiceSpec]) -> list[str]:
-    return route_warnings(Shop({}).tables, before, after)
+    return route_warnings(ShopWithPorts({}).tables, before, after)
 
 
 def test_only_limits_that_held_for_what_moves_and_are_gone_are_named() -> None:

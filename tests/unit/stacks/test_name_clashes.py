@@ -6,10 +6,10 @@ from msgspec.structs import replace
 from covey.model.specs import ContainerSpec, NetworkAttachmentSpec, NetworkSpec, ServiceSpec, TaskSpec
 from covey.model.stacks import NAMESPACE_LABEL
 from manager.control.stacks.deploy import WantedStack
-from tests.unit.stacks.test_deploy_stack import World
+from tests.support.stacks.stack_store import StackStore
 
 
-def deploy(world: World, stack: str, image: str = "a:1", **networks_by_service: str) -> list[str]:
+def deploy(world: StackStore, stack: str, image: str = "a:1", **networks_by_service: str) -> list[str]:
     """Services are on `own`, or on `proxy`, which is a network of a third stack."""
     labels = {NAMESPACE_LABEL: stack}
 
@@ -26,8 +26,8 @@ def deploy(world: World, stack: str, image: str = "a:1", **networks_by_service: 
 
 
 @pytest.fixture
-def world() -> World:
-    made = World()
+def world() -> StackStore:
+    made = StackStore()
     made.deploy(WantedStack("edge", (NetworkSpec("proxy", {NAMESPACE_LABEL: "edge"}),)))
     return made
 
@@ -35,7 +35,7 @@ def world() -> World:
 @pytest.mark.parametrize(
     ("blog_db", "shop_db"), [("own proxy", "own proxy"), ("own proxy", "own"), ("own", "own proxy")]
 )
-def test_only_the_deploy_that_creates_a_clash_warns(world: World, blog_db: str, shop_db: str) -> None:
+def test_only_the_deploy_that_creates_a_clash_warns(world: StackStore, blog_db: str, shop_db: str) -> None:
     assert deploy(world, "blog", page="own proxy", db=blog_db) == []
     (warning,) = deploy(world, "shop", web="own proxy", db=shop_db)
     assert "the name db of stack shop is also a name of blog_db" in warning
@@ -43,6 +43,6 @@ def test_only_the_deploy_that_creates_a_clash_warns(world: World, blog_db: str, 
     assert deploy(world, "blog", "a:2", page="own proxy", db=blog_db) == []
 
 
-def test_names_that_no_task_sees_together_do_not_clash(world: World) -> None:
+def test_names_that_no_task_sees_together_do_not_clash(world: StackStore) -> None:
     deploy(world, "blog", page="own proxy", db="own")
     assert deploy(world, "shop", web="own proxy", db="own") == []

@@ -5,44 +5,20 @@ import pytest
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.states import NodeState, TaskState
 from covey.model.updates.error_limits import WatchOutcome
-from manager.control.services.changes import update_service
-from manager.releases.records import record_image_changes
 from manager.releases.stacks import stored_history
-from manager.store.draft import Draft
-from tests.support.planners.scenario import spec_with
 from tests.support.planners.stack_file import STACK
-from tests.unit.stacks.test_error_watches import Shop
+from tests.support.stacks.stack_clusters import WatchedShop, keep_starting, push
 
 
 @pytest.fixture
-def shop() -> Shop:
-    shop = Shop()
+def shop() -> WatchedShop:
+    shop = WatchedShop()
     shop.checked = False  # minutes pass, and `test_error_watches` checks the planners' invariants
     return shop
 
 
-def keep_starting(shop: Shop, seconds: int, requests: int = 10) -> None:
-    """Let the next task of web need this long to start. Requests fail meanwhile."""
-    shop.holds = lambda task, state: task.service_id == "svc-web" and state is TaskState.RUNNING
-    shop.serve(seconds, lambda: not shop.running("svc-web"), requests)
-    shop.holds = lambda task, state: False
-
-
-def push(shop: Shop, name: str, image: str) -> None:
-    """Give a service a new image, as a pipeline does."""
-    service = shop.service(f"svc-{name}")
-    spec = spec_with(shop.revision(service.id).spec, [f"image={image}"])
-
-    def write(draft: Draft) -> None:
-        update_service(draft, service.id, service.meta.version, spec, shop.rng, author="ci")
-        record_image_changes(draft, shop.now_ns())
-
-    shop.write(write)
-    shop.plan()
-
-
 @pytest.mark.parametrize("requests", [10, 0])
-def test_a_release_that_crashes_every_twelve_seconds_is_rolled_back(shop: Shop, requests: int) -> None:
+def test_a_release_that_crashes_every_twelve_seconds_is_rolled_back(shop: WatchedShop, requests: int) -> None:
     shop.deploy(web="image=web:2")
     for _ in range(6):
         shop.serve(12, lambda: not shop.running("svc-web"), requests)
@@ -54,7 +30,7 @@ def test_a_release_that_crashes_every_twelve_seconds_is_rolled_back(shop: Shop, 
     assert ("requests" in shop.watch.reason) == bool(requests)
 
 
-def test_a_release_that_stays_down_after_a_crash_is_rolled_back(shop: Shop) -> None:
+def test_a_release_that_stays_down_after_a_crash_is_rolled_back(shop: WatchedShop) -> None:
     shop.deploy(web="image=web:2")
     shop.serve(12, lambda: False)
     shop.report(shop.running("svc-web")[0], TaskState.FAILED)
@@ -63,14 +39,14 @@ def test_a_release_that_stays_down_after_a_crash_is_rolled_back(shop: Shop) -> N
 
 
 @pytest.mark.parametrize("seconds", [90, 200])
-def test_one_replica_that_starts_slowly_is_judged_afterwards(shop: Shop, seconds: int) -> None:
+def test_one_replica_that_starts_slowly_is_judged_afterwards(shop: WatchedShop, seconds: int) -> None:
     shop.deploy(web="image=web:2")
     keep_starting(shop, seconds)
     shop.serve(80)
     assert (shop.watch.outcome, shop.outcomes) == (WatchOutcome.PASSED, ["deploy succeeded"])
 
 
-def test_a_slow_start_after_a_crash_with_the_database_is_excused(shop: Shop) -> None:
+def test_a_slow_start_after_a_crash_with_the_database_is_excused(shop: WatchedShop) -> None:
     shop.deploy(web="image=web:2")
     shop.serve(20)
     shop.report(shop.running("svc-web")[0], TaskState.FAILED)
@@ -80,7 +56,7 @@ def test_a_slow_start_after_a_crash_with_the_database_is_excused(shop: Shop) -> 
     assert (shop.outcomes, shop.image("web")) == (["deploy succeeded"], "web:2")
 
 
-def test_a_slow_start_after_a_lost_host_is_excused(shop: Shop) -> None:
+def test_a_slow_start_after_a_lost_host_is_excused(shop: WatchedShop) -> None:
     shop.node("b")
     shop.describe("b", feature_level=FEATURE_LEVEL)
     shop.deploy(web="image=web:2")
@@ -93,14 +69,14 @@ def test_a_slow_start_after_a_lost_host_is_excused(shop: Shop) -> None:
     assert (shop.outcomes, shop.image("web")) == (["deploy succeeded"], "web:2")
 
 
-def test_the_history_says_what_could_not_be_judged(shop: Shop) -> None:
+def test_the_history_says_what_could_not_be_judged(shop: WatchedShop) -> None:
     shop.deploy(web="image=web:2")
     shop.serve(70, requests=0)
     assert stored_history(shop.tables, STACK)[-1].not_judged == "there were too few requests (it takes 40)"
 
 
 @pytest.mark.parametrize("name", ["web", "nginx"])
-def test_a_faulty_image_of_a_pipeline_is_undone_alone(shop: Shop, name: str) -> None:
+def test_a_faulty_image_of_a_pipeline_is_undone_alone(shop: WatchedShop, name: str) -> None:
     shop.deploy(migrate="image=web:2")
     shop.serve(70)
     push(shop, name, "bad")
@@ -109,7 +85,7 @@ def test_a_faulty_image_of_a_pipeline_is_undone_alone(shop: Shop, name: str) -> 
     assert (shop.image(name), shop.image("migrate")) == ("web:1", "web:2")
 
 
-def test_a_good_image_of_a_pipeline_succeeds_after_its_watch(shop: Shop) -> None:
+def test_a_good_image_of_a_pipeline_succeeds_after_its_watch(shop: WatchedShop) -> None:
     push(shop, "web", "web:2")
     shop.serve(30)
     assert shop.outcomes == ["image_change in_progress"]
@@ -117,7 +93,7 @@ def test_a_good_image_of_a_pipeline_succeeds_after_its_watch(shop: Shop) -> None
     assert shop.outcomes == ["image_change succeeded"]
 
 
-def test_images_that_follow_each_other_are_judged_together_but_a_database_stays(shop: Shop) -> None:
+def test_images_that_follow_each_other_are_judged_together_but_a_database_stays(shop: WatchedShop) -> None:
     push(shop, "web", "bad")
     push(shop, "db", "postgres:17")
     shop.serve(60)
@@ -125,7 +101,7 @@ def test_images_that_follow_each_other_are_judged_together_but_a_database_stays(
     assert [each.partition(":")[0] for each in shop.watch.notes] == ["Skipped db"]
 
 
-def test_a_faulty_release_does_not_escape_by_an_image_of_a_pipeline(shop: Shop) -> None:
+def test_a_faulty_release_does_not_escape_by_an_image_of_a_pipeline(shop: WatchedShop) -> None:
     shop.deploy(web="image=bad")
     shop.serve(8)
     push(shop, "nginx", "web:2")

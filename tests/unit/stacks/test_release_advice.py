@@ -16,9 +16,15 @@ from manager.control.services.details import service_detail
 from manager.scheduler.feasibility import Feasibility
 from tests.support.planners.problems import problems_of
 from tests.support.planners.scenario import World
-from tests.unit.stacks.test_deploy_order import JOB, failed
-from tests.unit.stacks.test_deploy_order import update as restart
-from tests.unit.stacks.test_releases import history, roll_back, started, update
+from tests.support.stacks.release_scenarios import (
+    JOB,
+    failed,
+    history,
+    roll_back,
+    started,
+    update,
+    update_app,
+)
 
 BACK = "`covey stack rollback stack`"
 
@@ -85,7 +91,7 @@ def test_the_warning_of_an_automatic_rollback_ends_as_it_says() -> None:
     world.play("deploy app image=app:bad\nrun 5s")
     (problem,) = (each for each in problems_of(world) if each.service)
     assert ("`covey service restart app`" in problem.remedy, "revision" in problem.text) == (True, False)
-    restart(world, force=True)
+    update_app(world, force=True)
     assert not [each for each in problems_of(world) if each.service]
 
 

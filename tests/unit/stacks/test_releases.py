@@ -27,30 +27,26 @@ from covey.model.states import ReleaseKind, TaskState, UpdateState
 from covey.model.updates.releases import numbered
 from covey.model.updates.stable_revision import current_revision
 from covey.wording.releases import history_table, outcome_text, target_text
-from manager.control.services import changes
-from manager.control.stacks.rollback import RolledBackStack, listed_history, roll_back_stack
+from manager.control.stacks.rollback import listed_history, roll_back_stack
 from manager.releases.automatic_rollback import roll_back_release
-from manager.releases.records import record_image_changes
-from manager.releases.stacks import services_of, stack_history
+from manager.releases.stacks import services_of
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from tests.support.planners.earlier_data import upgrade_from
-from tests.support.planners.scenario import World, spec_with
-from tests.unit.stacks.test_deploy_order import JOB, complete, deployed, failed, running
+from tests.support.planners.scenario import World
+from tests.support.stacks.release_scenarios import (
+    JOB,
+    complete,
+    deployed,
+    failed,
+    history,
+    roll_back,
+    running,
+    started,
+    update,
+)
 
 STORED = Path(__file__).parents[2] / "compat" / "stored"
-
-
-def started(app: str = "") -> World:
-    """Make a cluster with release 1 of an app and a worker. The image `app:bad` crashes."""
-    world = World()
-    world.play("nodes a\nbreak app:bad")
-    world.play(f"deploy app image=app:1 monitor=1s {app}; worker image=w:1 monitor=1s\nrun 3s")
-    return world
-
-
-def history(world: World) -> list[Release]:
-    return stack_history(world.tables, "stack", services_of(world.tables, "stack"))
 
 
 def outcomes(world: World) -> list[str]:
@@ -59,29 +55,6 @@ def outcomes(world: World) -> list[str]:
 
 def images(world: World) -> list[str]:
     return running(world) + running(world, "worker")
-
-
-def roll_back(world: World, **options: int) -> RolledBackStack:
-    done = list[RolledBackStack]()
-    world.write(
-        lambda draft: done.append(
-            roll_back_stack(draft, "stack", world.rng, world.now_ns(), "anna", **options)
-        )
-    )
-    world.run(3)
-    return done[0]
-
-
-def update(world: World, name: str, *words: str) -> None:
-    """Update one service, as the control API does for a pipeline or a Docker client."""
-    service, spec = world.service(f"svc-{name}"), spec_with(world.revision(f"svc-{name}").spec, [*words])
-
-    def write(draft: Draft) -> None:
-        changes.update_service(draft, service.id, service.meta.version, spec, world.rng, author="ci")
-        record_image_changes(draft, world.now_ns())
-
-    world.write(write)
-    world.run(3)
 
 
 # --- outcomes ---

@@ -4,7 +4,7 @@ import pytest
 
 from manager.store.lookup import history_of
 from tests.support.planners.scenario import World
-from tests.unit.stacks.test_releases import roll_back, started, update
+from tests.support.stacks.release_scenarios import roll_back, started, update
 
 AGAIN = "service app gets the image app:{} (222222222222) again, which was rolled back after "
 

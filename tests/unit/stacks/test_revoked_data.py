@@ -9,45 +9,23 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Cluster, FileContent, Service, StoredFile
-from manager.control.files.changes import update_file
+from covey.model.objects import FileContent, Service, StoredFile
 from manager.control.files.revoked_data import newest_content
 from manager.control.services import roll_back_service
 from manager.control.stacks.rollback import roll_back_stack
 from manager.store.draft import Draft
 from tests.support.planners.cluster_objects import change
 from tests.support.planners.earlier_data import as_of_level
-from tests.unit.stacks.test_deploy_stack import World, secret, service, stack
+from tests.support.stacks.stack_store import StoreWithSecret, secret, service, stack
 
 KEPT = "stays at version"
 BY_HAND = "has not changed since that was set by hand"
 UNSURE = "cannot tell whether that is the old data.*covey secret update shop_key FILE"
 
 
-class Shop(World):
-    def set_level(self, level: int) -> None:
-        change(self.tables, replace(self.tables.get(Cluster, "c"), feature_level=level))
-
-    def deploy_key(self, key: bytes, image: str = "a:1") -> str:
-        return "".join(
-            self.deploy(stack(service("web", image, ("shop_key",)), files=(secret(key),))).warnings
-        )
-
-    def set_key(self, key: bytes | None, *, revoke: bool = False) -> None:
-        (file,), draft = self.tables.all(StoredFile), Draft(self.tables)
-        update_file(draft, file.id, file.meta.version, file.spec, key, self.rng, 1, revoke=revoke)
-        self.tables.commit(draft.transaction())
-
-    @property
-    def key(self) -> bytes:
-        (file,) = self.tables.all(StoredFile)
-        assert self.spec("web").task.container.secrets[0].version == file.versions[-1].number
-        return newest_content(self.tables, file).data
-
-
 @pytest.fixture
-def shop() -> Shop:
-    made = Shop()
+def shop() -> StoreWithSecret:
+    made = StoreWithSecret()
     made.set_level(FEATURE_LEVEL)
     made.deploy_key(b"leaked")
     return made
@@ -55,7 +33,7 @@ def shop() -> Shop:
 
 @pytest.mark.parametrize(("old", "again"), [(b"old\n", b"old"), (b"old", b"old\n"), (b"old\r\n", b"old\n")])
 def test_another_end_of_the_line_does_not_bring_revoked_data_back(
-    shop: Shop, old: bytes, again: bytes
+    shop: StoreWithSecret, old: bytes, again: bytes
 ) -> None:
     shop.deploy_key(old)
     shop.set_key(b"new", revoke=True)
@@ -65,7 +43,7 @@ def test_another_end_of_the_line_does_not_bring_revoked_data_back(
     assert not shop.deploy_key(again)
 
 
-def test_a_deploy_keeps_the_current_version_and_does_the_rest(shop: Shop) -> None:
+def test_a_deploy_keeps_the_current_version_and_does_the_rest(shop: StoreWithSecret) -> None:
     shop.set_key(b"new", revoke=True)
     warning = shop.deploy_key(b"leaked", "a:2")
     assert f"{KEPT} 2" in warning
@@ -81,7 +59,7 @@ def test_a_deploy_keeps_the_current_version_and_does_the_rest(shop: Shop) -> Non
     assert hashlib.sha256(b"leaked").digest() not in stored
 
 
-def test_revoked_data_can_be_set_on_purpose(shop: Shop) -> None:
+def test_revoked_data_can_be_set_on_purpose(shop: StoreWithSecret) -> None:
     shop.set_key(b"new", revoke=True)
     shop.set_key(b"leaked")
     for key in (b"leaked", b"other", b"leaked"):
@@ -89,7 +67,7 @@ def test_revoked_data_can_be_set_on_purpose(shop: Shop) -> None:
         assert shop.key == key
 
 
-def test_what_equals_the_newest_version_is_not_revoked(shop: Shop) -> None:
+def test_what_equals_the_newest_version_is_not_revoked(shop: StoreWithSecret) -> None:
     shop.set_key(b"new")
     shop.set_key(b"leaked")
     shop.set_key(None, revoke=True)
@@ -98,7 +76,9 @@ def test_what_equals_the_newest_version_is_not_revoked(shop: Shop) -> None:
 
 
 @pytest.mark.parametrize("again", [False, True])
-def test_a_revocation_from_before_the_upgrade_lets_no_other_data_in(shop: Shop, again: bool) -> None:
+def test_a_revocation_from_before_the_upgrade_lets_no_other_data_in(
+    shop: StoreWithSecret, again: bool
+) -> None:
     shop.set_key(b"new", revoke=True)
     change(
         shop.tables, *(as_of_level(e, 6) for kind in (StoredFile, FileContent) for e in shop.tables.all(kind))
@@ -112,7 +92,7 @@ def test_a_revocation_from_before_the_upgrade_lets_no_other_data_in(shop: Shop, 
     assert not shop.deploy_key(b"newest")
 
 
-def test_the_hashes_are_bounded(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_hashes_are_bounded(shop: StoreWithSecret, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "revoked_versions_max", 2)
     for key in (b"2", b"3", b"4"):
         shop.set_key(key, revoke=True)
@@ -124,7 +104,7 @@ def test_the_hashes_are_bounded(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> 
 @pytest.mark.parametrize("is_mounted", [True, False])
 def test_data_that_was_set_by_hand_stays_until_the_files_change(is_mounted: bool) -> None:
     """No revision has the secret of a login."""
-    (shop := Shop()).set_level(FEATURE_LEVEL)
+    (shop := StoreWithSecret()).set_level(FEATURE_LEVEL)
 
     def deploy(key: bytes, image: str) -> tuple[bytes, str]:
         web = service("web", image, ("shop_key",) if is_mounted else ())
@@ -143,7 +123,7 @@ def test_data_that_was_set_by_hand_stays_until_the_files_change(is_mounted: bool
     assert deploy(b"leaked", "a:2") == (b"leaked", "")
 
 
-def test_a_deploy_does_not_guess_what_the_files_had_before_the_upgrade(shop: Shop) -> None:
+def test_a_deploy_does_not_guess_what_the_files_had_before_the_upgrade(shop: StoreWithSecret) -> None:
     shop.set_key(b"rotated")
     (file,) = shop.tables.all(StoredFile)
     change(shop.tables, replace(file, versions=file.versions[1:]))
@@ -152,7 +132,7 @@ def test_a_deploy_does_not_guess_what_the_files_had_before_the_upgrade(shop: Sho
     assert not shop.deploy_key(b"rotated")
 
 
-def roll_back(shop: Shop, number: int = 0) -> int:
+def roll_back(shop: StoreWithSecret, number: int = 0) -> int:
     """Roll back the service, and return the version that it has then."""
     (web,), draft = shop.tables.all(Service), Draft(shop.tables)
     roll_back_service(draft, web.id, web.meta.version, number, shop.rng, now_ns=1)
@@ -160,21 +140,21 @@ def roll_back(shop: Shop, number: int = 0) -> int:
     return shop.spec("web").task.container.secrets[0].version
 
 
-def test_a_rollback_undoes_a_rotation_only_if_it_undoes_nothing_else(shop: Shop) -> None:
+def test_a_rollback_undoes_a_rotation_only_if_it_undoes_nothing_else(shop: StoreWithSecret) -> None:
     shop.deploy_key(b"leaked", "a:2")
     shop.set_key(b"rotated")
     assert (roll_back(shop, 1), shop.spec("web").task.container.image) == (2, "a:1")
     assert roll_back(shop, 1) == 1
 
 
-def test_a_deploy_does_not_bring_back_data_that_was_rolled_back(shop: Shop) -> None:
+def test_a_deploy_does_not_bring_back_data_that_was_rolled_back(shop: StoreWithSecret) -> None:
     shop.set_key(b"wrong")
     assert roll_back(shop) == 1
     assert not shop.deploy_key(b"leaked", "a:2")
     assert shop.spec("web").task.container.secrets[0].version == 1
 
 
-def rolled_back_to_rotated(shop: Shop) -> None:
+def rolled_back_to_rotated(shop: StoreWithSecret) -> None:
     shop.set_key(b"rotated")
     shop.deploy_key(b"failing", "a:2")
     draft = Draft(shop.tables)
@@ -183,7 +163,9 @@ def rolled_back_to_rotated(shop: Shop) -> None:
     assert shop.spec("web").task.container.secrets[0].version == 2
 
 
-def test_a_version_that_a_rollback_has_brought_back_stays_with_the_earlier_files(shop: Shop) -> None:
+def test_a_version_that_a_rollback_has_brought_back_stays_with_the_earlier_files(
+    shop: StoreWithSecret,
+) -> None:
     rolled_back_to_rotated(shop)
     for image in ("a:1", "a:3"):
         assert BY_HAND in shop.deploy_key(b"leaked", image)
@@ -191,13 +173,15 @@ def test_a_version_that_a_rollback_has_brought_back_stays_with_the_earlier_files
     assert (shop.deploy_key(b"failing", "a:4"), shop.key) == ("", b"failing")
 
 
-def test_a_version_that_came_back_is_no_longer_set_by_hand_once_the_files_have_it(shop: Shop) -> None:
+def test_a_version_that_came_back_is_no_longer_set_by_hand_once_the_files_have_it(
+    shop: StoreWithSecret,
+) -> None:
     rolled_back_to_rotated(shop)
     assert not shop.deploy_key(b"rotated")
     assert not shop.deploy_key(b"other")
 
 
-def test_data_that_a_deploy_has_had_is_no_longer_set_by_hand(shop: Shop) -> None:
+def test_data_that_a_deploy_has_had_is_no_longer_set_by_hand(shop: StoreWithSecret) -> None:
     shop.set_key(b"rotated")
     done = shop.deploy(stack(service("web", "a:1", ("shop_key",)), files=(secret(b"rotated"),)))
     assert (done.warnings, done.release) == ((), 0)

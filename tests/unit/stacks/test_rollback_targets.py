@@ -9,7 +9,7 @@ from covey.model.updates.history import previous_revision, rollback_target
 from manager.control.services import changes
 from manager.store.view import BY_SERVICE
 from tests.support.planners.scenario import World
-from tests.unit.stacks.test_deploy_order import complete, deployed, failed, running, update
+from tests.support.stacks.release_scenarios import complete, deployed, failed, running, update_app
 
 APP = "replicas=2 monitor=1s"
 
@@ -85,7 +85,7 @@ def test_all_other_paths_skip_it(bad: Callable[[], World], migrates: bool) -> No
 
 def test_a_skipped_revision_can_be_named() -> None:
     world = paused()
-    update(world, "image=app:3")
+    update_app(world, "image=app:3")
     assert roll_back(world, 2) == "app:2"
 
 
@@ -94,10 +94,10 @@ def test_an_update_that_completes_after_all_is_a_target(bad: Callable[[], World]
     world = bad()
     world.broken.clear()
     world.run(10, step_ms=500)  # the restart delay
-    update(world)
+    update_app(world)
     world.run(5)
     assert world.service("svc-app").update_status.message == "update completed"
-    update(world, "image=app:3")
+    update_app(world, "image=app:3")
     assert roll_back(world) == "app:2"
 
 

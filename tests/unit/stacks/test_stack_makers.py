@@ -13,7 +13,7 @@ from manager.control.stacks.makers import check_member
 from manager.control.stacks.stack_server import with_maker_labels
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
-from tests.unit.stacks.test_deploy_stack import LABELS, World, secret, service, stack
+from tests.support.stacks.stack_store import LABELS, StackStore, secret, service, stack
 
 OTHER = {StackMaker.STACK: StackMaker.COMPOSE, StackMaker.COMPOSE: StackMaker.STACK}
 
@@ -29,7 +29,7 @@ def by(maker: StackMaker, *services: ServiceSpec, **others: object) -> WantedSta
     ids=["services", "only a network", "only a secret"],
 )
 def test_the_other_command_is_refused(maker: StackMaker, parts: dict[str, object]) -> None:
-    world = World()
+    world = StackStore()
     world.deploy(by(maker, **parts))
     with pytest.raises(FailedPrecondition, match=f"was made by `covey {maker.value}`.*--take-over"):
         world.deploy(by(OTHER[maker], service("db")))
@@ -41,7 +41,7 @@ def test_the_other_command_is_refused(maker: StackMaker, parts: dict[str, object
 
 @pytest.mark.parametrize("maker", StackMaker)
 def test_all_of_a_stack_is_taken_over_and_no_rollback_undoes_that(maker: StackMaker) -> None:
-    world = World()
+    world = StackStore()
     world.deploy(by(OTHER[maker], service("web"), service("old"), files=(secret(b"a"),)))
     done = world.deploy(by(maker, service("web"), takes_over=True))
     assert not any(part.replaces_tasks for part in done.parts)

@@ -22,18 +22,26 @@ from tests.sim.operations.stack import image_of, with_container
 from tests.support.planners import scenario
 from tests.support.planners.cluster_objects import change
 from tests.support.planners.problems import problems_of
-from tests.unit.stacks.test_deploy_order import JOB, ONE_SHOT, complete, deployed, failed, running, update
-from tests.unit.stacks.test_deploy_stack import World, secret, service, stack
+from tests.support.stacks.release_scenarios import (
+    JOB,
+    ONE_SHOT,
+    complete,
+    deployed,
+    failed,
+    running,
+    update_app,
+)
+from tests.support.stacks.stack_store import StackStore, secret, service, stack
 
 
 @pytest.fixture
-def world() -> World:
-    made = World()
+def world() -> StackStore:
+    made = StackStore()
     change(made.tables, replace(made.tables.get(Cluster, "c"), feature_level=FEATURE_LEVEL))
     return made
 
 
-def roll_back(world: World) -> str:
+def roll_back(world: StackStore) -> str:
     """Roll back, check that a second call changes nothing, and return the notes and warnings."""
     done = roll_back_stack(draft := Draft(world.tables), "shop", world.rng, 1)
     if transaction := draft.transaction():
@@ -43,11 +51,11 @@ def roll_back(world: World) -> str:
     return "\n".join([*done.notes, *done.warnings])
 
 
-def images(world: World, *names: str) -> list[str]:
+def images(world: StackStore, *names: str) -> list[str]:
     return [image_of(world.spec(name)) for name in names]
 
 
-def test_only_the_last_deploy_that_changed_something_goes_back(world: World) -> None:
+def test_only_the_last_deploy_that_changed_something_goes_back(world: StackStore) -> None:
     for web, api in ("11", "22", "32", "32"):
         world.deploy(stack(service("web", f"web:{web}"), service("api", f"api:{api}")))
     assert roll_back(world) == ""
@@ -55,7 +63,7 @@ def test_only_the_last_deploy_that_changed_something_goes_back(world: World) -> 
 
 
 def test_it_refuses_without_a_record() -> None:
-    older = World()
+    older = StackStore()
     with pytest.raises(NotFound, match="there is no stack 'shop'"):
         roll_back(older)
     for image in ("web:1", "web:2"):
@@ -70,7 +78,7 @@ def test_it_refuses_without_a_record() -> None:
         roll_back(older)
 
 
-def test_what_is_skipped_is_named(world: World) -> None:
+def test_what_is_skipped_is_named(world: StackStore) -> None:
     def release(image: str) -> list[ServiceSpec]:
         job = ServiceMode(ServiceModeKind.REPLICATED_JOB)
         return [
@@ -99,7 +107,7 @@ def test_what_is_skipped_is_named(world: World) -> None:
         with_container(service("db"), mounts=(Mount(MountKind.VOLUME, "data", "/var/lib/mysql"),)),
     ],
 )
-def test_a_database_goes_back_only_if_its_image_stays(world: World, db: ServiceSpec) -> None:
+def test_a_database_goes_back_only_if_its_image_stays(world: StackStore, db: ServiceSpec) -> None:
     world.deploy(stack(old := with_container(db, image_digest="sha256:1")))
     world.deploy(stack(with_container(old, hostname="other")))
     assert (roll_back(world), world.spec("db").task.container.hostname) == ("", "")
@@ -109,7 +117,7 @@ def test_a_database_goes_back_only_if_its_image_stays(world: World, db: ServiceS
 
 
 @pytest.mark.parametrize(("continues", "image"), [(False, "web:2"), (True, "web:1")])
-def test_pruning_is_a_deploy_unless_it_continues_one(world: World, continues: bool, image: str) -> None:
+def test_pruning_is_a_deploy_unless_it_continues_one(world: StackStore, continues: bool, image: str) -> None:
     world.deploy(stack(service("web"), service("old")))
     world.deploy(stack(service("web", "web:2")))
     world.deploy(stack(service("web", "web:2"), prune=True, continues=continues))
@@ -117,7 +125,7 @@ def test_pruning_is_a_deploy_unless_it_continues_one(world: World, continues: bo
     assert images(world, "web") == [image]
 
 
-def test_replicas_go_back_unless_somebody_has_scaled(world: World) -> None:
+def test_replicas_go_back_unless_somebody_has_scaled(world: StackStore) -> None:
     for number in (1, 2):
         world.deploy(stack(*(with_replicas(service(name, f"a:{number}"), number) for name in "ab")))
     world.update("b", with_replicas(world.spec("b"), 5))
@@ -135,7 +143,7 @@ def test_replicas_go_back_unless_somebody_has_scaled(world: World) -> None:
         (b"3", False, 3, "updated after the deploy"),
     ],
 )
-def test_secrets(world: World, later: bytes, revoke: bool, version: int, text: str) -> None:
+def test_secrets(world: StackStore, later: bytes, revoke: bool, version: int, text: str) -> None:
     for number in "12":
         world.deploy(stack(service("web", f"web:{number}", ("shop_key",)), files=(secret(number.encode()),)))
     (file,), draft = world.tables.all(StoredFile), Draft(world.tables)
@@ -147,21 +155,21 @@ def test_secrets(world: World, later: bytes, revoke: bool, version: int, text: s
     assert (container.image, container.secrets[0].version) == ("web:1", version)
 
 
-def test_a_service_that_was_only_updated_by_hand_is_not_advised_to_be_removed(world: World) -> None:
+def test_a_service_that_was_only_updated_by_hand_is_not_advised_to_be_removed(world: StackStore) -> None:
     world.deploy(stack(service("web")))
     world.update("web", with_container(world.spec("web"), image="web:2"))
     assert "`covey service rollback shop_web`" in (said := roll_back(world))
     assert "service rm" not in said
 
 
-def test_stricter_limits_stay(world: World) -> None:
+def test_stricter_limits_stay(world: StackStore) -> None:
     world.deploy(stack(service("web")))
     world.deploy(stack(replace(service("web"), endpoint=EndpointSpec(allow_from=("192.0.2.0/24",)))))
     assert "keeps its allow list" in roll_back(world)
     assert world.spec("web").endpoint.allow_from == ("192.0.2.0/24",)
 
 
-def test_ports_are_swapped_back_but_not_taken_from_a_new_service(world: World) -> None:
+def test_ports_are_swapped_back_but_not_taken_from_a_new_service(world: StackStore) -> None:
     for first, second in ((81, 82), (82, 81)):
         world.deploy(stack(service("a", port=first), service("b", port=second)))
     roll_back(world)
@@ -279,7 +287,7 @@ def test_a_release_is_complete_if_it_was_fixed_or_only_broken_by_hand(
     release: str, by_hand: str, app: str
 ) -> None:
     world = released(release, app)
-    update(world, f"image=app:{by_hand}")
+    update_app(world, f"image=app:{by_hand}")
     world.play("deploy app image=app:3; worker image=w:3\nrun 4s")
     take_back(world)
     assert running(world) + running(world, "worker") == ["app:2", "w:2"]
@@ -337,12 +345,12 @@ def test_a_failed_migration_is_only_a_warning_and_is_not_to_be_rolled_back(job: 
     assert not [each for each in problems_of(world) if each.service == "migrate"]
 
 
-def pause(world: World, name: str) -> None:
+def pause(world: StackStore, name: str) -> None:
     found = next(each for each in world.tables.all(Service) if each.name == f"shop_{name}")
     change(world.tables, replace(found, update_status=UpdateStatus(UpdateState.PAUSED)))
 
 
-def test_a_deploy_in_several_parts_joins_a_failed_one(world: World) -> None:
+def test_a_deploy_in_several_parts_joins_a_failed_one(world: StackStore) -> None:
     for tag in "123":
         whole = stack(*(service(name, f"a:{tag}") for name in "abc"))
         for index, spec in enumerate(whole.services):
@@ -357,7 +365,7 @@ def test_a_failed_fix_of_one_service_still_reports_mixed_releases() -> None:
     assert "(updated: worker; not updated: app)" in mixed(released("x2 y2"))
 
 
-def test_a_secret_that_was_updated_after_a_failed_deploy_stays(world: World) -> None:
+def test_a_secret_that_was_updated_after_a_failed_deploy_stays(world: StackStore) -> None:
     def deploy(tag: int, key: bytes) -> None:
         world.deploy(
             stack(service("web", f"a:{tag}", ("shop_key",)), service("api", f"a:{tag}"), files=(secret(key),))
@@ -401,7 +409,7 @@ def test_its_target_outlives_the_history_limit() -> None:
     world = deployed()
     world.play("deploy app image=app:2\nrun 2s")
     for _ in range(12):
-        update(world, force=True)
+        update_app(world, force=True)
     take_back(world)
     assert running(world) == ["app:1"]
 
@@ -417,7 +425,7 @@ def test_a_service_that_has_crashed_since_an_earlier_release_is_no_reason_to_rol
 
 @pytest.mark.parametrize(("key", "version"), [(b"old", 2), (b"third", 1), (b"new", 2)])
 def test_a_secret_that_was_set_by_hand_stays_only_while_it_is_used(
-    world: World, key: bytes, version: int
+    world: StackStore, key: bytes, version: int
 ) -> None:
     def deploy(tag: int, key: bytes) -> None:
         world.deploy(stack(service("web", f"a:{tag}", ("shop_key",)), files=(secret(key),)))

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.clusters.node_log import NodeLog
-from tests.unit.support.test_skips import run
+from tests.support.runs.inner_run import run_pytest
 
 COVEYD = "2026-01-31T12:00:00.000Z coveyd  INFO    node.processes:"
 NO_PROCESS = 2**22 + 1
@@ -75,7 +75,7 @@ def test_what_is_a_crash(tmp_path: Path, text: str, crash: str) -> None:
 
 
 def test_a_crash_fails_only_its_own_test_and_the_whole_log_is_kept(tmp_path: Path) -> None:
-    done = run(tmp_path, test_a=TESTS)
+    done = run_pytest(tmp_path, test_a=TESTS)
     assert " 1 failed, 3 passed, 1 error in " in done.stdout
     for name in ("guilty", "last"):
         (kept,) = tmp_path.glob(f"build/logs/test_a-test_{name}-*/cluster/m1.log")

@@ -1,13 +1,11 @@
 """A skip fails the run unless it is on the list, however the test was skipped and whichever process ran it."""
 
-import os
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[3]
+from tests.support.runs.inner_run import run_pytest
+
 TESTS = """
 import pytest
 
@@ -30,26 +28,11 @@ XFAIL = "import pytest\n@pytest.mark.xfail\ndef test_known_bug():\n    assert Fa
 LONG = "import pytest\n@pytest.mark.campaign\ndef test_long():\n    pass\n"
 
 
-def run(folder: Path, *options: str, long: str = "", **files: str) -> subprocess.CompletedProcess[str]:
-    """Run test files with this repository's conftest.py."""
-    (folder / "pytest.ini").write_text("[pytest]\nmarkers = campaign\n")
-    (folder / "conftest.py").write_text(
-        "from tests.conftest import pytest_collection_modifyitems, pytest_configure"
-    )
-    for name, text in files.items():
-        (folder / f"{name}.py").write_text(text)
-    variables = {"PYTHONPATH": str(ROOT), "COVEY_E2E_LONG": long, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    argv = [sys.executable, "-m", "pytest", "-p", "xdist.plugin", "--continue-on-collection-errors", *options]
-    return subprocess.run(
-        argv, cwd=folder, env=os.environ | variables, capture_output=True, text=True, timeout=120
-    )
-
-
 @pytest.mark.parametrize("workers", ["0", "1"])
 def test_a_skip_that_is_not_listed_fails_the_run(tmp_path: Path, workers: str) -> None:
     reason = "needs the docker command"
     files = {"test_a": TESTS.format(reason), "test_b": MODULE.format(reason), "test_c": XFAIL}
-    done = run(tmp_path, "-n", workers, **files)
+    done = run_pytest(tmp_path, "-n", workers, **files)
     assert done.returncode == 1, done.stdout
     assert " 2 failed, 3 errors in " in done.stdout.splitlines()[-1]
     assert f"tests/support/runs/skips.py does not allow: {reason}" in done.stdout
@@ -57,7 +40,9 @@ def test_a_skip_that_is_not_listed_fails_the_run(tmp_path: Path, workers: str) -
 
 def test_a_listed_skip_passes_and_the_run_says_what_was_left_out(tmp_path: Path) -> None:
     reason = "the released commit e8c6c04 is not in this clone: git fetch --unshallow"
-    done = run(tmp_path, "-n", "1", test_a=TESTS.format(reason), test_b=MODULE.format(reason), test_c=LONG)
+    done = run_pytest(
+        tmp_path, "-n", "1", test_a=TESTS.format(reason), test_b=MODULE.format(reason), test_c=LONG
+    )
     assert done.returncode == 0, done.stdout
     *_, what, why, a, b, c, module, closing = done.stdout.splitlines()
     assert what.startswith("upgrades from a release")
@@ -70,4 +55,4 @@ def test_a_listed_skip_passes_and_the_run_says_what_was_left_out(tmp_path: Path)
 
 
 def test_long_tests_run_in_a_campaign(tmp_path: Path) -> None:
-    assert "= 1 passed in " in run(tmp_path, long="1", test_a=LONG).stdout
+    assert "= 1 passed in " in run_pytest(tmp_path, long="1", test_a=LONG).stdout

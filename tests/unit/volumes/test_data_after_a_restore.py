@@ -7,26 +7,20 @@ import pytest
 from covey.client.volume_copies import VolumeCopies, status
 from covey.client.volumes import NodeAnswers
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model.cluster.bootstrap import ClusterContent
 from covey.model.missing_data import left_data, waits_for_ever
-from covey.model.objects import KINDS, Cluster, Node, Object, VolumeLocation
+from covey.model.objects import Node, Object, VolumeLocation
 from covey.model.specs import ClusterSpec
 from covey.model.states import DataState, NodeState, TaskState
 from covey.problems.stored_data import volumes_in_doubt
 from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
-from manager.group.bootstrap.content import restored_content
-from manager.store.tables import Tables
 from manager.volumes.data_notes import left_notes
+from tests.support.planners.backup_clusters import backup_of, restore
 from tests.support.planners.data_cluster import NEW_CLUSTER
 from tests.support.planners.moving_cluster import MovingCluster
 from tests.support.planners.problems import texts_of
 
 USE_A, USE_C = (f"covey volume use data --node {node}" for node in "ac")
-
-
-def backup_of(cluster: MovingCluster) -> list[Object]:
-    return [each for kind in KINDS for each in cluster.tables.all(kind)]
 
 
 def with_backup(
@@ -37,28 +31,6 @@ def with_backup(
     id = cluster.deploy("db", words)
     cluster.only("a", "b", "c")
     return cluster, id, backup_of(cluster)
-
-
-def restore(
-    cluster: MovingCluster,
-    backup: Sequence[Object],
-    heard: str = "abc",
-    *,
-    on: tuple[str, str] = ("b", "b"),
-    ended: bool = True,
-) -> None:
-    """Restore on a host with this id and name. The nodes that are `heard` report; the backup's tasks have `ended`."""
-    old = next(each for each in backup if isinstance(each, Cluster))
-    content: ClusterContent = restored_content(old, backup, *on, cluster.now_ns())
-    kinds = (content.nodes, content.services, content.revisions, content.tasks, content.volumes)
-    cluster.tables = Tables()
-    cluster.write(lambda draft: [draft.put(each) for kind in ((content.cluster,), *kinds) for each in kind])
-    cluster.new_leader()
-    if ended:
-        cluster.crash("svc-db")
-    for node in heard:
-        cluster.report_volumes(node)
-    cluster.run(10)
 
 
 def why(cluster: MovingCluster, id: str) -> str:

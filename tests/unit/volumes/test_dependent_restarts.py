@@ -23,9 +23,9 @@ from manager.control.services.changes import start_service
 from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.rewinds import list_rewinds, spare_dependents
 from manager.store.view import BY_SERVICE
+from tests.support.planners.backup_clusters import POSTGRES
 from tests.support.planners.data_cluster import FRESH, mount, spec_with, with_mounts
-from tests.unit.backups.test_newest_copy import RenamingCluster
-from tests.unit.backups.test_recovery_plan import POSTGRES
+from tests.support.planners.switching_cluster import RenamingCluster
 
 STARTED, COMPLETED = DependencyCondition.SERVICE_STARTED, DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY
 

@@ -9,7 +9,7 @@ from covey.model.objects import SpareCopy
 from covey.model.states import NodeState
 from manager.control.volumes.empty_start import start_empty
 from tests.support.planners.problems import problems_of
-from tests.unit.volumes.test_surviving_copies import TrashCluster
+from tests.support.planners.standby_cluster import TrashCluster
 
 
 def test_a_second_old_disk_does_not_release_the_pin_of_the_first() -> None:

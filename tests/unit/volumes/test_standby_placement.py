@@ -10,7 +10,7 @@ from covey.model.states import Availability, NodeState
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.standbys_pb2 import PromoteStandbys
 from manager.volumes.standby_records import hasten_standbys_on
-from tests.unit.volumes.test_surviving_copies import TrashCluster
+from tests.support.planners.standby_cluster import TrashCluster
 
 OBSTACLE_S = limits.standby_obstacle_ms // 1000
 OBSTACLES = {"down": {"state": NodeState.DOWN}, "drained": {"availability": Availability.DRAIN}}

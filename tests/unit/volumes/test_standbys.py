@@ -19,11 +19,11 @@ from manager.control.services.standby_notes import standby_warnings
 from manager.control.volumes.empty_start import start_empty
 from manager.metrics.manager_metrics import ManagerFacts, manager_families
 from tests.fakes.fake_standbys import Committed, FakeVolume, Snapshot
+from tests.support.planners.backup_clusters import backup_of, restore
 from tests.support.planners.data_cluster import mount, with_constraints, with_mounts
 from tests.support.planners.problems import problems_of
 from tests.support.planners.scenario import FRESH, spec_with
 from tests.support.planners.standby_cluster import INTERVAL_NS, StandbyCluster
-from tests.unit.volumes.test_data_after_a_restore import backup_of, restore
 
 OBSTACLE_S = limits.standby_obstacle_ms // 1000
 COVERED = replace(with_mounts(FRESH, mount("data")), name="db", standby_ns=INTERVAL_NS)

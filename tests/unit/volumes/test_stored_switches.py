@@ -24,9 +24,9 @@ from manager.control.volumes.switch_records import cancel_switch, find_under_way
 from manager.store.draft import Draft
 from manager.store.lookup import find_service
 from manager.volumes.unfinished_restores import mark_unfinished
+from tests.support.planners.backup_clusters import POSTGRES
 from tests.support.planners.data_cluster import mount
-from tests.unit.backups.test_newest_copy import RenamingCluster
-from tests.unit.backups.test_recovery_plan import POSTGRES
+from tests.support.planners.switching_cluster import RenamingCluster
 
 UNREACHABLE = CallOutcome("node b does not answer", is_unavailable=True)
 

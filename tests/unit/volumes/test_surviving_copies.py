@@ -10,15 +10,12 @@ from covey.derived.known_copies import KnownCopies
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.assignments import ReportedTrash, TrashReport
 from covey.model.nodes.conditions import DISK_LOW
-from covey.model.objects import BackupSeries, BackupSource, Meta, Node, NodeCondition, SpareCopy
+from covey.model.objects import BackupSeries, BackupSource, Meta, NodeCondition, SpareCopy
 from covey.model.states import NodeState
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.standbys_pb2 import PromoteStandbys
-from manager.control.node_recovery import find_lost_node, find_lost_service, lost_switches, plan_recovery
-from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
-from manager.standbys.sets import node_fault
 from manager.store.draft import Draft
 from manager.volumes.copies import with_lineage
 from manager.volumes.data_notes import left_notes
@@ -26,74 +23,9 @@ from manager.volumes.inventory import write_inventory
 from manager.volumes.spares import update_pins
 from tests.support.planners.data_cluster import mount
 from tests.support.planners.problems import problems_of
-from tests.support.planners.standby_cluster import StandbyCluster
+from tests.support.planners.standby_cluster import StandbyCluster, TrashCluster
 
 OBSTACLE_S = limits.standby_obstacle_ms // 1000
-
-
-class TrashCluster(StandbyCluster):
-    """`db` has the volume `data` on node c, with the row `first`, and its standby on `keeper`."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        for node in self.nodes.values():
-            node.now_ns = self.now_ns
-            node.new_id = lambda: f"{self.rng.getrandbits(48):012x}"
-        self.id = self.add()
-        self.add_row("first")
-        self.keep(12)
-        self.keeper, self.third = self.status().node_id, self.spare_node()
-
-    def _report_volumes(self, draft: Draft, node_id: str) -> None:
-        trash = self.nodes[node_id].trash_report()
-        write_inventory(draft, node_id, self.disks.get(node_id, {}).values(), trash=trash)
-
-    def keep(self, seconds: int, step_s: int = 1) -> None:
-        for _ in range(seconds // step_s):
-            super().keep(step_s, step_s)
-            for node in list(self.tables.all(Node)):
-                if node.status.state is NodeState.READY:
-                    self.report_volumes(node.id)
-
-    def turn(self, node_id: str, state: NodeState) -> None:
-        self.set_node(node_id, state)
-        self.keep(4)
-
-    def entry(self):
-        (only,) = self.nodes[self.keeper].trash
-        return only
-
-    def listed(self) -> list[tuple[str, str]]:
-        return [(each.kind, each.node_id) for each in KnownCopies(self.tables).of_volume("data")]
-
-    def problem(self, kind: str) -> str:
-        return " ".join(each.text for each in problems_of(self) if each.kind == kind)
-
-    def recovery(self, service: str = ""):
-        lost = find_lost_service(self.tables, service) if service else find_lost_node(self.tables, "c")
-        readable = (each for each in self.statuses() if not node_fault(self.tables, each.node_id))
-        times = {each.volume: each.equal_at_ns for each in readable}
-        return plan_recovery(self.tables, lost, [], (), lost_switches(self.tables, lost, times))
-
-    def remove_node(self, node_id: str) -> list[str]:
-        risks = self.risks_of(lambda: self.write(lambda draft: remove_node(draft, node_id, force=False)))
-        self.keep(4)
-        return [each.text for each in risks]
-
-    def remove_service(self) -> None:
-        self.remove(self.id)
-        self.keep(4)
-
-    def deploy_again(self, name: str = "db") -> list[str]:
-        return [each.text for each in self.risks_of(lambda: self.deploy(name))]
-
-    def return_old_disk(self, *, reboots: bool = True) -> None:
-        old = deepcopy((self.nodes["c"].volumes, self.nodes["c"].snapshots))
-        self.add_row("newer")
-        self.keep(12)
-        self.nodes["c"].volumes, self.nodes["c"].snapshots = old
-        if reboots:
-            self.describe("c", boot_id="second")
 
 
 @pytest.fixture

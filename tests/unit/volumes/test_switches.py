@@ -3,22 +3,17 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.derived.recovery_plan import RecoveryPlan
 from covey.errors import FailedPrecondition
 from covey.model.missing_data import left_data
 from covey.model.objects import Retirement, VolumeLocation
 from covey.model.specs import Mount
 from covey.model.standbys import standby_id
 from covey.model.states import Availability, MountKind, NodeState
-from covey.model.volume_moves import PlannedMove
 from covey.v1.standbys_pb2 import HeldStandby, StandbyList
 from covey.wording.node_recovery import plan_text, switch_warnings, to_do_text
 from manager.control.node_recovery import (
     find_lost_node,
-    find_lost_service,
     lost_switches,
-    plan_recovery,
-    wanted_series,
 )
 from manager.control.nodes import remove_node
 from manager.control.volumes.move_plan import plan_drain, plan_moves, plan_standby_moves
@@ -27,76 +22,7 @@ from manager.standbys.switches import what_waits_after_promotion
 from manager.volumes import copies
 from manager.volumes.standby_records import all_standbys
 from tests.support.planners.data_cluster import mount
-from tests.unit.backups.test_recovery_plan import LosingCluster
-
-SECOND_NS = 10**9
-
-
-class SwitchingCluster(LosingCluster):
-    """Its services begin on node c, and get their standbys on b. `equal_at` is what the disk of b says."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.equal_at = dict[str, int]()
-        for name in "bc":
-            self.describe(name, takes_snapshots=True)
-
-    def covered(self, name: str, *mounts: Mount, words: str = "", saved: bool = False) -> str:
-        self.only("c")
-        id = self.add(name, *mounts, words=words, saved=saved)
-        self.update(id, lambda spec: replace(spec, standby_ns=10 * SECOND_NS))
-        self.only("a", "b", "c")
-        self.run(1)
-        self.write(lambda draft: StandbyPlanner().plan(draft, self.now_ms, self.now_ns()))
-        self.send()
-        return id
-
-    def send(self, **state: bool) -> None:
-        for row in all_standbys(self.tables):
-            assert row.standby is not None
-            self.equal_at[row.name] = self.now_ns()
-            standby = replace(row.standby, equal_at_ns=self.now_ns(), **state)
-            self.write(lambda draft, row=row, standby=standby: draft.put(copies.with_standby(row, standby)))
-
-    def make_incomplete(self, name: str) -> None:
-        row = self.tables.get(VolumeLocation, standby_id("c", name))
-        self.write(lambda draft: draft.put(copies.with_standby(row, replace(row.standby, equal_at_ns=0))))
-
-    def standbys(self) -> dict[str, tuple[str, str]]:
-        return {e.name: (e.standby.source_node_id, e.node_id) for e in all_standbys(self.tables) if e.standby}
-
-    def promote(self, move: PlannedMove) -> None:
-        """Take the steps after the beginning of a switch."""
-        self.run(1)
-        assert self.renew(move) == ""
-        with pytest.raises(FailedPrecondition, match=f"waits for node {move.to_node_id} to report"):
-            self.end(move)
-        for name in move.volumes:
-            self.volume(move.to_node_id, name, used=True)
-        assert self.end(move)
-        self.run(2)
-
-    def switch(self, planned: PlannedMove) -> None:
-        moves = list[PlannedMove]()
-        assert not self.risks_of(lambda: moves.append(self.begin_planned(planned)))
-        self.promote(moves[0])
-
-    def lose(self) -> None:
-        self.set_node("c", NodeState.DOWN)
-        self.run(2)
-
-    def recover(self, service: str = "", unreadable: str = "") -> RecoveryPlan:
-        lost = find_lost_service(self.tables, service) if service else find_lost_node(self.tables, "c")
-        switches = lost_switches(self.tables, lost, self.equal_at)
-        wanted = [] if unreadable else wanted_series(self.tables, lost, switches)
-        listed = [each for each in self.listed if each.name in wanted]
-        return plan_recovery(self.tables, lost, listed, (), switches, unreadable)
-
-    def retirement(self, name: str) -> Retirement | None:
-        old = self.location("c", name)
-        assert old is not None
-        assert old.superseded
-        return old.retirement
+from tests.support.planners.switching_cluster import SwitchingCluster
 
 
 @pytest.fixture
