@@ -10,8 +10,7 @@ from covey.model.specs import ServiceSpec
 from covey.model.stacks import GRANTS
 from covey.model.states import RestartCondition
 from covey.parse.labelled_options import BACKUP, PROTECTING_OPTIONS, STANDBY, LabelledOption
-from tests.support.stacks.stack_files import load, problems, reader
-from tests.unit.compose.test_compose_project_keys import project
+from tests.support.stacks.stack_files import load, problems, project, reader
 
 Load = Callable[..., LoadedStack]
 BRIDGE = "com.docker.network.bridge"
