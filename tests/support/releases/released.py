@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from covey.client import daemon
 from devcluster import cluster, nodes
 from devcluster.paths import ClusterPaths
 from tests.support.commands import warm_covey
@@ -126,6 +127,7 @@ class Release:
             for name, value in self.variables.items():
                 patch.setenv(name, value)
             patch.setattr(nodes, "settings", partial(_known_settings, self.commit))
+            patch.setattr(daemon, "OLDEST_LEVEL", 0)  # the checkout's client creates the cluster
             yield
 
     @contextmanager
