@@ -141,6 +141,11 @@ class IsTcp:
     """Match TCP packets."""
 
 
+@in_digests("IsSyn()")
+class IsSyn:
+    """Match the segment that opens a TCP connection. It must follow a match of TCP."""
+
+
 @in_digests("ToThisHost()")
 class DestIsLocal:
     """Match packets addressed to any local address of the namespace (`fib daddr type local`)."""
@@ -374,6 +379,7 @@ PacketMatch = (
     | DestPortInSet
     | HasSocket
     | IsTcp
+    | IsSyn
     | IsUdp
     | DestIsLocal
 )
@@ -510,6 +516,7 @@ class NftTable:
 
     `bulk_chains` are further chains by name, to which maps lead. There may be thousands of them, so it should be a
     `DeltaDict`. `dynamic_sets` are sets that packets fill (`AddSourceToSet`), so their elements are never compared.
+    One that `is_owned` lasts as long as the netlink socket that has made it.
     """
 
     name: str
@@ -518,6 +525,7 @@ class NftTable:
     family: Family = Family.IPV4
     dynamic_sets: tuple[str, ...] = ()
     bulk_chains: Mapping[str, Chain] = field(default_factory=dict[str, Chain])
+    is_owned: bool = False
 
     def state(self) -> NftTableState:
         """What can be read back once the table is in the kernel."""

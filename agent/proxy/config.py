@@ -131,7 +131,7 @@ def configuration(settings: RouteSettings, *, ipv6: bool) -> tuple[str, str]:
     ]
     text = "".join(parts)
     digest = sha256((text + SCRIPT).encode()).hexdigest()[:16]
-    # Not in the digest: replacing a running proxy loses requests, so this can wait for its next start.
+    # Not in the digest: replacing a running proxy ends long requests, so this can wait for its next start.
     streams = f"    tune.h2.max-concurrent-streams {limits.proxy_streams_max}\n"
     return f"# Written by Covey's agent.\nglobal\n    description {digest}\n{streams}{text}", digest
 

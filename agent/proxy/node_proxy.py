@@ -9,7 +9,7 @@ import os
 import random
 import time
 from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from agent.audit_result import AuditResult
@@ -28,6 +28,7 @@ from .access import LOGINS, login_entries
 from .config import READY, ROUTES, configuration
 from .desired import ServedRoutes, reachable_tasks, served_routes
 from .io.haproxy_process import HaproxyProcess, ProxyFault, failed
+from .io.held_connections import connections_held
 from .io.runtime_api import RuntimeApi
 from .io.task_connections import abort_connections
 from .plan import (
@@ -263,8 +264,9 @@ class NodeProxy:
                 "this node serves no routes, because the ingress network is encrypted and the node cannot encrypt",
                 "`covey node inspect --pretty NODE` shows why; correct that, and restart coveyd there",
             )
-        await self._ensure_running(served, has_keys=certificates is not None)
-        state, has_more = await asyncio.to_thread(self._apply, served, certificates)
+        with ExitStack() as until_applied:
+            await self._ensure_running(served, until_applied, has_keys=certificates is not None)
+            state, has_more = await asyncio.to_thread(self._apply, served, certificates)
         self._draining = frozenset(
             name for name, each in state.servers.items() if each.phase is ServerPhase.DRAIN
         )
@@ -285,7 +287,9 @@ class NodeProxy:
                 self._can_abort = error.errno != errno.EOPNOTSUPP
                 log.warning("requests at tasks that are gone cannot be aborted, and will time out: %s", error)
 
-    async def _ensure_running(self, served: ServedRoutes, *, has_keys: bool) -> None:
+    async def _ensure_running(
+        self, served: ServedRoutes, until_applied: ExitStack, *, has_keys: bool
+    ) -> None:
         """Take over the HAProxy that runs, or start one. One with another configuration stays until there are keys."""
         text, digest = configuration(served.settings, ipv6=self._ipv6)
         if not self._api.is_listening():
@@ -306,10 +310,12 @@ class NodeProxy:
             log.info("replacing HAProxy: its program or its libraries were updated")
         elif self._running:
             log.info("replacing HAProxy: its ports or its configuration have changed")
+        ports = served.settings.http_port, served.settings.https_port
+        if self._running:
+            until_applied.enter_context(connections_held(ports))
         self._forget_process()
         await self._process.stop(at_once=False)
         await asyncio.sleep(self._started_s + PROXY_START_PERIOD_S - time.monotonic())
-        ports = served.settings.http_port, served.settings.https_port
         self._started_s = time.monotonic()
         await self._process.start(text, ports)
         await self._watch_process()

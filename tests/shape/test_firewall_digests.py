@@ -23,6 +23,7 @@ CHAINS = {  # by the digests of the released code, unless a statement is new or 
     "d1e8ae299311351d": _chain(f.Iifkind("bridge"), f.OifnamePrefix("virbr")),
     "33d4e04f45088429": _chain(f.DestPort("udp", 4789), f.VniInSet("encrypted")),
     "616d3f7ba550d554": _chain(f.IsTcp(), f.TcpReset()),
+    "08598cb7d34dae57": _chain(f.IsTcp(), f.IsSyn(), f.Drop()),
     "56a8dfafefecf25f": _chain(f.IsUdp(), f.Reject(f.RejectCode.PORT_UNREACHABLE)),
     "98acb20cb813ab79": _chain(f.DestIsLocal(), f.VmapJump("ports")),
     "835df810b0110c6f": _chain(f.OriginalDest("tcp", 8080), f.Notrack()),

@@ -292,7 +292,7 @@ def _requests_to_the_route(dev: SeveralManagers) -> Iterator[None]:
         list(asking)
     for node, each in outcomes.items():
         assert set(each) == {answered}, node
-        assert "replacing HAProxy" not in dev.paths.log(node).read_text()
+        assert dev.paths.log(node).read_text().count("replacing HAProxy") == 1, "as the upgrade notes say"
 
 
 def _run_single_containers(dev: SeveralManagers, release: Release) -> None:

@@ -2,6 +2,7 @@
 
 import logging
 import shutil
+import time
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from covey import limits
 from covey.io import process
 from covey.model.specs import RouteSettings
+from devcluster import namespaces
 from tests.support.routes.proxy_bed import ProxyBed, route, table_of
 from tests.support.waiting import wait_until
 
@@ -57,6 +59,17 @@ def test_a_broken_update_is_reported_and_a_good_one_replaces_the_process(
     assert (bed.pid, bed.client.get("https://shop.test").task) == (old, "1")
     install(program, good)
     until_replaced(bed, old)
+
+
+def test_no_request_fails_while_the_process_is_replaced(bed: ProxyBed, program: Path) -> None:
+    old, ends_at_s, statuses = bed.pid, time.monotonic() + 120, set[int]()
+    install(program, program.read_bytes())
+    while Path(f"/proc/{old}/exe").exists():
+        assert time.monotonic() < ends_at_s, "the old process still runs"
+        statuses.add(bed.client.get("https://shop.test").status)
+    statuses |= {bed.client.get("https://shop.test").status for _ in range(5)}
+    assert (statuses, bed.pid != old) == ({200}, True)
+    assert "covey-proxy" not in namespaces.run(bed.namespace, ["nft", "list", "tables"])
 
 
 @pytest.mark.campaign

@@ -39,6 +39,7 @@ from ...firewall import (
     IsMidstream,
     IsOriginal,
     IsReply,
+    IsSyn,
     IsTcp,
     IsUdp,
     Jump,
@@ -160,6 +161,9 @@ def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> b
             return _to_destination(statement, family)
         case IsTcp():
             return _l4proto("tcp")
+        case IsSyn():
+            flags = _payload(_TRANSPORT_HEADER, _TCP_FLAGS_OFFSET, 1, REGISTER)
+            return flags + _mask(bytes((_SYN,))) + _compare(bytes((_SYN,)))
         case IsUdp():
             return _l4proto("udp")
         case SourceInSet() | VniInSet() | AddSourceToSet() | Count():

@@ -66,6 +66,7 @@ from .messages import (
 SET_ANONYMOUS, SET_CONSTANT, SET_INTERVAL, SET_MAP, SET_TIMEOUT, SET_EVAL = 1, 2, 4, 8, 0x10, 0x20
 JUMP = -3
 _ENDS_INTERVAL = 1
+_TABLE_OWNER = 2
 
 _DATA_VERDICT = 0xFFFFFF00
 _TYPE_ADDRESS = {Family.IPV4: 7, Family.IPV6: 8}  # only for `nft list`: the kernel does not use these numbers
@@ -135,7 +136,7 @@ def _replace(table: NftTable) -> Iterator[NetlinkMessage]:
     name, family = text(1, table.name), table.family
     yield create(NEWTABLE, name, family=family)  # so that the next message finds one to remove
     yield message(DELTABLE, name, family=family)
-    yield create(NEWTABLE, name, family=family)
+    yield create(NEWTABLE, name + (u32_big(2, _TABLE_OWNER) if table.is_owned else b""), family=family)
     numbers = count(1)
     for chain in table.all_chains():
         yield _chain(table, chain)
