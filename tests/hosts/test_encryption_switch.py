@@ -72,6 +72,7 @@ def test_a_node_that_fails_meanwhile_stops_the_switch(hosts: Hosts) -> None:
     assert not any(map(is_encrypted, hosts))
 
 
+@pytest.mark.may_crash(r"manager \(\d+\) was killed by SIGKILL")
 def test_a_switch_outlasts_the_leader_and_restarts_no_task(hosts: Hosts) -> None:
     old = leader(hosts)
     other = next(each for each in hosts if each is not old)

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from covey.client import daemon
-from devcluster import cluster, nodes
+from devcluster import nodes
 from devcluster.paths import ClusterPaths
 from tests.support.commands import warm_covey
 
@@ -137,8 +137,10 @@ class Release:
         def run(
             arguments: Sequence[str], environment: Mapping[str, str], timeout_s: float
         ) -> subprocess.CompletedProcess[str]:
-            return cluster.run_command(
-                arguments, {**environment, **self.variables, "PYTHONSAFEPATH": "1"}, timeout_s
+            argv = [sys.executable, "-P", "-m", "covey.cli", *arguments]
+            variables = {**environment, **self.variables}
+            return subprocess.run(
+                argv, env=variables, capture_output=True, text=True, timeout=timeout_s, check=False
             )
 
         with pytest.MonkeyPatch.context() as patch:
