@@ -151,9 +151,10 @@ def _deploys(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
     stacks = sorted({stack_of(each.labels) for each in before.specs} - {""})
     if before.has_old_managers and stacks:
         yield UpgradeChange(
-            "Deploys refuse an unset variable in a command, a port, a mount or a credential, and a protecting key that "
-            f'would be ignored. They honour `restart: "no"` ({listed(stacks)})',
-            "write ${NAME:-}, remove that key, and write `restart: always` before the next deploy; "
+            f"The files of your stacks are read more strictly ({listed(stacks)}). If one has an unset variable in a "
+            "command, a port, a mount or a credential, or a protecting key that would be ignored, its next deploy is "
+            'refused. `restart: "no"` is honoured',
+            "write ${NAME:-}, remove that key, or write `restart: always` in such a file; "
             "`covey stack deploy --plan` names what is refused",
         )
 
