@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from covey import limits
 from covey.derived.known_copies import KnownCopy
-from covey.errors import Unavailable
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.diagnosis.audit import AuditReport
 from covey.model.diagnosis.host_files import HostFile
@@ -171,15 +170,6 @@ class ClusterClient:
         if rotate:
             return (await self._change(ControlService.rotate_unlock_key, pb.RotateUnlockKeyRequest())).key
         return (await self._read(ControlService.get_unlock_key, pb.GetUnlockKeyRequest())).key
-
-    async def wait_autolock_applied(self) -> None:
-        """Wait until this manager's files follow the last change of autolock. It may restart for that."""
-
-        async def check() -> None:
-            if not (await self._read(ControlService.get_unlock_key, pb.GetUnlockKeyRequest())).applied:
-                raise Unavailable("this manager has not changed its files yet; see `covey info` on its host")
-
-        await retry_unavailable(check, timeout_s=limits.membership_timeout_s)
 
     async def confirm_unlock_key(self, key: str) -> None:
         """Say that this key has been shown or stored. Only then do the managers use a new one."""

@@ -19,6 +19,7 @@ from cli.show.jsonable import formatted
 from cli.show.problems import problem_lines
 from cli.show.templates import ListTemplate
 from covey import limits
+from covey.client.autolock import wait_autolock_applied
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
@@ -188,13 +189,11 @@ def update(host: Host, /, **options: Any) -> None:
                     chosen["routes"] = replace(route_settings([found]), **of_routes)
                 spec = replace(found.spec, **chosen)
                 if not spec.autolock and not found.spec.autolock:
-                    spec = replace(
-                        spec, autolock=None
-                    )  # it was never on, so no manager has to apply anything
+                    spec = replace(spec, autolock=None)  # so no manager has to apply anything
                 if chosen:
                     await manager.update_cluster(found.meta.version, spec)
                 if spec.autolock is False:
-                    await manager.wait_autolock_applied()
+                    await wait_autolock_applied(host)
                 return replace(found, spec=spec)
 
             if encrypts is not None:
@@ -205,7 +204,7 @@ def update(host: Host, /, **options: Any) -> None:
 
     async def show_key() -> None:
         async with connect(host) as manager:
-            await hand_over_key(manager)
+            await hand_over_key(host, manager)
 
     if chosen.get("autolock"):
         echo()

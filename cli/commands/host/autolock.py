@@ -7,6 +7,7 @@ from click import echo
 
 from cli.app import run
 from cli.options import example
+from covey.client.autolock import wait_autolock_applied
 from covey.client.cluster import ClusterClient, connect
 from covey.client.daemon import connect_daemon
 from covey.client.host import Host
@@ -65,7 +66,7 @@ def unlock_key(host: Host, quiet: bool, rotate: bool) -> None:
 
     async def work() -> None:
         async with connect(host) as manager:
-            await hand_over_key(manager, rotate=rotate, quiet=quiet)
+            await hand_over_key(host, manager, rotate=rotate, quiet=quiet)
         if rotate and not quiet:
             echo(
                 "Keep the previous key until all managers are up: one that is down or locked still needs it."
@@ -74,7 +75,9 @@ def unlock_key(host: Host, quiet: bool, rotate: bool) -> None:
     run(work)
 
 
-async def hand_over_key(manager: ClusterClient, *, rotate: bool = False, quiet: bool = False) -> None:
+async def hand_over_key(
+    host: Host, manager: ClusterClient, *, rotate: bool = False, quiet: bool = False
+) -> None:
     """Print the unlock key, and only then have the managers use it."""
     key = await manager.unlock_key(rotate)
     if not key:
@@ -84,7 +87,7 @@ async def hand_over_key(manager: ClusterClient, *, rotate: bool = False, quiet: 
     echo(key if quiet else key_text(key))
     try:
         await manager.confirm_unlock_key(key)
-        await manager.wait_autolock_applied()
+        await wait_autolock_applied(host)
     except Unavailable as error:
         raise Unavailable(
             f"the managers may not use this key yet ({error}); keep the previous one too, and run `covey unlock-key`"

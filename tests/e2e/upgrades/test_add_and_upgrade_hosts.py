@@ -73,6 +73,7 @@ def test_adding_a_host_again_or_twice_at_once_gives_no_false_advice(tmp_path: Pa
         boot_hosts(paths, DevClusterConfig(workers=1))
         hosts.covey(*first, "--risky-changes", "refuse")
         assert "Warning" not in hosts.covey(*first, "--risky-changes", "refuse")
+        hosts.covey("-H", "ssh://m1", "cluster", "update", "--autolock")  # the restart ends the tunnel
         assert "were not applied" in hosts.covey(*first, "--risky-changes", "warn")
         token = hosts.covey("-H", "ssh://m1", "join-token", "-q", "worker").strip()
         hosts.set("w1", postinst=f"covey join --token {token} {address_of('m1')}:2377")
