@@ -162,6 +162,8 @@ def _loaded(
     """Read and check the definitions of all files."""
     sections = layers.sections
     services, left_out = _services(sections["services"], profiles, problems, variables.as_compose)
+    read = {layer.item.path for key in services for layer in sections["services"][key]}  # also by `extends`
+    problems.warn_only_where(lambda at: at[0] != "services" or at[:2] in read or at[2:3] == ("profiles",))
     joined = {
         n for each in services.values() if not each.network_mode for n in each.networks or (DEFAULT_NETWORK,)
     }

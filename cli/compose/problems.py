@@ -6,7 +6,7 @@ name what does no harm, and come with the stack. What would leak or give a wrong
 """
 
 import posixpath
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import cached_property
 
 from msgspec import Struct
@@ -102,7 +102,7 @@ class Problems:
         self._refusals = list[tuple[Place, Path, str]]()
         self._ignored = dict[Path, Place]()
         self._of_ignored: Problem | None = None
-        self._warned_once = set[str]()
+        self._warned_once = dict[str, list[tuple[Place, Path]]]()
         self._wrong = set[Path]()
         self._around_wrong = set[Path]()
 
@@ -161,8 +161,16 @@ class Problems:
     def warn_once(self, place: Place, path: Path, message: str) -> None:
         """Warn, unless the same was said of another place."""
         if message not in self._warned_once:
-            self._warned_once.add(message)
             self.warn(place, path, message)
+        self._warned_once.setdefault(message, []).append((place, path))
+
+    def warn_only_where(self, counts: Callable[[Path], bool]) -> None:
+        """Move each warning of `warn_once` to the first of its places that counts. Without one, take it back."""
+        for message, places in self._warned_once.items():
+            place, path = places[0]
+            self.warnings.pop(Problem(place, ".".join(path), message), None)
+            if first := next((each for each in places if counts(each[1])), None):
+                self.warn(*first, message)
 
     def place_of(self, path: Path) -> Place:
         """Find where the value at a path stands, or the nearest value around it."""

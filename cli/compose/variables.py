@@ -14,7 +14,7 @@ from msgspec.structs import asdict, replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.templates.credentials import names_credential
+from covey.model.templates.credentials import credentials_in, names_credential
 
 from .problems import LimitExceeded, Path, Problems
 from .tree import YamlNode
@@ -34,7 +34,8 @@ _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _OPERATOR = re.compile(r":?[-?+]")
 _DOCKER_BRACES, _COMPOSE_BRACES = re.compile(r"\$\{|\}"), re.compile(r"\{|\}")
 _BARE_BRACE = re.compile(r"(?<!\$)\{")
-_URL_PASSWORD = re.compile(r"://[^\s:/@]*+:([^\s/@]*+)@")
+_NEXT_PART = re.compile(r"[/@&;,].*", re.DOTALL)
+"""Plans hide this too, to be safe. It is mostly a host, a path or another setting, which may be empty."""
 _COMMANDS = ("command", "entrypoint")
 _ESCAPE = "write $$ for a dollar sign"
 
@@ -47,7 +48,7 @@ class FilledText(Struct, frozen=True):
     used: tuple[NamedValue, ...]
     braces_differ: bool
     unset_credentials: tuple[str, ...] = ()
-    """Those of `unset` that are named like a credential, or stand for the password of a URL."""
+    """Those of `unset` that are named like a credential, or stand in the place of one."""
 
 
 class FilledNode(YamlNode, kw_only=True):
@@ -114,11 +115,11 @@ def substitute(text: str, lookup: VariableLookup, *, as_compose: bool = False) -
     """Fill in the variables of a text. Raises `InvalidArgument` for a missing required one, and for a wrong `${`."""
     filled = _substitute(text, lookup, as_compose)
     passwords = ""
-    if filled.unset and "@" in filled.text:
+    if filled.unset:
         marks = {name: f"\0{name}\0" for name in filled.unset}
         with suppress(InvalidArgument):  # the marks chose a `${NAME:+...}` that cannot be filled in
             marked = _substitute(text, lambda name: marks.get(name) or lookup(name), as_compose)
-            passwords = " ".join(_URL_PASSWORD.findall(marked.text))
+            passwords = " ".join(_NEXT_PART.sub("", each) for each in credentials_in(marked.text))
     credentials = (name for name in filled.unset if names_credential(name) or f"\0{name}\0" in passwords)
     return replace(filled, unset_credentials=tuple(credentials))
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from covey.model.difference import HIDDEN, NO_CHECK, FieldChange
 from covey.model.specs import ServiceSpec
-from covey.model.templates.credentials import names_credential
+from covey.model.templates.credentials import credentials_in, names_credential, passwords_in_urls
 
 _FREE_TEXTS = ("entrypoint", "args", "health-cmd", "backup-command", "label", "container-label", "log-opt")
 _EMPTY = '""'
@@ -22,11 +22,6 @@ _SWITCH = re.compile(r"true|false|yes|no|on|off|none|null|.?", re.IGNORECASE)
 _COMMON = re.compile(r".{1,3}|[0-9.]{1,5}", re.DOTALL)
 _UNIQUE_CHARS, _UNIQUE_CREDENTIAL_CHARS = 8, 4  # shorter values count only as whole words
 _UNIQUE_IN_MESSAGE_CHARS = 12  # the password `postgres` is no part of the name `shop_postgres`
-_IN_URL = re.compile(r"://[^\s:/@]*:(\S+)@")
-_BEARER = re.compile(r"\bBearer ([^\s'\"$]+)")
-_BY_NAME = re.compile(
-    r"""(?<![\w.-])(?=(?:([\w.-]++)(?:=|: )|(-[\w.-]++) (?!-))(?!["']?\$[A-Za-z_({])('[^']+'|"[^"]+"|[^\s'"]+))"""
-)
 _WORD = re.compile(r"\S+")
 
 
@@ -73,7 +68,7 @@ class HiddenValues:
 
     def _learn(self, name: str, text: str) -> None:
         """Note the value of a variable, and the passwords in it. A text without a name is no variable."""
-        found = [(each, self._credentials) for each in _credentials_in(text)]
+        found = [(each, self._credentials) for each in credentials_in(text)]
         if names_credential(name):
             found.append((text, self._credentials))
         elif name and not _COMMON.fullmatch(text):
@@ -88,7 +83,7 @@ class HiddenValues:
 
     def in_message(self, text: str) -> str:
         """Return a sentence without the credentials. Other values stay: they are often the names of services."""
-        credentials = {*self._credentials, *_credentials_in_urls(text)}
+        credentials = {*self._credentials, *passwords_in_urls(text)}
         return _without(text, _spans(text, credentials, _UNIQUE_IN_MESSAGE_CHARS))
 
     def _in_change(self, change: FieldChange) -> FieldChange:
@@ -111,17 +106,6 @@ def _texts_of(spec: ServiceSpec) -> Iterator[tuple[str, str]]:
         yield name, value
     for words in (container.command, container.args, container.health.test if container.health else ()):
         yield "", shlex.join(words)
-
-
-def _credentials_in_urls(text: str) -> Iterator[str]:
-    return (found[1] for found in _IN_URL.finditer(text))
-
-
-def _credentials_in(text: str) -> Iterator[str]:
-    yield from _credentials_in_urls(text)
-    yield from (found[1] for found in _BEARER.finditer(text))
-    named = (found for found in _BY_NAME.finditer(text) if names_credential(found[1] or found[2]))
-    yield from (found[3].strip("'\"") for found in named)
 
 
 def _spans(text: str, values: Iterable[str], unique_chars: int) -> Iterator[tuple[int, int]]:

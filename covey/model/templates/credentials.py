@@ -1,6 +1,7 @@
-"""Recognizes credentials by their names: those of variables, labels and flags. Pure."""
+"""Recognizes credentials by the names of variables, labels and flags, and by their place in a text. Pure."""
 
 import re
+from collections.abc import Iterator
 
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
 _PASSWORD = re.compile(
@@ -28,11 +29,17 @@ _PROPERTY = re.compile(
 """After the word, these name something about the credential: `PASSWORD_FILE`, `TOKEN_TTL`."""
 _SOURCE = re.compile(r"(endpoint|host|domain|provider|backend|region|store|storage)s?")
 """These say where keys or tokens come from: `SECRETS_BACKEND`. After a password they say whose it is."""
+_LOGINS = re.compile(r"auth[._-]?users$", re.IGNORECASE)
+_IN_URL = re.compile(r"://[^\s:/@]*:(\S+)@")
+_BEARER = re.compile(r"\bBearer ([^\s'\"$]+)")
+_BY_NAME = re.compile(
+    r"""(?<![\w.-])(?=(?:([\w.-]++)(?:=|: )|(-[\w.-]++) (?!-))(?!["']?\$[A-Za-z_({])('[^']+'|"[^"]+"|[^\s'"]+))"""
+)
 
 
 def names_credential(name: str) -> bool:
     """Return whether a whole word marks a name as that of a credential. Of a name with dots, the last part counts."""
-    if name.lower().endswith("auth.users"):  # the logins of a proxy
+    if _LOGINS.search(name):  # the logins of a proxy
         return True
     words = [word.lower() for word in _WORD.findall(name.rpartition(".")[2])]
     marks = [at for at, word in enumerate(words) if _CREDENTIAL.fullmatch(word)]
@@ -44,3 +51,16 @@ def names_credential(name: str) -> bool:
         or any(map(_PROPERTY.fullmatch, words[at + 1 :]))
         or (any(map(_SOURCE.fullmatch, words[at + 1 :])) and not _PASSWORD.fullmatch(words[at]))
     )
+
+
+def passwords_in_urls(text: str) -> Iterator[str]:
+    """Yield the passwords of the URLs in a text. Each reaches to the last `@` of its word."""
+    return (found[1] for found in _IN_URL.finditer(text))
+
+
+def credentials_in(text: str) -> Iterator[str]:
+    """Yield what stands in the place of a credential: in a URL, or after `Bearer`, `--password` or `TOKEN=`."""
+    yield from passwords_in_urls(text)
+    yield from (found[1] for found in _BEARER.finditer(text))
+    named = (found for found in _BY_NAME.finditer(text) if names_credential(found[1] or found[2]))
+    yield from (found[3].strip("'\"") for found in named)

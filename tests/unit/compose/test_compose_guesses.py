@@ -58,6 +58,12 @@ both = pytest.mark.parametrize("deploy", [as_stack, as_project])
         web("x-route: 'a.test/${X}'"),
         web("deploy: {labels: ['covey.route=a.test/${X}']}"),
         web("environment: {URL: 'postgres://${U:-app}:${X}@db'}"),
+        web("environment: ['REDIS_ARGS=--requirepass ${X}']"),
+        web("environment: ['DSN=host=db password=${X}']"),
+        web("environment: {DSN: 'Server=db;Password=\"${X}\";Database=a'}"),
+        web("environment: {HEADER: 'Authorization: Bearer ${X}'}"),
+        web("environment: ['BASIC_AUTH_USERS=${X}']"),
+        web("configs: [a]", "configs: {a: {content: 'password: ${X}'}}"),
         web("network_mode: $X"),
         web("x-allow-from: ['10.0.0.0/8', $X]"),
         web("deploy: {labels: ['covey.allow-from=${X}']}"),
@@ -84,6 +90,8 @@ def test_an_unset_variable_is_refused_where_it_matters(deploy, text: str) -> Non
         [web("environment: [DB_PASSWORD, API_KEY=, 'TOKEN=${EMPTY}']")],
         [web("environment: {A: $KEYCLOAK_URL, TOKEN_TTL: $TOKEN_TTL}, labels: {a: $DOMAIN}")],
         [web("environment: {URL: 'postgres://${U}:${P:-}@${H}:${N}/a@b', PROXY_PASS: $PROXY_PASS}")],
+        [web("environment: {A: '--requirepass ${R:-} --port ${N}', B: '--password-file ${F} --token $$T'}")],
+        [web("environment: {A: 'db://h:${N}x?password=a&name=${D}', B: '--key /certs/${NAME}.pem'}")],
         [web("healthcheck: {test: 'pg_isready -U $DB_USER'}")],
         [web("x-other: {password: $PASSWORD}, expose: [$TOKEN]", "x-unused: {command: $X}")],
         ["services: {web: {image: web}, debug: {image: a, profiles: [debug], command: $X}}"],
@@ -130,6 +138,20 @@ def test_only_the_services_of_the_command_count() -> None:
     as_project(text, named=["db"], deploy=DeployScope(unused=(("services", "db", "command"),)))
     with pytest.raises(StackError, match="variable X"):
         as_project(text, named=["web"])
+
+
+@both
+def test_no_warning_names_a_variable_of_a_service_that_is_left_out(deploy) -> None:
+    def warned(keys: str) -> list[str]:
+        off = "off: {image: a, profiles: [rare], environment: {TOKEN: $T}, hostname: $H}"
+        loaded = deploy(f"services: {{{off}, web: {{image: a, {keys}}}}}")
+        return [each.key for each in loaded.warnings if "is not set" in each.message]
+
+    assert warned("") == []
+    assert warned("working_dir: /$H, hostname: $H") == ["services.web.working_dir"]
+    assert warned("extends: 'off', profiles: !reset [], environment: {TOKEN: a}").count(
+        "services.off.hostname"
+    )
 
 
 def test_a_credential_of_a_build_counts_only_if_something_is_built() -> None:
@@ -221,7 +243,7 @@ def test_problems_quote_no_password() -> None:
 CREDENTIALS = """PW DB_PASS MYSQL_PWD PGPASSWORD WEBPASSWORD SECRET_KEY_BASE AWS_SECRET_ACCESS_KEY TS_AUTHKEY apiKey
     CF_API_TOKEN DB_PASSWORD_PROD PASSWORD_HASH TOKEN2 --requirepass splunk-token spring.datasource.password
     traefik.http.middlewares.a.basicauth.users NO_REPLY_PASSWORD DB_PASSWORD_USER DB_PASSWORD_BACKEND
-    PUBLIC_DB_PASSWORD REDIS_AUTH BASIC_AUTH PGPASS SMTPPASS WG_PSK HASH_SALT PROXY_PASSWORD"""
+    PUBLIC_DB_PASSWORD REDIS_AUTH BASIC_AUTH PGPASS SMTPPASS WG_PSK HASH_SALT PROXY_PASSWORD BASIC_AUTH_USERS"""
 OTHERS = """KEYCLOAK_URL TOKEN_TTL PASSWORD_FILE PUBLIC_KEY KEYBOARD BYPASS_CACHE PASSENGER_APP_ENV MONKEY SECRETS_DIR
     ALLOW_EMPTY_PASSWORD ACCESS_TOKEN_EXPIRE_MINUTES AWS_ACCESS_KEY_ID PASSWORD_MIN_LENGTH SSH_KEY_PATH CACHE_KEY
     MAX_TOKENS TOKENIZER RECAPTCHA_SITE_KEY traefik.http.routers.secret.rule PROXY_PASS NO_PASSWORD COMPASS SMTP_AUTH
