@@ -20,6 +20,7 @@ from covey.parse.labelled_options import ALLOW_FROM, PROTECTING_OPTIONS, ROUTE_L
 from .problems import Path, Place, Problems
 from .scalars import as_text
 from .stack import Bytes, FileMode, Nanoseconds
+from .stray_limits import holds_anchor, value_for
 from .tree import YamlNode
 from .variable_sources import VariableSources
 
@@ -157,7 +158,8 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
         elif item.path[:1] == ("services",) and (option := option_like(key.removeprefix("x-"))):
             if option in PROTECTING_OPTIONS:
                 continue  # `stray_limits` looks for these everywhere
-            note = item.problems.refuse if key == option.key else item.problems.warn
+            fits = value_for(option, key, entry.node) is not None and not holds_anchor(entry.node, place)
+            note = item.problems.refuse if key == option.key or fits else item.problems.warn
             note(place, entry.path, f"this has no effect; {_own_key_remedy(key, option.key, known)}")
     return found
 

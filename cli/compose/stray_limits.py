@@ -6,14 +6,15 @@ A key that is meant for Covey is refused. One that may be an anchor, data or ano
 
 import re
 from collections.abc import Container, Iterable, Iterator
-from contextlib import suppress
 from difflib import get_close_matches
 from typing import Any, NamedTuple
 
 from covey.errors import InvalidArgument
 from covey.model.services.cron import next_instant_ns
+from covey.model.specs import Schedule
 from covey.parse.labelled_options import (
     ALLOW_FROM,
+    AUTOSCALE,
     BACKUP,
     DATA_WAIT,
     PROTECTING_OPTIONS,
@@ -40,6 +41,7 @@ _BY_WORD = {
     "volumesharing": VOLUME_SHARING,
 }
 """Words that give a key away if it also has a value of the option. Logins and commands take any value."""
+_ENABLED = re.compile("enabled?")
 _LISTS_OF_PAIRS = ("labels", "environment", "annotations")
 _SERVICE_LABELS = (("labels",), ("deploy", "labels"))
 _SECTIONS = ("services", "networks", "volumes", "secrets", "configs")
@@ -75,11 +77,19 @@ def find_stray_keys(tree: YamlNode) -> Iterator[StrayKey]:
     for path, place, node, meant in entries:
         if meant is None or (path[0].startswith("x-") and place in merged):
             continue  # it is judged where a service has it
-        written = list(_written_after(node, place))
-        is_data = isinstance(node.value, dict) or any(each.has_anchor for each in written)
-        would_work = path[:2] in routed if meant is ROUTE_LOGIN else bool(_parsed(meant, path, node))
+        is_map = isinstance(node.value, dict)
+        has_setting = is_map and path[0] in _SECTIONS and _has_setting(meant, node)
+        is_data = holds_anchor(node, place) or (is_map and not has_setting)
+        if meant is ROUTE_LOGIN:  # it takes any word
+            would_work = path[:2] in routed and not is_map
+        else:
+            would_work = has_setting or bool(_parsed(meant, path[-1], node))
         is_ours = _is_ours(path, meant, node, is_data=is_data, would_work=would_work)
-        if is_ours or place in counting or used.isdisjoint(each.place for each in written):
+        if (
+            is_ours
+            or place in counting
+            or used.isdisjoint(each.place for each in _written_after(node, place))
+        ):
             yield StrayKey(place, path, _remedy(path, meant), is_ours)
 
 
@@ -91,10 +101,29 @@ def report_stray_keys(keys: Iterable[StrayKey], problems: Problems) -> None:
             note(place, path, f"this has no effect; {remedy}")
 
 
+def holds_anchor(node: YamlNode, key: Place) -> bool:
+    """Return whether an anchor is defined below a key."""
+    return any(each.has_anchor for each in _written_after(node, key))
+
+
+def value_for(option: LabelledOption, key: str, node: YamlNode) -> Any:
+    """Return what an option makes of the value of a key, or None unless it is clearly one for this option."""
+    value = _parsed(option, key, node)
+    if option is ROUTE and not any("." in each.host for each in value or ()):
+        return None  # any word could be a host: `x-router: traefik`
+    times = value.schedule if value and option is BACKUP else value
+    if isinstance(times, Schedule):  # the parsers leave the times to the managers
+        try:
+            next_instant_ns(times, 0)
+        except InvalidArgument:
+            return None
+    return value
+
+
 def _is_ours(path: Path, meant: LabelledOption, node: YamlNode, *, is_data: bool, would_work: bool) -> bool:
     """Tell whether a stray key is meant for Covey. The less it is spelled like Covey's, the more else must fit.
 
-    `is_data`: it holds an anchor, or a map, which none of these options takes. `would_work`: the right key would.
+    `is_data`: it holds an anchor, or a map without a value for the option. `would_work`: the right key would.
     """
     key, above = path[-1].lower(), path[2:-1] if path[0] in _SECTIONS else path[:-1]
     if any(each.startswith("x-") and not _OWN_PREFIX.match(each) for each in above):
@@ -110,24 +139,44 @@ def _is_ours(path: Path, meant: LabelledOption, node: YamlNode, *, is_data: bool
     return is_misspelled or any(map(_OWN_PREFIX.match, (*above, key))) or (is_in_place and would_work)
 
 
-def _parsed(option: LabelledOption, path: Path, node: YamlNode) -> Any:
-    """Return what an option makes of the value of a key, or None if it does not take it."""
-    values = node.value if isinstance(node.value, list) else [node]
+def _text(key: str, node: YamlNode) -> str:
+    """Return a value as flags have it. In a list of labels, it follows its key."""
+    if isinstance(node.value, dict):
+        return ",".join(f"{name}={_text(name, each)}" for name, each in node.value.items())
+    if isinstance(node.value, list):
+        return ",".join(_text(key, each) for each in node.value)
+    return (node.value if isinstance(node.value, str) else node.source).removeprefix(f"{key}=")
+
+
+def _parsed(option: LabelledOption, key: str, node: YamlNode) -> Any:
+    if isinstance(node.value, dict) and option is not AUTOSCALE:
+        return None
     try:
-        return option.parse(",".join(each.source for each in values).removeprefix(f"{path[-1]}="))
+        return option.parse(_text(key, node))
     except InvalidArgument:
         return None
 
 
+def _is_on(key: str, node: YamlNode) -> bool:
+    return _text(key, node).lower() in ("true", "yes", "on")
+
+
+def _has_setting(option: LabelledOption, node: YamlNode) -> bool:
+    """Tell whether an entry of a map would turn an option on: `{schedule: "@daily"}`, `{enabled: true}`."""
+    return any(
+        value_for(option, key, each) or (_ENABLED.fullmatch(key) and _is_on(key, each))
+        for key, _, each in _children(node, ())
+    )
+
+
 def _by_word_and_value(path: Path, node: YamlNode) -> LabelledOption | None:
-    """Return the option whose word is in a key, and that the value would turn on: `x-volume-backup: "@daily"`."""
-    letters = re.sub("[-_.]", "", path[-1].lower())
+    """Return the option that a key with its word would turn on: `x-db-backup: "@daily"`, `x-backup-enabled: true`."""
+    key = path[-1]
+    letters = re.sub("[-_.]", "", _PREFIX.sub("", key, count=1).lower())
+    switched = _ENABLED.sub("", letters).removesuffix("s") if _is_on(key, node) else ""
     for word, option in _BY_WORD.items():
-        if word in letters and (value := _parsed(option, path, node)):
-            with suppress(InvalidArgument):
-                if option is BACKUP:  # its parser leaves the times to the managers
-                    next_instant_ns(value.schedule, 0)
-                return option
+        if word == switched or (word in letters and value_for(option, key, node)):
+            return option
     return None
 
 
