@@ -19,7 +19,15 @@ def test_all_hosts_are_upgraded_together_and_keep_their_containers(hosts: Hosts,
     def versions() -> set[str]:
         return set(hosts.outside.run("covey node ls --format '{{.Status}}:{{.EngineVersion}}'").split())
 
-    hosts.cluster(build_package(released.V0_4), managers=2, workers=1, init="--plain-networks --autolock")
+    old = build_package(released.V0_4)
+    for host in hosts.up(1, 2, 3):  # the checkout's command creates no cluster of that release
+        host.run(f"apt-get update -q && apt-get install -qy {host.upload(old)}", timeout_s=600)
+        host.until("covey info")
+    hosts[1].run("covey init --autolock")
+    for number, role in ((2, "manager"), (3, "worker")):
+        hosts[number].run(
+            f"covey join --token {hosts[1].until(f'covey join-token -q {role}')} {hosts[1].address}"
+        )
     hosts[1].run(f"covey service create --name web --replicas 3 --publish 8080:80 {WEB}")
     until_all_serve(hosts, 3, port)
     before = containers()
