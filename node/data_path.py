@@ -24,7 +24,7 @@ async def require_protection(protection: str, address: str, node_id: str, run: P
         raise FailedPrecondition(
             f"this host has not joined: the cluster relies on a VPN to encrypt the traffic between nodes, and {address} "
             "is on no interface of WireGuard or Tailscale. Name that interface with --advertise-addr or "
-            f"--data-path-addr, or have the cluster encrypt by itself: `{ENCRYPT_COMMAND}`"
+            f"--data-path-addr, or, if the VPN's MTU is 1,360 or more, have the cluster encrypt: `{ENCRYPT_COMMAND}`"
         )
     if protection == TUNNEL and (reason := await _why_no_tunnels(address, node_id, run)):
         raise FailedPrecondition(

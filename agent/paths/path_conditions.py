@@ -17,7 +17,7 @@ def path_condition(key: PathKey, target: Target, passes: int, vxlan_port: int) -
         cause = f"large packets are lost: network {target.network} has an MTU of {target.mtu}, and only {passes} passes"
         remedy = (
             f"let the path carry {target.mtu + target.overhead} bytes, or set the MTU of all hosts' interfaces to "
-            f"{link_mtu}, or create their networks with `--opt mtu={passes}`"
+            f"{link_mtu} or less, or create their networks with `--opt mtu={passes}`"
         )
     elif key.encrypted:
         kind, cause = conditions.TUNNEL_BLOCKED, "no packet of encrypted networks passes through the tunnel"

@@ -29,45 +29,49 @@ trap 'exit 1' HUP INT PIPE TERM
 umask 077
 cat >"$file.new" || exit
 [ "$(sha256sum <"$file.new")" = "$1  -" ] || {{ echo "the copy is not complete" >&2; exit 1; }}
-[ -n "$2" ] && [ -e "$file" ] || {{ sync "$file.new" && mv "$file.new" "$file" && sync "$state"; }} || exit
+if [ -z "$3" ] || [ ! -e "$file" ] || [ "$(cat "$file.for" 2>/dev/null)" != "$2" ]; then
+    sync "$file.new" && mv "$file.new" "$file" && echo "$2" >"$file.for" && sync "$file.for" "$state" || exit
+fi
 printf '\\n{_MARK}%s\\n' "$file"
+grep -o '"listen_address": *"[^"]*' "${{socket%/*}}/node.json" | cut -d'"' -f4
 """
 
 
 async def keep_on_managers(
-    managers: Sequence[RemoteHost], backup: bytes, *, is_encrypted: bool, is_resumed: bool
+    managers: Sequence[RemoteHost], backup: bytes, version: str, *, is_encrypted: bool, is_resumed: bool
 ) -> None:
     """Replace the earlier backup on each manager, and say how to restore it on the last one.
 
-    If the upgrade `is_resumed` after a manager has been changed, the earlier one stays: only that leads back.
+    If a manager has the `version` already (`is_resumed`), a backup from before that upgrade stays: only it leads back.
     """
     if not managers:
         raise FailedPrecondition(
             f"no manager that can keep the backup is among the logins; add a reachable one, or {_ELSEWHERE}"
         )
-    files = [await _save(each, backup, keeps=is_resumed) for each in managers]
+    file, listen_address = [await _save(each, backup, version, keeps=is_resumed) for each in managers][-1]
     infos = [await each.info() for each in managers]
     last = infos[-1]
     restore = ["covey", "cluster", "restore", "--advertise-addr", last.advertise_address]
     if last.data_address != last.advertise_address:
         restore += ["--data-path-addr", last.data_address]
+    if listen_address not in ("", "0.0.0.0", "::"):  # noqa: S104
+        restore += ["--listen-addr", listen_address]
     protection, first = "for root alone", ""
     if is_encrypted:
         protection = "encrypted with the unlock key as its passphrase"
-        first = "save that key while a manager can tell it (`covey unlock-key -q > KEY`), "
-        restore += ["--passphrase-file", "KEY"]
-    earlier = " A backup from an earlier run stays." if is_resumed else ""
+        first = "look that key up while a manager can tell it (`covey unlock-key`), as the restore asks for it. Then "
+    earlier = " If an earlier run has made one, that stays." if is_resumed else ""
     echo(f"The cluster is backed up on {listed([each.node_name for each in infos])}, {protection}.{earlier}")
     echo(
         f"To restore it, {first}run `covey leave --force` on each manager, last on {last.node_name}, and then there:\n"
-        f"    {shlex.join([*restore, files[-1]])}\n"
+        f"    {shlex.join([*restore, file])}\n"
         "Then join the other managers again. All become new nodes, so choose their volumes (`covey cluster status`)."
     )
 
 
-async def _save(remote: RemoteHost, backup: bytes, *, keeps: bool) -> str:
-    """Return the path of the file."""
-    script = _SAVE, hashlib.sha256(backup).hexdigest(), "keep" if keeps else ""
+async def _save(remote: RemoteHost, backup: bytes, version: str, *, keeps: bool) -> tuple[str, str]:
+    """Return the path of the file, and the address at which the manager listens."""
+    script = _SAVE, hashlib.sha256(backup).hexdigest(), version, "keep" if keeps else ""
     async with started_script(remote.login, script, PIPE, limits.host_install_timeout_s) as ssh:
         output, errors = await ssh.communicate(backup)
         done = script_result(remote.login, await ssh.wait(), output, errors)
@@ -75,4 +79,5 @@ async def _save(remote: RemoteHost, backup: bytes, *, keeps: bool) -> str:
         raise FailedPrecondition(
             f"{remote.login} cannot keep the backup ({done.errors}); correct that, or {_ELSEWHERE}"
         )
-    return done.output.rpartition(_MARK)[2].partition("\n")[0]
+    file, listen_address, *_ = *done.output.rpartition(_MARK)[2].split("\n"), ""
+    return file, listen_address

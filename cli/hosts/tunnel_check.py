@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from click import echo
 from msgspec.structs import replace
 
 from covey.client.cluster import connect
@@ -36,6 +37,7 @@ async def check_and_activate(host: Host, info: DaemonInfo) -> None:
             ) from error
     if waits:
         await _change(host, info.node_id, _checked)
+        echo(f"The tunnels of {info.node_name} work.")
 
 
 def _checked(spec: NodeSpec) -> NodeSpec:

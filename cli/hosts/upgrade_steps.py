@@ -90,14 +90,14 @@ async def secure(
             managers = [
                 upgrades[node.id] for node in _pending(upgrades, nodes, status) if is_manager(node, status)
             ]
-            is_resumed = any(each.remote.has(each.package) for each in managers)
-            await _back_up_on_managers(host, hosts, status, is_resumed=is_resumed)
+            await _back_up_on_managers(host, hosts, status, managers)
     return len(nodes)
 
 
 async def _back_up_on_managers(
-    host: Host, hosts: Sequence[tuple[Node, RemoteHost]], status: ClusterStatus, *, is_resumed: bool
+    host: Host, hosts: Sequence[tuple[Node, RemoteHost]], status: ClusterStatus, steps: Sequence[HostUpgrade]
 ) -> None:
+    """`steps` are those of the managers."""
     managers = [
         remote
         for node, remote in hosts
@@ -106,7 +106,8 @@ async def _back_up_on_managers(
     async with connect(host) as cluster:
         key = await cluster.unlock_key()
         backup = b"".join([piece async for piece in encrypted(cluster.backup(), key)])
-    await keep_on_managers(managers, backup, is_encrypted=bool(key), is_resumed=is_resumed)
+    version, is_resumed = steps[0].package.covey_version, any(e.remote.has(e.package) for e in steps)
+    await keep_on_managers(managers, backup, version, is_encrypted=bool(key), is_resumed=is_resumed)
 
 
 async def prepare(

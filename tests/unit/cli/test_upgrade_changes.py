@@ -84,10 +84,13 @@ def test_only_a_host_with_several_links_can_stop_routing() -> None:
 
 def test_an_upgrade_does_not_switch_with_a_node_that_is_down_or_slow() -> None:
     def node(name: str, by: str = "kernel", state: NodeState = NodeState.READY) -> Node:
-        description = NodeDescription(hostname=name, networking=NodeNetworking(encryption=by))
+        description = NodeDescription(
+            hostname=name, data_address="192.0.2.1", networking=NodeNetworking(encryption=by)
+        )
         return Node(description=description, status=NodeStatus(state=state))
 
     assert why_not_encrypted([node("m1"), node("w1")]) == ""
     assert why_not_encrypted([node("m1", "wireguard-go")]) == ""
     assert "kernel of w1 lacks WireGuard" in why_not_encrypted([node("m1"), node("w1", "wireguard-go")])
+    assert "w1 cannot encrypt" in why_not_encrypted([node("m1"), node("w1", "")])
     assert "bring back or remove w1" in why_not_encrypted([node("m1"), node("w1", state=NodeState.DOWN)])
