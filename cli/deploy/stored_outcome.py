@@ -89,9 +89,14 @@ class StoredOutcome:
         if not knows_rollback:
             lines += await wait_for_rollbacks(cluster, ids)
         for detail in (each for each in services if each.service.id in ids):
-            had = {each.number: access_of(each.spec) for each in await cluster.revisions(detail.service.id)}
-            if (access := access_of(detail.revision.spec)) != had.get(detail.revision.restores, access):
-                lines.append(f"Service {detail.service.name} keeps its newer access restrictions")
+            had = {each.number: each.spec for each in await cluster.revisions(detail.service.id)}
+            target = had.get(detail.revision.restores, spec := detail.revision.spec)
+            if spec.endpoint.ports != target.endpoint.ports:
+                lines.append(
+                    f"Service {spec.name} does not publish the ports again that would bypass its login"
+                )
+            if access_of(spec) != access_of(target):
+                lines.append(f"Service {spec.name} keeps its newer access restrictions")
         return [*lines, *(each for each in release.notes if not knows_rollback or each.startswith("Kept "))]
 
     async def _differing(self, release: Release) -> list[str]:

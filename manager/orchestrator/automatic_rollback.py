@@ -18,6 +18,7 @@ from manager.store.route_logins import require_login
 
 from . import revisions, trials
 from .abandoned import mark_abandoned
+from .kept_networking import kept_networking, with_networking_kept
 from .protections import differing, nouns, with_protections_kept
 from .revision_files import with_present_files
 
@@ -48,9 +49,10 @@ def restore(
     back = revisions.rollback_revision(service, current, target, rng, author=AUTOMATIC)
     if with_replicas:
         back = replace(back, spec=with_kept_replicas(replace(back.spec, mode=target.spec.mode), current.spec))
-    back = with_protections_kept(back, failed)
+    back = with_networking_kept(draft, with_protections_kept(back, failed), failed)
     if kept := differing(back.spec, target.spec):
         message += f"; it keeps {nouns(kept)}"
+    message += "".join(f"; it {text}" for text in kept_networking(back.spec, target.spec))
     require_login(draft, back.spec, failed.spec)
     asked, back = back, with_present_files(draft, failed, back, versions)
     if asked.spec != back.spec == failed.spec:

@@ -4,14 +4,18 @@ A service names another service (`TaskSpec.network_of`), and both have one repli
 managers note its slot (`OneOff.joined`). `Task.owner_id` is the task that a sidecar's task has been given.
 """
 
+import shlex
+from collections.abc import Mapping
 from typing import Final
 
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 from covey.model.networks import predefined
+from covey.model.objects import Revision
 from covey.model.specs import ContainerSpec, DnsConfig, NetworkAttachmentSpec, ServiceSpec
 from covey.model.states import ServiceModeKind, UpdateOrder
+from covey.model.updates.history import based_on
 
 CONTAINER: Final = "container:"
 """What stands before the owner in `--network` and `--pid`."""
@@ -43,6 +47,17 @@ def with_named_owner(spec: ServiceSpec) -> ServiceSpec:
 def with_owner(spec: ServiceSpec, owner: str) -> ServiceSpec:
     """Return a spec with another `network_of`."""
     return replace(spec, task=replace(spec.task, network_of=owner))
+
+
+def has_owner_by_hand(revision: Revision, history: Mapping[int, Revision]) -> bool:
+    """Tell whether a service is a sidecar of an owner that no deploy has given it."""
+    deployed = history.get(based_on(revision, history))
+    return revision.spec.task.network_of not in ("", deployed and deployed.spec.task.network_of)
+
+
+def owner_command(spec: ServiceSpec) -> str:
+    """Return the command that gives a service the owner of a spec, or none."""
+    return f"covey service update --network-of {shlex.quote(spec.task.network_of)} {spec.name}"
 
 
 def manages_network(container: ContainerSpec) -> bool:

@@ -81,7 +81,7 @@ def _of_service(view: View, origin: SpecOrigin, change: SpecChange) -> Iterator[
     yield from backup_warnings(view, spec, own, used_volumes(spec, change.image_volumes))
     yield from standby_warnings(view, spec, own)
     yield from volume_warnings(view, spec, before, force=change.force, is_rollback=is_rollback)
-    if not is_rollback:
+    if origin is SpecOrigin.DEPLOY:
         yield from joining_warnings(spec, own)
     yield from access_warnings(view, spec, own)
     if before is None and spec.one_off is None:

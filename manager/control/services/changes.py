@@ -47,6 +47,7 @@ from manager.images.changes import refer_to_image
 from manager.orchestrator import trials
 from manager.orchestrator.abandoned import mark_abandoned
 from manager.orchestrator.holds import after_update
+from manager.orchestrator.kept_networking import kept_networking, with_networking_kept
 from manager.orchestrator.protections import differing, nouns, update_command, with_protections_kept
 from manager.orchestrator.revision_files import with_present_files
 from manager.orchestrator.revisions import (
@@ -274,12 +275,18 @@ def roll_back_service(
     if with_replicas:
         restored = replace(revision.spec, mode=to.spec.mode)
         revision = replace(revision, spec=with_kept_replicas(restored, current.spec))
-    revision = with_present_files(draft, current, with_protections_kept(revision, current), versions)
+    revision = with_networking_kept(draft, with_protections_kept(revision, current), current)
+    revision = with_present_files(draft, current, revision, versions)
     is_idle = revision.spec == current.spec and not (automatic or service.trial or service.hold)
     if is_idle and (kept := differing(revision.spec, to.spec)):
         raise FailedPrecondition(
             f"revision {to.number} of {service.name} differs only in {nouns(kept)}, which a rollback keeps; choose "
             f"another one with --to, or run `{update_command(kept, to.spec)}`"
+        )
+    if is_idle and (text := next(kept_networking(revision.spec, to.spec), "")):
+        raise FailedPrecondition(
+            f"a rollback to revision {to.number} would change nothing: {service.name} {text}; choose another one "
+            "with --to, or use `covey service update`"
         )
     spec = with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)

@@ -4,6 +4,7 @@ One that a service has stays while the files say the same of it as last time. Ot
 only in words.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
@@ -13,11 +14,14 @@ from covey.backups.dumped_files import saved_mounts
 from covey.errors import FailedPrecondition
 from covey.model.names import listed
 from covey.model.objects import DeployedProtections, Revision, Service
-from covey.model.routing.routes import route_key
+from covey.model.placement.sidecars import has_owner_by_hand, owner_command
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import stack_of
 from covey.model.standbys import covered_mounts
 from covey.model.updates.history import deployed_revision
+from covey.model.updates.stable_revision import current_revision
+from manager.orchestrator.dependency_graph import find_named
+from manager.orchestrator.kept_networking import kept_networking, ports_past_login
 from manager.orchestrator.protections import (
     ALLOW_LIST,
     BACKUPS,
@@ -33,7 +37,10 @@ from manager.orchestrator.protections import (
     update_command,
     with_protections,
 )
+from manager.store.lookup import history_of
 from manager.store.view import BY_SERVICE, View
+
+from .route_notes import moved_requests
 
 
 class KeptProtections(NamedTuple):
@@ -66,7 +73,27 @@ def keep_in_deploy(view: View, wanted: ServiceSpec, current: Revision) -> KeptPr
             f"it would lose {nouns(ended)}, which the files no longer have; put that back, or end it in words: "
             + ", ".join(f"`{each.options[0].key}: {each.off}`" for each in ended)
         )
+    owner = current.spec.task.network_of
+    if owner != wanted.task.network_of and has_owner_by_hand(current, history_of(view, current.service_id)):
+        key = owner.removeprefix(f"{stack_of(wanted.labels)}_")
+        raise FailedPrecondition(
+            f"it would leave the network of {owner}, which was set by hand, and with it any tunnel there; write "
+            f"`network_mode: service:{key}`, or first run `{owner_command(wanted)}`"
+        )
     return _keeping(kept, wanted, current.spec)
+
+
+def check_ports_past_login(
+    spec: ServiceSpec, before: ServiceSpec | None, words: str = "`x-allow-from: any`"
+) -> None:
+    """Refuse a new way past a login, unless the spec has the `words` that admit everybody."""
+    opened = ports_past_login(spec) - (ports_past_login(before) if before else set[int]())
+    if opened and not ALLOW_LIST.statement(spec):
+        raise FailedPrecondition(
+            f"everybody would reach container port {listed(list(map(str, sorted(opened))))} without the login "
+            f"{spec.endpoint.route_login}, because published ports ask for no password; remove the published port, "
+            f"give the service an allow list, or open it in words: {words}"
+        )
 
 
 def keep_in_docker_update(sent: ServiceSpec, current: Revision) -> KeptProtections:
@@ -86,7 +113,9 @@ def keep_in_docker_update(sent: ServiceSpec, current: Revision) -> KeptProtectio
             asked = option.put(asked, option.labelled(sent.labels))
         if each.statement(asked) == each.stated(current.deployed_protections):
             sent, kept = asked, [*kept, each]
-    return _keeping(kept, sent, has)
+    merged = _keeping(kept, sent, has)
+    check_ports_past_login(merged.spec, has, "the service label covey.allow-from=any")
+    return merged
 
 
 def with_replaced_labels(service: Service, current: Revision, revision: Revision) -> Revision:
@@ -103,6 +132,7 @@ def kept_by_rollback(restored: ServiceSpec, target: ServiceSpec) -> Iterator[str
     """Say what a service has not got back from the `target` of its rollback. Each text follows its name."""
     if kept := differing(restored, target):
         yield f"keeps {nouns(kept)}; to undo that too, run `{update_command(kept, target)}`"
+    yield from kept_networking(restored, target)
 
 
 def _keeping(kept: Sequence[ProtectingSetting], wanted: ServiceSpec, present: ServiceSpec) -> KeptProtections:
@@ -137,18 +167,13 @@ def _last_statements(view: View, current: Revision) -> DeployedProtections:
     return DeployedProtections(**{each.field: each.statement(last.spec) for each in by_hand})
 
 
-def _routes(spec: ServiceSpec) -> set[str]:
-    return {f"route {route_key(each)}" for each in spec.endpoint.routes}
-
-
-def _ports_and_routes(spec: ServiceSpec) -> set[str]:
+def _ports(spec: ServiceSpec) -> set[str]:
     ports = (each for each in spec.endpoint.ports if each.published_port)
-    return _routes(spec) | {f"port {each.published_port}/{each.protocol.name.lower()}" for each in ports}
+    return {f"port {each.published_port}/{each.protocol.name.lower()}" for each in ports}
 
 
 _COVERED: Mapping[ProtectingSetting, Callable[[ServiceSpec], set[str]]] = {
-    ALLOW_LIST: _ports_and_routes,
-    LOGIN: _routes,
+    ALLOW_LIST: _ports,
     BACKUPS: lambda spec: {f"volume {each.source}" for each in saved_mounts(spec)},
     STANDBY: lambda spec: {f"volume {each.source}" for each in covered_mounts(spec)},
 }
@@ -157,7 +182,7 @@ _COVERED: Mapping[ProtectingSetting, Callable[[ServiceSpec], set[str]]] = {
 def unprotected_moves(
     before: Mapping[str, ServiceSpec], after: Mapping[str, ServiceSpec], written: Iterable[str]
 ) -> Iterator[FailedPrecondition]:
-    """Yield a refusal for each protection that a port, a route or a volume loses by going to another service.
+    """Yield a refusal for each protection that a port or a volume loses by going to another service.
 
     That is what happens when a service is renamed. `before` and `after` have all services of the stack, by name.
     """
@@ -172,8 +197,29 @@ def unprotected_moves(
         for name in (each for each in written if left and not protection.statement(after[each])):
             gained = covered(after[name]) - covered(before.get(name, ServiceSpec()))
             if taken := sorted(gained & left.keys()):
-                key = protection.options[0].key
-                yield FailedPrecondition(
-                    f"service {name}: it would take {listed(taken)} from {left[taken[0]]}, but not its "
-                    f"{protection.noun}; give it `{key}` too, or end that in words: `{key}: {protection.off}`"
-                )
+                yield FailedPrecondition(_move_text(name, taken, left[taken[0]], protection))
+
+
+def unprotected_requests(
+    view: View, before: Mapping[str, ServiceSpec], after: Mapping[str, ServiceSpec]
+) -> Iterator[FailedPrecondition]:
+    """The same for the requests of routes, which also move when a longer path comes or goes. `view` is from after."""
+    taken = defaultdict[tuple[str, str, ProtectingSetting], list[str]](list)
+    for what, loser, taker in moved_requests(view, list(before.values()), list(after.values())):
+        for protection, had in ((ALLOW_LIST, loser.access.allow_from), (LOGIN, loser.access.route_login)):
+            if had and not (loser.name in after and protection.statement(after[loser.name]) == ENDED):
+                taken[taker.name, loser.name, protection].append(f"route {what}")
+    for (name, loser_name, protection), whats in taken.items():
+        service = find_named(view, name)
+        assert service is not None, "it has a route"
+        if not protection.statement(current_revision(view, service).spec):
+            other = "" if name in after else "; or first change the routes with `covey service`"
+            yield FailedPrecondition(_move_text(name, whats, loser_name, protection) + other)
+
+
+def _move_text(taker: str, taken: Sequence[str], loser: str, protection: ProtectingSetting) -> str:
+    key = protection.options[0].key
+    return (
+        f"service {taker}: it would take {listed(taken)} from {loser}, but not its {protection.noun}; give it "
+        f"`{key}` too, or end that in words: `{key}: {protection.off}`"
+    )

@@ -25,7 +25,7 @@ class _Owner(NamedTuple):
     access: Access
 
 
-class _Takeover(NamedTuple):
+class Takeover(NamedTuple):
     """The requests for an address, or a port, go to `taker` in place of `loser`."""
 
     what: str
@@ -44,18 +44,33 @@ def route_warnings(
         return []
     if not any(each.endpoint.routes for each in (*before, *after)):
         return list(_texts(_moved_ports(before, after)))
+    old, new = _all_routes(view, before, after)
+    found = set(_covered(new)) - set(_covered(old))
+    found.update(_moved(old, new), _moved_earlier(view, old, new), _moved_ports(before, after))
+    # With previews, routes and tasks change together.
+    rolling = (each for each in after if is_rollback or each.canary is None or not each.canary.preview)
+    return [*_texts(found), *_protocol_warnings(before, rolling), *_grpc_warnings(before, after)]
+
+
+def moved_requests(view: View, before: Sequence[ServiceSpec], after: Sequence[ServiceSpec]) -> list[Takeover]:
+    """List the addresses whose requests the tasks of one service have answered, and those of another will."""
+    if _exposure(before) == _exposure(after):
+        return []
+    moved = _moved(*_all_routes(view, before, after), with_redirects=False)
+    return sorted(each for each in moved if each.loser.name != each.taker.name)
+
+
+def _all_routes(
+    view: View, before: Sequence[ServiceSpec], after: Sequence[ServiceSpec]
+) -> tuple[_Routes, _Routes]:
+    """Return the routes of the whole cluster, before a change and after it."""
     changed = {each.name for each in (*before, *after)}
     others = {
         route_key(route): (route, _Owner(service.name, access_in_force(view, service)))
         for service, route in claimed_routes(view)
         if service.name not in changed
     }
-    old, new = others | _routes(before), others | _routes(after)
-    found = set(_covered(new)) - set(_covered(old))
-    found.update(_moved(old, new), _moved_earlier(view, old, new), _moved_ports(before, after))
-    # With previews, routes and tasks change together.
-    rolling = (each for each in after if is_rollback or each.canary is None or not each.canary.preview)
-    return [*_texts(found), *_protocol_warnings(before, rolling), *_grpc_warnings(before, after)]
+    return others | _routes(before), others | _routes(after)
 
 
 def _exposure(specs: Iterable[ServiceSpec]) -> dict[str, object]:
@@ -70,7 +85,7 @@ def _routes(specs: Iterable[ServiceSpec]) -> dict[str, tuple[HttpRoute, _Owner]]
     }
 
 
-def _covered(routes: _Routes) -> Iterator[_Takeover]:
+def _covered(routes: _Routes) -> Iterator[Takeover]:
     """Yield what each route takes from the one that would get the requests without it."""
     paths = defaultdict[str, list[str]](list)
     for route, owner in routes.values():
@@ -84,20 +99,24 @@ def _covered(routes: _Routes) -> Iterator[_Takeover]:
                 case [(first, _), *rest] if first is route:
                     hidden = [each for each in rest if each[0].host != route.host]
                     for _, loser in (rest if path == route.path else hidden)[:1]:
-                        yield _Takeover(route.host + path, loser, owner)
+                        yield Takeover(route.host + path, loser, owner)
                 case _:
                     pass
 
 
-def _moved(old: _Routes, new: _Routes) -> Iterator[_Takeover]:
-    """Yield who had the requests for the address of each route, and who has them now."""
-    for key, (route, _) in {**old, **new}.items():
-        had, has = (next(matching_routes(each, route.host, route.path), None) for each in (old, new))
-        if had and has:
-            yield _Takeover(key, had[1], has[1])
+def _moved(old: _Routes, new: _Routes, *, with_redirects: bool = True) -> Iterator[Takeover]:
+    """Yield who had the requests for each path of a host or its wildcard, and who has them now."""
+    paths = defaultdict[str, set[str]](set)
+    for route, _ in (*old.values(), *new.values()):
+        paths[route.host].add(route.path)
+    for host, own in paths.items():
+        for path in own.union(paths.get(f"*.{host.partition('.')[2]}", ())):
+            had, has = (next(matching_routes(each, host, path), None) for each in (old, new))
+            if had and has and (with_redirects or not (had[0].redirect_host or has[0].redirect_host)):
+                yield Takeover(host + path, had[1], has[1])
 
 
-def _moved_earlier(view: View, old: _Routes, new: _Routes) -> Iterator[_Takeover]:
+def _moved_earlier(view: View, old: _Routes, new: _Routes) -> Iterator[Takeover]:
     """Yield the new routes that other services have in their histories. Without a stack, a move takes two commands."""
     for key in new.keys() - old.keys():
         route, taker = new[key]
@@ -108,15 +127,15 @@ def _moved_earlier(view: View, old: _Routes, new: _Routes) -> Iterator[_Takeover
                 and not service.pending_delete
                 and key in map(route_key, revision.spec.endpoint.routes)
             ):
-                yield _Takeover(key, _Owner(service.name, access_in_force(view, service)), taker)
+                yield Takeover(key, _Owner(service.name, access_in_force(view, service)), taker)
 
 
-def _moved_ports(before: Iterable[ServiceSpec], after: Iterable[ServiceSpec]) -> Iterator[_Takeover]:
+def _moved_ports(before: Iterable[ServiceSpec], after: Iterable[ServiceSpec]) -> Iterator[Takeover]:
     old = _ports(before)
     for port, takers in _ports(after).items():
         known = {each.name for each in old[port]}
         yield from (
-            _Takeover(port, loser, each) for each in takers if each.name not in known for loser in old[port]
+            Takeover(port, loser, each) for each in takers if each.name not in known for loser in old[port]
         )
 
 
@@ -131,7 +150,7 @@ def _ports(specs: Iterable[ServiceSpec]) -> Mapping[str, list[_Owner]]:
     return owners
 
 
-def _texts(takeovers: Iterable[_Takeover]) -> Iterator[str]:
+def _texts(takeovers: Iterable[Takeover]) -> Iterator[str]:
     taken = defaultdict[tuple[str, str, str], set[str]](set)
     for what, (loser, had), (taker, has) in takeovers:
         if loser == taker:

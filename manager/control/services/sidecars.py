@@ -93,7 +93,7 @@ def sidecar_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) 
 
 
 def joining_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Warn if an update makes a service a sidecar, and an automatic rollback would undo that when nobody is watching."""
+    """Warn if a deploy makes a service a sidecar, and an automatic rollback would undo that when nobody is watching."""
     if before is None or spec.update.failure_action is not FailureAction.ROLLBACK:
         return []
     left = left_network_text(before, spec)

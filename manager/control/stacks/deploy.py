@@ -45,7 +45,13 @@ from manager.control.services.changes import (
 )
 from manager.control.services.details import removal_warnings
 from manager.control.services.image_volumes import unused_volume_notes
-from manager.control.services.kept_protections import keep_in_deploy, statements_of, unprotected_moves
+from manager.control.services.kept_protections import (
+    check_ports_past_login,
+    keep_in_deploy,
+    statements_of,
+    unprotected_moves,
+    unprotected_requests,
+)
 from manager.control.services.notes import autoscale_note, dependency_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.releases.records import record_deploy
@@ -72,7 +78,7 @@ class WantedStack(Struct, frozen=True):
     files have, also in a part. `image_volumes` has what the images declare, by the names of the services; None for one
     that could not be read. If it `continues` the last deploy, both are recorded as one. `known_warnings` identify the
     harmless warnings of its files. With `repeats_warnings`, as in a plan, those of the last deploy are given again.
-    The services in `prunes_later` are removed once the release has succeeded.
+    The services in `prunes_later` are removed once the release has succeeded. If it `is_part`, the whole was checked.
     """
 
     name: str
@@ -89,6 +95,7 @@ class WantedStack(Struct, frozen=True):
     repeats_warnings: bool = False
     warns_first: bool = False
     prunes_later: frozenset[str] = frozenset()
+    is_part: bool = False
 
 
 class DeployedPart(Struct, frozen=True):
@@ -295,6 +302,8 @@ class _StackWriter:
             staying = services.keys() - self._stack.prunes_later
             after = {name: current_revision(self._draft, services[name]).spec for name in staying}
             self._refusals += unprotected_moves(before, after, sorted(after.keys() & self._stack.members))
+            if not self._stack.is_part:
+                self._refusals += unprotected_requests(self._draft, before, after)
 
     # --- networks ----------------------------------------------------------------------------------
 
@@ -370,9 +379,11 @@ class _StackWriter:
 
     def _service(self, spec: ServiceSpec, service: Service | None) -> DeployedPart:
         stated, spec = statements_of(spec), with_kept_versions(spec, self._kept_versions)
-        if service is not None:
-            spec, kept = keep_in_deploy(self._draft, spec, current_revision(self._draft, service))
+        current = None if service is None else current_revision(self._draft, service)
+        if current is not None:
+            spec, kept = keep_in_deploy(self._draft, spec, current)
             self._harmless += kept
+        check_ports_past_login(spec, None if current is None else current.spec)
         part = self._write_service(spec, service)
         written = current_revision(self._draft, get_service(self._draft, part.id))
         if written.deployed_protections != stated:

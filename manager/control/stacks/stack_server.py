@@ -255,7 +255,7 @@ class StackServer:
         def write(draft: Draft) -> Deployment:
             continues = stack.continues or any(earlier.release for earlier in done)
             part = replace(parts[len(done)], continues=continues, known_warnings=whole.known_warnings)
-            written = self._write(draft, part, author, accepted=accepted, is_part=len(parts) > 1)
+            written = self._write(draft, replace(part, is_part=len(parts) > 1), author, accepted=accepted)
             if prunes_later is not None and len(done) + 1 == len(parts):
                 store_follow_up(draft, stack.name, [*done, written], prunes_later)
             return written
@@ -282,17 +282,16 @@ class StackServer:
         *,
         accepted: bool,
         plan: bool = False,
-        is_part: bool = False,
     ) -> Deployment:
         """Write a stack, and check what that does to data. The risks of a part were reported for the whole."""
         done, named = (
             deploy_stack(draft, stack, self._rng, time.time_ns(), author),
             [e.name for e in stack.services],
         )
-        risks = check_change(draft, accepted=accepted, plan=plan or is_part, named=named)
-        if stack.warns_first and done.undoes and not is_part:
+        risks = check_change(draft, accepted=accepted, plan=plan or stack.is_part, named=named)
+        if stack.warns_first and done.undoes and not stack.is_part:
             raise _UnannouncedError(done.undoes)
-        return done if is_part else replace(done, warnings=(*risks, *done.warnings), risks=tuple(risks))
+        return done if stack.is_part else replace(done, warnings=(*risks, *done.warnings), risks=tuple(risks))
 
     async def _plan_tasks(
         self, planned: Sequence[DeployedPart], change: Callable[[Draft, Random], Sequence[DeployedPart]]

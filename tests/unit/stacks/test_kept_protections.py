@@ -15,6 +15,7 @@ from covey.docker_json.parse.services import updated_service
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Revision
+from covey.model.placement.sidecars import with_owner
 from covey.model.specs import ServiceSpec, StoredFileSpec
 from covey.model.stacks import StackSpecs
 from covey.model.updates.stable_revision import current_revision
@@ -23,7 +24,7 @@ from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from manager.control.files.changes import create_file
-from manager.control.services.changes import get_service
+from manager.control.services.changes import create_service, get_service
 from manager.orchestrator.automatic_rollback import restore
 from manager.releases.automatic_rollback import roll_back_release
 from manager.releases.stacks import stored_history
@@ -34,7 +35,7 @@ from tests.fakes.fake_log import FakeLog
 from tests.support.stacks.stack_servers import CALLER, DATA, StackServers, file_of, specs_of
 
 pytestmark = pytest.mark.anyio
-EXPOSED = ("ports: ['8080:80']", "x-route: a.test", DATA)
+EXPOSED = ("ports: ['8080:81']", "x-route: a.test", DATA)
 
 
 class Setting(NamedTuple):
@@ -378,3 +379,96 @@ async def test_backups_leave_with_the_volume_that_they_came_with_unless_they_wer
         await shop.roll_back_service(1)
     await shop.follow(refused.value)
     await shop.roll_back_service(1)
+
+
+SITE, STAFF, PORT = "x-route: a.test", "x-route-login: staff", "ports: ['8080:80']"
+
+
+def only(*keys: str) -> StackSpecs:
+    return specs_of(file_of(*keys))
+
+
+async def test_a_deploy_opens_a_port_past_a_login_only_in_words(shop: Shop) -> None:
+    with pytest.raises(FailedPrecondition, match="container port 80 without the login staff"):
+        await shop.deploy(only(SITE, PORT, STAFF))
+    await shop.deploy(only(SITE, PORT))
+    opened = shop.spec.endpoint.ports
+    await shop._send(replace(shop.spec, endpoint=replace(shop.spec.endpoint, route_login="staff", ports=())))
+    with pytest.raises(FailedPrecondition, match=r"without the login staff.*`x-allow-from: any`"):
+        await shop.deploy(only(SITE, PORT))
+    with pytest.raises(FailedPrecondition, match=r"without the login staff.*covey.allow-from=any"):
+        await shop._send(replace(shop.spec, endpoint=replace(shop.spec.endpoint, ports=opened)), wording="{}")
+    await shop.deploy(only(SITE, PORT, "x-allow-from: any"))
+    await shop.deploy(only(SITE, PORT, "user: nobody"))
+    assert (shop.spec.endpoint.ports, shop.spec.endpoint.route_login) == (opened, "staff")
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        ("ports: ['2222:22']",),
+        ("ports: ['8080:80/udp']",),
+        ("ports: ['127.0.0.1:8080:80']",),
+        (PORT, LIST.key(LIST.first)),
+    ],
+)
+async def test_ports_that_lead_past_no_login_pass(shop: Shop, keys: tuple[str, ...]) -> None:
+    await shop.deploy(only(SITE, STAFF, *keys))
+    assert shop.spec.endpoint.ports
+
+
+@each_rollback
+@pytest.mark.parametrize(
+    ("earlier", "left"),
+    [
+        ((PORT,), []),
+        ((PORT, SITE), []),
+        (("ports: ['8080:3000']",), []),
+        (("ports: ['8080:80', '2222:22']",), [2222]),
+        (("ports: [{target: 80, published: 8080, mode: host}]",), []),
+        ((PORT, SITE, "x-allow-from: any"), [8080]),
+    ],
+)
+async def test_a_rollback_opens_no_port_past_a_login(
+    shop: Shop, door: str, earlier: tuple[str, ...], left: list[int]
+) -> None:
+    await shop.deploy(only(*earlier))
+    first = current_revision(shop.store, shop.web)
+    await shop.deploy(only(SITE, STAFF, "user: nobody"))
+    await shop.roll_back_by(door)
+    endpoint = shop.spec.endpoint
+    assert (shop.spec.task.container.user, endpoint.route_login) == ("", "staff")
+    assert [each.published_port for each in endpoint.ports] == left
+    assert [each.host for each in endpoint.routes] == ["a.test"]
+    if "mode: host" in earlier[0]:  # tasks that still run have the port
+        assert current_revision(shop.store, shop.web).restart_generation != first.restart_generation
+
+
+async def join_vpn(shop: Shop) -> None:
+    vpn = replace(shop.spec, name="vpn", labels={})
+    await shop.store.update(lambda draft: create_service(draft, vpn, Random(5)))
+    await shop._send(with_owner(replace(shop.spec, task=replace(shop.spec.task, networks=())), "vpn"))
+
+
+async def test_a_deploy_does_not_take_a_service_from_an_owner_that_was_set_by_hand(shop: Shop) -> None:
+    await shop.deploy(only())
+    await join_vpn(shop)
+    with pytest.raises(FailedPrecondition, match="would leave the network of vpn") as refused:
+        await shop.deploy(only())
+    await shop.follow(refused.value)
+    await shop.deploy(only())
+    assert shop.spec.task.networks
+
+
+@pytest.mark.parametrize("door", ["service", "failed update", "stack --to"])
+async def test_a_rollback_keeps_an_owner_that_was_set_by_hand(shop: Shop, door: str) -> None:
+    await shop.deploy(only())
+    await shop.deploy(only("user: nobody"))
+    await join_vpn(shop)
+    if door == "stack --to":
+        await shop.stacks._roll_back_stack(pb.RollBackStackRequest(name="shop", to=1), CALLER)
+    else:
+        await shop.roll_back_by(door)
+    assert (shop.spec.task.network_of, shop.spec.task.container.user) == ("vpn", "")
+    with pytest.raises(FailedPrecondition, match="would leave the network of vpn"):
+        await shop.deploy(only())

@@ -72,6 +72,43 @@ def test_a_route_leaves_its_limits_behind_only_on_request(others: tuple[ServiceS
     assert project.spec("b").endpoint == opened.endpoint
 
 
+OFFICE = ("192.0.2.0/24",)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "taken"),
+    [
+        (("a.test/admin", "a.test"), (None, "a.test"), "a.test/admin"),
+        (("a.test/admin c.test", "a.test"), ("c.test", "a.test"), "a.test/admin"),
+        (("a.test", None), ("a.test", "a.test/api"), "a.test/api"),
+        (("*.a.test/admin", None), ("*.a.test/admin", "www.a.test"), "www.a.test/admin"),
+        (("a.test/admin", None), ("a.test/admin", "a.test"), ""),
+        (("a.test", "b.test"), (None, "b.test"), ""),
+        (("a.test", None), ("a.test", "a.test/old,redirect=b.test"), ""),
+        ((None, None), ("a.test", "a.test/api"), ""),
+    ],
+)
+def test_requests_go_from_a_limited_service_to_an_open_one_only_on_request(
+    before: tuple[str | None, str | None], after: tuple[str | None, str | None], taken: str
+) -> None:
+    project = StoreWithDatabase()
+
+    def deploy_both(limited: str | None, other: str | None, words: dict[str, str]) -> None:
+        specs = [routed("a", OFFICE, at=limited)] if limited else []
+        specs += [replace(routed("b", at=other), labels=service("b").labels | words)] if other else []
+        project.deploy(stack(*specs, prune=True))
+
+    deploy_both(*before, {})
+    if taken:
+        with pytest.raises(
+            Refused, match=f"shop_b: it would take route {taken} from shop_a, but not its allow"
+        ):
+            deploy_both(*after, {})
+    deploy_both(*after, {"covey.allow-from": "any"} if taken else {})
+    deploy_both(*after, {})
+    assert not project.spec("b").endpoint.allow_from
+
+
 def said(before: list[ServiceSpec], after: list[ServiceSpec]) -> list[str]:
     return route_warnings(ShopWithPorts({}).tables, before, after)
 
