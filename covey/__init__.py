@@ -7,6 +7,7 @@ agents never import each other; they share only the packages here.
 * `covey.model`: the data model. Frozen structs for specs (what people ask for), objects and their status (what
   exists), and what managers send to agents (assignments and network tables).
 * `covey.derived`: where the data of volumes is, and how to get it back.
+* `covey.protections`: the settings that protect a service, and which of them a rollback keeps.
 * `covey.option` and `covey.feature_level`: what the model's fields declare, and which release a value needs.
   `covey.version_gate` refuses what not all hosts know yet.
 * `covey.version`: the version that all programs report.

@@ -11,6 +11,7 @@ from covey.model.placement.sidecars import left_network_text
 from covey.model.services.autoscaling import with_kept_replicas
 from covey.model.updates.history import AUTOMATIC
 from covey.model.updates.stable_revision import current_revision
+from covey.protections import differing, nouns, with_protections_kept
 from manager.allocator.address_claims import claim_addresses
 from manager.allocator.routes import claim_routes
 from manager.store.draft import Draft
@@ -19,7 +20,6 @@ from manager.store.route_logins import require_login
 from . import revisions, trials
 from .abandoned import mark_abandoned
 from .kept_networking import kept_networking, with_networking_kept
-from .protections import differing, nouns, with_protections_kept
 from .revision_files import with_present_files
 
 

@@ -12,10 +12,9 @@ from covey.model.placement.sidecars import has_owner_by_hand, owner_command, sid
 from covey.model.specs import PortConfig, ServiceSpec
 from covey.model.states import Protocol
 from covey.model.updates.task_changes import needs_new_tasks
+from covey.protections import ALLOW_LIST
 from manager.store.lookup import history_of
 from manager.store.view import View
-
-from .protections import ALLOW_LIST
 
 
 def ports_past_login(spec: ServiceSpec) -> set[int]:

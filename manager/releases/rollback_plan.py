@@ -17,7 +17,7 @@ from covey.model.states import ReleaseKind, RestartCondition, TaskState
 from covey.model.updates.history import based_on, last_served, same_image, same_settings
 from covey.model.updates.releases import revision_before
 from covey.model.updates.stable_revision import current_revision
-from manager.orchestrator.protections import with_protections
+from covey.protections import with_protections
 from manager.orchestrator.revision_files import with_versions
 from manager.store.lookup import history_of
 from manager.store.view import BY_SERVICE, View

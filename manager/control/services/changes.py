@@ -34,6 +34,7 @@ from covey.model.states import PublishMode
 from covey.model.updates.canaries import until_trial_ends
 from covey.model.updates.history import changes_tasks, rollback_target
 from covey.model.updates.stable_revision import current_revision, stable_revision
+from covey.protections import differing, nouns, update_command, with_protections_kept
 from covey.validation.errors import invalid
 from covey.validation.macvlan import check_macvlan_ports
 from covey.validation.networks import check_predefined
@@ -48,7 +49,6 @@ from manager.orchestrator import trials
 from manager.orchestrator.abandoned import mark_abandoned
 from manager.orchestrator.holds import after_update
 from manager.orchestrator.kept_networking import kept_networking, with_networking_kept
-from manager.orchestrator.protections import differing, nouns, update_command, with_protections_kept
 from manager.orchestrator.revision_files import with_present_files
 from manager.orchestrator.revisions import (
     adopt,

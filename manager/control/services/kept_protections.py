@@ -20,9 +20,7 @@ from covey.model.stacks import stack_of
 from covey.model.standbys import covered_mounts
 from covey.model.updates.history import deployed_revision
 from covey.model.updates.stable_revision import current_revision
-from manager.orchestrator.dependency_graph import find_named
-from manager.orchestrator.kept_networking import kept_networking, ports_past_login
-from manager.orchestrator.protections import (
+from covey.protections import (
     ALLOW_LIST,
     BACKUPS,
     DUMP,
@@ -37,6 +35,8 @@ from manager.orchestrator.protections import (
     update_command,
     with_protections,
 )
+from manager.orchestrator.dependency_graph import find_named
+from manager.orchestrator.kept_networking import kept_networking, ports_past_login
 from manager.store.lookup import history_of
 from manager.store.view import BY_SERVICE, View
 
