@@ -108,6 +108,18 @@ def differing(one: ServiceSpec, other: ServiceSpec) -> list[ProtectingSetting]:
     return [each for each in PROTECTIONS if each.values(one) != each.values(other)]
 
 
+def set_by_hand(revision: Revision, deployed: Revision | None) -> list[ProtectingSetting]:
+    """List the protections that no files would bring back. Release 0.8.0 has only left its last `deployed` revision."""
+    stated, spec = revision.deployed_protections, revision.spec
+    return [
+        each
+        for each in PROTECTIONS
+        if each.is_set(spec)
+        and each.statement(spec)
+        != (each.statement(deployed.spec) if deployed and not stated else each.stated(stated))
+    ]
+
+
 def with_protections(
     spec: ServiceSpec, source: ServiceSpec, which: Iterable[ProtectingSetting] = PROTECTIONS
 ) -> ServiceSpec:

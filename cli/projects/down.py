@@ -18,7 +18,10 @@ from covey.client.volume_removal import RemovedFiles, remove_copies
 from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.names import listed, node_name
+from covey.model.placement.sidecars import has_owner_by_hand
 from covey.model.stacks import StackMaker, maker_of, stack_of
+from covey.model.updates.history import deployed_revision
+from covey.protections import PROTECTIONS, set_by_hand
 from covey.wording import text
 
 from .order import dependents_first, stop_in_order
@@ -38,8 +41,8 @@ def remove_project(project: ComposeProject, *, volumes: bool, asks: bool, take_o
             return await remove_stack(cluster, project.name, wait=True)
 
     doomed = list[NodeVolume]()
+    confirm_lost_settings(project.host, run(check), asks=asks)
     if volumes:
-        run(check)
         external = _external_volumes(project)
         doomed = run(lambda: _volumes_of(project.host, project.name, external, take_over=take_over))
         _confirm(doomed, asks=asks)
@@ -49,6 +52,37 @@ def remove_project(project: ComposeProject, *, volumes: bool, asks: bool, take_o
     if doomed:
         with undo_note() as trashed:
             run(lambda: _remove_volumes(project.host, doomed, trashed))
+
+
+def confirm_lost_settings(host: Host, services: Sequence[ServiceDetail], *, asks: bool) -> None:
+    """Name the protections that were set by hand, which the next `up` would lack. If it `asks`, only a yes goes on."""
+    if not (lost := run(lambda: _set_by_hand(host, services))):
+        return
+    print_warnings(lost)
+    if asks and not (is_terminal(0) and click.confirm("Remove the services all the same?", err=True)):
+        raise FailedPrecondition(
+            "nothing was removed; put these settings into the files and run `covey compose up`, use `covey compose "
+            "stop`, or add --yes to lose them"
+        )
+
+
+async def _set_by_hand(host: Host, services: Sequence[ServiceDetail]) -> list[str]:
+    found = list[str]()
+    async with connect(host) as cluster:
+        for detail in services:
+            revision, spec = detail.revision, detail.revision.spec
+            if spec.one_off is not None or not (
+                spec.task.network_of or any(e.is_set(spec) for e in PROTECTIONS)
+            ):
+                continue
+            history = {each.number: each for each in await cluster.revisions(detail.service.id)}
+            lost = [f"its {e.noun}" for e in set_by_hand(revision, deployed_revision(history.values()))]
+            lost += [f"the network of {spec.task.network_of}"] if has_owner_by_hand(revision, history) else []
+            if lost:
+                found.append(
+                    f"the next `up` would start {spec.name} without what was set by hand: {', '.join(lost)}"
+                )
+    return found
 
 
 def stop_dependents(host: Host, services: Sequence[ServiceDetail]) -> None:

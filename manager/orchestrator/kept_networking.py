@@ -1,4 +1,4 @@
-"""Ports that lead past a login, and owners that were set by hand: what a rollback keeps of both. Pure."""
+"""Ports that lead past a login, and the owners of sidecars: what a rollback keeps of both. Pure."""
 
 from collections.abc import Iterator
 
@@ -8,11 +8,13 @@ from covey.errors import FailedPrecondition
 from covey.model.address import is_loopback
 from covey.model.names import listed
 from covey.model.objects import Revision
-from covey.model.placement.sidecars import has_owner_by_hand, owner_command, sidecar_fault
+from covey.model.placement.sidecars import has_owner_by_hand, manages_network, owner_command, sidecar_fault
 from covey.model.specs import PortConfig, ServiceSpec
 from covey.model.states import Protocol
+from covey.model.updates.stable_revision import current_revision
 from covey.model.updates.task_changes import needs_new_tasks
 from covey.protections import ALLOW_LIST
+from manager.scheduler.sidecars import owner_service
 from manager.store.lookup import history_of
 from manager.store.view import View
 
@@ -38,12 +40,12 @@ def _is_public(port: PortConfig) -> bool:
 
 
 def with_networking_kept(view: View, back: Revision, current: Revision) -> Revision:
-    """Return `back`, a rollback's revision, so that it opens no port past a login, and leaves no owner set by hand.
+    """Return `back`, a rollback's revision, so that it opens no port past a login, and leaves no tunnel.
 
     Raises `FailedPrecondition` if it cannot be a sidecar.
     """
     spec, owner = _with_closed_ports(back.spec, current.spec), current.spec.task.network_of
-    if owner != spec.task.network_of and has_owner_by_hand(current, history_of(view, current.service_id)):
+    if owner != spec.task.network_of and _keeps_owner(view, current):
         spec = replace(spec, task=replace(spec.task, network_of=owner, networks=()))
         if why := sidecar_fault(spec, "it", owner):
             raise FailedPrecondition(
@@ -55,6 +57,14 @@ def with_networking_kept(view: View, back: Revision, current: Revision) -> Revis
         return replace(back, spec=spec)
     are_new = spec.mode.kind.job or needs_new_tasks(current.spec, spec)
     return replace(back, spec=spec, restart_generation=back.number if are_new else current.restart_generation)
+
+
+def _keeps_owner(view: View, current: Revision) -> bool:
+    """An owner stays if it may be a VPN, or was set by hand."""
+    owner = owner_service(view, current.spec)
+    if owner is not None and manages_network(current_revision(view, owner).spec.task.container):
+        return True
+    return has_owner_by_hand(current, history_of(view, current.service_id))
 
 
 def _with_closed_ports(spec: ServiceSpec, present: ServiceSpec) -> ServiceSpec:

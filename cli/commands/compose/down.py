@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import click
 
 from cli.options import example
-from cli.projects.down import remove_project, stop_dependents
+from cli.projects.down import confirm_lost_settings, remove_project, stop_dependents
 from cli.projects.project import ComposeProject
 
 from ..service import group as service
@@ -16,7 +16,12 @@ from ..stack.options import take_over_option
 @click.option(
     "-v", "--volumes", is_flag=True, help="Also remove its volumes with their files, but no external ones."
 )
-@click.option("-y", "--yes", is_flag=True, help="Do not ask before volumes are removed.")
+@click.option(
+    "-y",
+    "--yes",
+    is_flag=True,
+    help="Do not ask before volumes or protections are removed.",
+)
 @click.option("--remove-orphans", is_flag=True, hidden=True, expose_value=False)  # they always go
 @take_over_option
 @click.argument("keys", nargs=-1, metavar="[SERVICE]...")
@@ -32,6 +37,7 @@ def down(ctx: click.Context, volumes: bool, yes: bool, take_over: bool, keys: Se
     project = ComposeProject.of(ctx)
     if keys:
         services = project.to_change(keys, take_over=take_over)
+        confirm_lost_settings(project.host, services, asks=not yes)
         stop_dependents(project.host, services)
         ctx.invoke(service.rm, services=tuple(each.service.name for each in services))
     else:

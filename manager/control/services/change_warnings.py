@@ -18,7 +18,7 @@ from .backup_notes import backup_warnings
 from .image_volumes import used_volumes
 from .notes import dependency_warnings, port_warnings
 from .route_notes import route_warnings
-from .sidecars import joining_warnings, sidecar_warnings
+from .sidecars import sidecar_warnings
 from .standby_notes import standby_warnings
 from .volume_notes import volume_warnings
 
@@ -81,8 +81,6 @@ def _of_service(view: View, origin: SpecOrigin, change: SpecChange) -> Iterator[
     yield from backup_warnings(view, spec, own, used_volumes(spec, change.image_volumes))
     yield from standby_warnings(view, spec, own)
     yield from volume_warnings(view, spec, before, force=change.force, is_rollback=is_rollback)
-    if origin is SpecOrigin.DEPLOY:
-        yield from joining_warnings(spec, own)
     yield from access_warnings(view, spec, own)
     if before is None and spec.one_off is None:
         yield from port_warnings(view, spec)

@@ -277,17 +277,8 @@ def roll_back_service(
         revision = replace(revision, spec=with_kept_replicas(restored, current.spec))
     revision = with_networking_kept(draft, with_protections_kept(revision, current), current)
     revision = with_present_files(draft, current, revision, versions)
-    is_idle = revision.spec == current.spec and not (automatic or service.trial or service.hold)
-    if is_idle and (kept := differing(revision.spec, to.spec)):
-        raise FailedPrecondition(
-            f"revision {to.number} of {service.name} differs only in {nouns(kept)}, which a rollback keeps; choose "
-            f"another one with --to, or run `{update_command(kept, to.spec)}`"
-        )
-    if is_idle and (text := next(kept_networking(revision.spec, to.spec), "")):
-        raise FailedPrecondition(
-            f"a rollback to revision {to.number} would change nothing: {service.name} {text}; choose another one "
-            "with --to, or use `covey service update`"
-        )
+    if revision.spec == current.spec and not (automatic or service.trial or service.hold):
+        _refuse_idle_rollback(revision.spec, to)
     spec = with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)
     claim_endpoint(draft, spec, current.spec, together)
@@ -297,6 +288,20 @@ def roll_back_service(
     draft.put(revision)
     draft.put(begin_rollback(service, current, revision, now_ns))
     return to
+
+
+def _refuse_idle_rollback(spec: ServiceSpec, to: Revision) -> None:
+    """Refuse a rollback that changes nothing, if that is because of what it keeps."""
+    if kept := differing(spec, to.spec):
+        raise FailedPrecondition(
+            f"revision {to.number} of {spec.name} differs only in {nouns(kept)}, which a rollback keeps; choose "
+            f"another one with --to, or run `{update_command(kept, to.spec)}`"
+        )
+    if text := next(kept_networking(spec, to.spec), ""):
+        raise FailedPrecondition(
+            f"a rollback to revision {to.number} would change nothing: {spec.name} {text}; choose another one "
+            "with --to, or use `covey service update`"
+        )
 
 
 def promote_service(

@@ -77,7 +77,7 @@ def keep_in_deploy(view: View, wanted: ServiceSpec, current: Revision) -> KeptPr
     if owner != wanted.task.network_of and has_owner_by_hand(current, history_of(view, current.service_id)):
         key = owner.removeprefix(f"{stack_of(wanted.labels)}_")
         raise FailedPrecondition(
-            f"it would leave the network of {owner}, which was set by hand, and with it any tunnel there; write "
+            f"it would leave the network of {owner}, which the files lack, and with it any tunnel there; write "
             f"`network_mode: service:{key}`, or first run `{owner_command(wanted)}`"
         )
     return _keeping(kept, wanted, current.spec)

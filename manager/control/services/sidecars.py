@@ -9,7 +9,7 @@ from covey.model.names import container_id, listed, place_name
 from covey.model.objects import Revision, Task
 from covey.model.placement.sidecars import dns_fault, left_network_text, owner_fault, with_owner
 from covey.model.specs import JoinedTask, ServiceSpec
-from covey.model.states import FailureAction, TaskState
+from covey.model.states import TaskState
 from covey.model.updates.stable_revision import current_revision
 from manager.scheduler.sidecars import owner_service, owner_tasks, sidecar_services
 from manager.store.draft import Draft
@@ -90,14 +90,6 @@ def sidecar_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) 
     else:
         leak = dns_fault(spec, spec.name, _DNS) if sidecar_services(view, spec.name) else ""
     return [text for text in (left_network_text(spec, before), leak) if text]
-
-
-def joining_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Warn if a deploy makes a service a sidecar, and an automatic rollback would undo that when nobody is watching."""
-    if before is None or spec.update.failure_action is not FailureAction.ROLLBACK:
-        return []
-    left = left_network_text(before, spec)
-    return [f"if this update fails, it is rolled back, and {left}"] if left else []
 
 
 def sidecar_note(view: View, spec: ServiceSpec) -> str:

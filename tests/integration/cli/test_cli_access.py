@@ -261,3 +261,25 @@ def test_a_revocation_fails_while_a_node_may_take_the_old_password(
     assert said not in covey(cluster, "secret", "update", "--revoke", "other", str(users))[1]
     covey(cluster, *UPDATE, "--route-login", "other", "shop_web")
     assert said in covey(cluster, "secret", "update", "--revoke", "shop_staff", code=1)[1]
+
+
+@pytest.mark.parametrize("keys", [(), ("web",)])
+def test_down_removes_what_was_set_by_hand_only_on_request(
+    cluster: FakeCluster, tmp_path: Path, keys: tuple[str, ...]
+) -> None:
+    (file := tmp_path / "compose.yaml").write_text(
+        STACK.format(image="web", limits=f"x-allow-from: {OFFICE}", secrets="")
+    )
+    compose = ("compose", "-f", str(file), "-p", "shop")
+    covey(cluster, *compose, "up", "-d")
+    covey(cluster, *UPDATE, "--allow-from", "192.0.2.7", "shop_web")
+    covey(cluster, *compose, "up", "-d")
+    said = covey(cluster, *compose, "down", *keys, code=1)[1]
+    assert "start shop_web without what was set by hand: its allow list" in said
+    assert limits(cluster, "shop_web") == (["192.0.2.7/32"], "")
+    if keys:
+        assert "set by hand" in covey(cluster, *compose, "down", "--yes", *keys)[1]
+    else:
+        covey(cluster, *UPDATE, "--allow-from", OFFICE, "shop_web")
+        assert "set by hand" not in covey(cluster, *compose, "down")[1]
+    assert not listed(cluster, "service", "ls")

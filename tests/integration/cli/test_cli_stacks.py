@@ -300,8 +300,7 @@ def test_each_rollback_says_that_a_sidecar_leaves_its_owner(
     fake_cluster.change(raise_feature_level)
     deploy("")
     for command in (("stack", "rollback", "s"), ("service", "rollback", "--to", "1", "s_dl")):
-        joined = deploy("network_mode: 'service:vpn', deploy: {update_config: {failure_action: rollback}}")
-        assert f"if this update fails, it is rolled back, and {leaves}" in joined
+        deploy("network_mode: 'service:vpn'")
         for flag in ("--plan", "-d"):
             assert "".join(covey(fake_cluster, *command, flag)).count(leaves) == 1
 

@@ -460,15 +460,24 @@ async def test_a_deploy_does_not_take_a_service_from_an_owner_that_was_set_by_ha
     assert shop.spec.task.networks
 
 
-@pytest.mark.parametrize("door", ["service", "failed update", "stack --to"])
+@pytest.mark.parametrize("door", ["service", "failed update"])
 async def test_a_rollback_keeps_an_owner_that_was_set_by_hand(shop: Shop, door: str) -> None:
     await shop.deploy(only())
     await shop.deploy(only("user: nobody"))
     await join_vpn(shop)
-    if door == "stack --to":
-        await shop.stacks._roll_back_stack(pb.RollBackStackRequest(name="shop", to=1), CALLER)
-    else:
-        await shop.roll_back_by(door)
+    await shop.roll_back_by(door)
     assert (shop.spec.task.network_of, shop.spec.task.container.user) == ("vpn", "")
     with pytest.raises(FailedPrecondition, match="would leave the network of vpn"):
         await shop.deploy(only())
+
+
+@each_rollback
+@pytest.mark.parametrize("is_vpn", [True, False])
+async def test_a_rollback_keeps_an_owner_of_the_files_if_it_may_be_a_vpn(
+    shop: Shop, door: str, is_vpn: bool
+) -> None:
+    vpn = f"\n  vpn: {{image: vpn, dns: 10.0.0.1, cap_add: [{'NET_ADMIN' * is_vpn}]}}"
+    await shop.deploy(only(vpn))
+    await shop.deploy(only("user: nobody", "network_mode: service:vpn", vpn))
+    await shop.roll_back_by(door)
+    assert (shop.spec.task.network_of, shop.spec.task.container.user) == ("shop_vpn" * is_vpn, "")
