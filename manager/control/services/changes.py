@@ -34,6 +34,7 @@ from covey.model.states import PublishMode
 from covey.model.updates.canaries import until_trial_ends
 from covey.model.updates.history import changes_tasks, rollback_target
 from covey.model.updates.stable_revision import current_revision, stable_revision
+from covey.protections import differing, nouns, update_command, with_protections_kept
 from covey.validation.errors import invalid
 from covey.validation.macvlan import check_macvlan_ports
 from covey.validation.networks import check_predefined
@@ -47,7 +48,7 @@ from manager.images.changes import refer_to_image
 from manager.orchestrator import trials
 from manager.orchestrator.abandoned import mark_abandoned
 from manager.orchestrator.holds import after_update
-from manager.orchestrator.protections import differing, nouns, update_command, with_protections_kept
+from manager.orchestrator.kept_networking import kept_networking, with_networking_kept
 from manager.orchestrator.revision_files import with_present_files
 from manager.orchestrator.revisions import (
     adopt,
@@ -274,13 +275,10 @@ def roll_back_service(
     if with_replicas:
         restored = replace(revision.spec, mode=to.spec.mode)
         revision = replace(revision, spec=with_kept_replicas(restored, current.spec))
-    revision = with_present_files(draft, current, with_protections_kept(revision, current), versions)
-    is_idle = revision.spec == current.spec and not (automatic or service.trial or service.hold)
-    if is_idle and (kept := differing(revision.spec, to.spec)):
-        raise FailedPrecondition(
-            f"revision {to.number} of {service.name} differs only in {nouns(kept)}, which a rollback keeps; choose "
-            f"another one with --to, or run `{update_command(kept, to.spec)}`"
-        )
+    revision = with_networking_kept(draft, with_protections_kept(revision, current), current)
+    revision = with_present_files(draft, current, revision, versions)
+    if revision.spec == current.spec and not (automatic or service.trial or service.hold):
+        _refuse_idle_rollback(revision.spec, to)
     spec = with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)
     claim_endpoint(draft, spec, current.spec, together)
@@ -290,6 +288,20 @@ def roll_back_service(
     draft.put(revision)
     draft.put(begin_rollback(service, current, revision, now_ns))
     return to
+
+
+def _refuse_idle_rollback(spec: ServiceSpec, to: Revision) -> None:
+    """Refuse a rollback that changes nothing, if that is because of what it keeps."""
+    if kept := differing(spec, to.spec):
+        raise FailedPrecondition(
+            f"revision {to.number} of {spec.name} differs only in {nouns(kept)}, which a rollback keeps; choose "
+            f"another one with --to, or run `{update_command(kept, to.spec)}`"
+        )
+    if text := next(kept_networking(spec, to.spec), ""):
+        raise FailedPrecondition(
+            f"a rollback to revision {to.number} would change nothing: {spec.name} {text}; choose another one "
+            "with --to, or use `covey service update`"
+        )
 
 
 def promote_service(
