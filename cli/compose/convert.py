@@ -91,6 +91,7 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[s
         external_networks=tuple(
             sorted(each.name for each in _used_networks(stack).values() if each.external)
         ),
+        internal_networks=tuple(e.name for e in _used_networks(stack).values() if e.external and e.internal),
         external_files=tuple((kind, file.name) for _, kind, _, file in needed if file.external),
         external_volumes=_external_volumes(stack, name),
     )

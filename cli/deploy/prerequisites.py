@@ -16,7 +16,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.volume_owners import check_of_no_project, stack_volumes
 from covey.client.volumes import ask_nodes
-from covey.errors import InvalidArgument, NotFound
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.names import listed, node_name
 from covey.model.networks import predefined
 from covey.model.specs import Mount, ServiceSpec, files_of
@@ -32,14 +32,14 @@ _NODES_AT_ONCE = 16  # most often the first ones have all paths
 async def check_external(cluster: ClusterClient, specs: StackSpecs) -> None:
     """Raise `NotFound` with every external network, secret and config that is missing, and how to create it.
 
-    Managers would refuse each service that uses one.
+    Managers would refuse each service that uses one. Also refuses a network that is not internal as the files say.
     """
     used = {reference.file for spec in specs.services for reference in files_of(spec)}
     used |= {spec.endpoint.route_login for spec in specs.services}
     files = [(kind, name) for kind, name in specs.external_files if name in used]
     if not specs.external_networks and not files:
         return
-    networks = {item.spec.name for item in await cluster.networks() if not item.pending_delete}
+    networks = {item.spec.name: item.spec for item in await cluster.networks() if not item.pending_delete}
     kinds = {kind for kind, _ in files}
     present = {(kind, file.spec.name) for kind in kinds for file in await cluster.files(kind)}
 
@@ -54,6 +54,12 @@ async def check_external(cluster: ClusterClient, specs: StackSpecs) -> None:
 
     if problems := list(missing()):
         raise NotFound("\n".join(problems))
+    for name in (each for each in specs.internal_networks if each in specs.external_networks):
+        if not (networks[name].internal if name in networks else name == predefined.NONE):
+            raise FailedPrecondition(
+                f"network {name} is external and not internal, so `internal: true` would not hold; use one from "
+                "`covey network create --internal`, or remove that key"
+            )
 
 
 async def warn_of_external_volumes(host: Host, specs: StackSpecs) -> None:

@@ -92,7 +92,8 @@ class StackSpecs(Struct, frozen=True):
     """What a stack consists of. The external parts are names of what must exist already.
 
     A stack that another command than `maker` has made is refused, unless this one `takes_over`. `known_warnings` are
-    digests of the harmless warnings of its files, which the next deploy then leaves out.
+    digests of the harmless warnings of its files, which the next deploy then leaves out. `internal_networks` are
+    the external ones that the files call internal.
     """
 
     networks: tuple[NetworkSpec, ...] = ()
@@ -104,3 +105,4 @@ class StackSpecs(Struct, frozen=True):
     maker: StackMaker = StackMaker.STACK
     takes_over: bool = False
     known_warnings: tuple[str, ...] = ()
+    internal_networks: tuple[str, ...] = ()

@@ -283,3 +283,17 @@ def test_down_removes_what_was_set_by_hand_only_on_request(
         covey(cluster, *UPDATE, "--allow-from", OFFICE, "shop_web")
         assert "set by hand" not in covey(cluster, *compose, "down")[1]
     assert not listed(cluster, "service", "ls")
+
+
+def test_an_external_network_is_as_internal_as_the_file_says(cluster: FakeCluster, tmp_path: Path) -> None:
+    def deploy(name: str, code: int) -> str:
+        (file := tmp_path / "stack.yml").write_text(
+            "services: {a: {image: web, networks: [n]}}\n"
+            f"networks: {{n: {{external: true, internal: true, name: {name}}}}}"
+        )
+        return covey(cluster, "stack", "deploy", "-d", "-c", str(file), "s", code=code)[1]
+
+    covey(cluster, "network", "create", "plain")
+    covey(cluster, "network", "create", "--internal", "inner")
+    assert "network plain is external and not internal" in deploy("plain", 1)
+    deploy("inner", 0)
