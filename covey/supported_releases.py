@@ -54,7 +54,7 @@ def old_cluster_error(level: int, nodes: Iterable[Node]) -> FailedPrecondition:
     hosts = listed(sorted(map(with_version, old_nodes(nodes))), 20) or f"its managers ({release_of(level)})"
     return FailedPrecondition(
         f"this cluster has hosts that are older than {OLDEST_RELEASE}, the oldest release that this command works "
-        f"with: {hosts}. Nothing was changed; {UPGRADE_CLUSTER}"
+        f"with. They last reported: {hosts}. Nothing was changed; {UPGRADE_CLUSTER}"
     )
 
 

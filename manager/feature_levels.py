@@ -43,7 +43,8 @@ from .api.status.status_server import AskStatus
 
 FEATURE_LEVEL_CHECK_S = 2.0  # how often the leader asks older managers whether they have been upgraded
 _UPGRADE_MANAGERS = (
-    "Run `covey cluster upgrade --together`, or stop the coveyd of a manager that cannot be upgraded"
+    "Run `covey cluster upgrade --together`. On a manager that cannot be upgraded, stop coveyd and run "
+    "`coveyd --stop-tasks`, because its tasks are then replaced"
 )
 
 log = logging.getLogger(__name__)

@@ -30,6 +30,7 @@ from covey.io.waiting import cancel_and_wait
 from covey.model.images.reference import parse
 from covey.model.objects import Node, Task
 from covey.model.states import NodeState
+from covey.supported_releases import UPGRADE_HOST, is_refused
 from covey.v1 import specs_pb2
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from covey.v1.images_pb2 import PullImage, PushImage
@@ -278,9 +279,10 @@ class NodeCallServer:
     async def request_answer(self, request: RequestAnswerRequest, caller: Caller) -> RequestAnswerResponse:
         """Tell an agent to dial the manager that holds a call. For the leader."""
         if not self._send_to_node(request.node_id, ManagerMessage(incoming_call=request.call)):
-            raise Unavailable(
-                f"{self._name(request.node_id)} is not connected; check that coveyd runs there and can reach the managers"
-            )
+            node = self._store.get(Node, request.node_id)
+            is_old = node is not None and is_refused(node)
+            remedy = UPGRADE_HOST if is_old else "check that coveyd runs there and can reach the managers"
+            raise Unavailable(f"{self._name(request.node_id)} is not connected; {remedy}")
         return RequestAnswerResponse()
 
     async def answer_call(

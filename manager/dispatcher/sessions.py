@@ -536,13 +536,20 @@ class Sessions:
 def _refusal_of_old(event: Registered, node: Node) -> list[Effect]:
     """Refuse an agent that is too old. Its containers run on, so its node is not marked down, which would replace them.
 
-    Its description is not stored: the level there says what the node has reported.
+    After a boot of the host they have ended, and the node is down. Its description is not stored: the level there says
+    what the node has reported.
     """
     if not is_too_old(event.description):
         return []
     why = too_old_text(node_name(node), event.description.feature_level)
-    why += "; its tasks keep running, but it follows no change"
-    write = WriteNode(node.id, NodeState.UNKNOWN, why, event.address, reason=NodeReason.TOO_OLD)
+    has_booted = node.description.boot_id not in ("", event.description.boot_id)
+    why += (
+        "; its tasks have ended with a reboot"
+        if has_booted
+        else "; its tasks keep running, but it follows no change"
+    )
+    state = NodeState.DOWN if has_booted else NodeState.UNKNOWN
+    write = WriteNode(node.id, state, why, event.address, reason=NodeReason.TOO_OLD)
     return [write, EndSession(event.session_id, f"{why}; {UPGRADE_HOST}")]
 
 

@@ -4,6 +4,7 @@ from covey.model.names import node_name
 from covey.model.objects import MissingData, Node, Storage, VolumeLocation, location_id
 from covey.model.states import NodeState
 from covey.model.volumes import is_folder
+from covey.supported_releases import is_refused
 from manager.store.view import BY_SERVICE, BY_VOLUME, View
 
 
@@ -40,8 +41,10 @@ def _follows(node: Node, old: Node) -> bool:
 
 
 def rejoined_text(view: View, service: str, missing: MissingData) -> str:
-    """Say how a waiting task gets to its data on a host that has joined again; empty if none has."""
+    """Say how a waiting task gets to its data on a host that runs, but has joined again or is refused; else empty."""
     old, name = view.get(Node, missing.node_id), missing.volume
+    if old is not None and is_refused(old):
+        return f"upgrade {missing.node_name}, whose release is too old"
     if old is None or not (new := rejoined_as(view, old, Storage() if is_folder(name) else Storage(name))):
         return ""
     fact = f"{missing.node_name} has joined again as node {new}"

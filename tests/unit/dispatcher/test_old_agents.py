@@ -70,3 +70,12 @@ def test_an_agent_of_the_last_release_ends_the_refusal() -> None:
     assert isinstance(started, StartSession)
     write_node(draft, written)
     assert not texts_of(refused_nodes, draft)
+
+
+def test_it_is_down_once_its_host_has_booted() -> None:
+    tables = two_nodes_one_service()
+    node = tables.get(Node, "n1")
+    change(tables, replace(node, description=replace(node.description, boot_id="first")))
+    writes = [register(Sessions(tables), replace(OLD, boot_id=each))[0] for each in ("first", "second")]
+    assert [each.state for each in writes] == [NodeState.UNKNOWN, NodeState.DOWN]
+    assert "keep running" not in writes[1].message
