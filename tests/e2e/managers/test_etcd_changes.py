@@ -307,7 +307,7 @@ def test_released_managers_share_an_etcd_with_new_ones(tmp_path: Path) -> None:
     with ExitStack() as stack:
         with release.for_new_nodes():
             dev = stack.enter_context(first_host("er", workers=0))
-            form_cluster(dev)
+            form_cluster(dev, "--plain-networks")  # that release does not encrypt by default
         create_config(dev, "by-released")
         upgrade("m2")
         assert all(map(release.runs, members.processes_of_module(dev.paths, "m1", "manager")))

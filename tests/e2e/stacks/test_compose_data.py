@@ -224,9 +224,7 @@ def test_a_project_of_an_old_release_loses_nothing_unasked(tmp_path: Path) -> No
         release.run(*old, COVEY_HOST=shop.variables["COVEY_HOST"])
         shop.fill()
         tasks = dev.running("shop_db")
-        for node in dev.config.nodes:
-            _upgrade(dev, node)
-        dev.until_agents_answer()
+        _upgrade_together(dev)
 
         said = shop.compose("up", "-d")
         assert "covey cp shop_db.1:/var/lib/postgresql/data FOLDER" in said
@@ -245,11 +243,12 @@ def test_a_project_of_an_old_release_loses_nothing_unasked(tmp_path: Path) -> No
         assert shop.rows() == 1000
 
 
-def _upgrade(dev: DevCluster, node: str) -> None:
-    dev.kill(node, "node", signal.SIGTERM)
-    dev.until(f"the end of {node}'s coveyd", lambda: not nodes.coveyd_runs(dev.paths, node))
-    nodes.boot(dev.paths, node)
-    nodes.wait_for_answer(dev.paths, node)
+def _upgrade_together(dev: DevCluster) -> None:
+    for node in dev.config.nodes:
+        dev.kill(node, "node", signal.SIGTERM)
+        dev.until(f"the end of {node}'s coveyd", lambda node=node: not nodes.coveyd_runs(dev.paths, node))
+        nodes.boot(dev.paths, node)
+        nodes.wait_for_answer(dev.paths, node)
     dev.until("all nodes to be ready", lambda: queries.ready(dev.paths) >= set(dev.config.nodes))
     dev.until(
         "the new level", lambda: dev.call(lambda client: client.cluster()).feature_level == FEATURE_LEVEL

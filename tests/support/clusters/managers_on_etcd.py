@@ -114,10 +114,17 @@ def first_host(name: str, managers: int = 2, workers: int = 1) -> Iterator[Manag
         remove_cluster(paths)
 
 
-def form_cluster(dev: ManagersOnEtcd) -> None:
+def form_cluster(dev: ManagersOnEtcd, *options: str) -> None:
     """Start etcd, create a cluster in it, and let the other hosts join."""
     dev.start_etcd()
     cluster.covey(
-        dev.paths, "m1", "init", "--advertise-addr", address_of("m1"), "--store", f"etcd://{ENDPOINT}"
+        dev.paths,
+        "m1",
+        "init",
+        "--advertise-addr",
+        address_of("m1"),
+        "--store",
+        f"etcd://{ENDPOINT}",
+        *options,
     )
     cluster.up(dev.paths, dev.config, lambda _step: None)
