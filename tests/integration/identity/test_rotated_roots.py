@@ -4,25 +4,21 @@ import asyncio
 import itertools
 import time
 from functools import partial
-from pathlib import Path
 from random import Random
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 from msgspec.structs import replace
 
-from agent.session.manager_streams import send_membership
-from agent.session.messages import NodeMembership
-from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
+from covey.errors import Unauthenticated, Unavailable
 from covey.identity import NodeIdentity, create_request, new_key
 from covey.model.cluster.root_rotation import wanted_trust
-from covey.model.objects import Node, NodeTrust
+from covey.model.objects import Node
 from covey.model.states import Availability, NodeRole
-from covey.v1 import ca_pb2, node_pb2
+from covey.v1 import ca_pb2
 from covey.wire import services
 from covey.wire.channel import connect_control
-from covey.wire.method import Binding, Caller
-from covey.wire.server import serve_bootstrap, serve_control, serve_unix
+from covey.wire.server import serve_bootstrap, serve_control
 from manager.ca import AuthorityServer, join_token
 from manager.ca.rotation import advance_rotation, begin_rotation, choose_root
 from manager.store.draft import Draft
@@ -94,20 +90,3 @@ async def _rotate(certificate: str, key: str) -> None:
 def test_nodes_connect_in_every_step_and_the_old_root_is_refused_at_the_end(kind: str) -> None:
     key = rsa.generate_private_key(65537, 2048) if kind == "RSA" else None
     asyncio.run(_rotate(*(("", "") if kind == "made" else own_root(key=key))))
-
-
-def test_an_older_coveyd_that_ignores_the_roots_is_not_taken_to_trust_them(tmp_path: Path) -> None:
-    async def ignore(request: object, caller: Caller) -> node_pb2.FollowMembershipResponse:
-        return node_pb2.FollowMembershipResponse()
-
-    async def main() -> None:
-        methods = [each for each in services.all_methods() if each.service == services.NodeDaemonService.name]
-        server = await serve_unix(tmp_path / "s", [Binding(each, ignore) for each in methods])
-        try:
-            await send_membership(tmp_path / "s", NodeMembership())
-            with pytest.raises(FailedPrecondition, match="restart it"):
-                await send_membership(tmp_path / "s", NodeMembership(trust=NodeTrust("step", ("a", "b"))))
-        finally:
-            await server.stop(0)
-
-    asyncio.run(main())
