@@ -29,9 +29,13 @@ async def require_known_options(channel: "Channel", request: Message) -> None:
         return
     if await _cluster_level(channel) >= needed.level:
         return
+    raise refusal(needed, older_managers(needed, await read_nodes(channel)))
+
+
+async def read_nodes(channel: "Channel") -> list[Node]:
+    """List the nodes, so that a refusal can name those that are too old."""
     async with aclosing(channel.stream(ControlService.list_nodes, pb.ListNodesRequest())) as pages:
-        nodes = [from_message(each, Node) async for page in pages for each in page.nodes]
-    raise refusal(needed, older_managers(needed, nodes))
+        return [from_message(each, Node) async for page in pages for each in page.nodes]
 
 
 async def has_feature(channel: "Channel", feature: Feature) -> bool:

@@ -1,19 +1,18 @@
 """Keeps changes from a too old cluster: its managers would drop what they do not know, and answer with success."""
 
-from contextlib import aclosing
 from typing import Any
 
 from covey.errors import Interrupted, Unavailable, Unreachable
 from covey.feature_level import OLDEST_LEVEL
-from covey.model.objects import Node
 from covey.supported_releases import old_cluster_error
 from covey.v1 import control_pb2 as pb
 from covey.wire.changes import is_change
 from covey.wire.channel import Channel
-from covey.wire.codec import from_message
 from covey.wire.metadata import stale_reads
 from covey.wire.method import Method
 from covey.wire.services import ControlService
+
+from .older_managers import read_nodes
 
 
 def refusing_old_cluster(channel: Channel) -> Channel:
@@ -38,9 +37,7 @@ async def _require_supported(channel: Channel) -> None:
         level = 0  # the manager has just joined, and has no state yet
     if level >= OLDEST_LEVEL or (level := await _level(channel)) >= OLDEST_LEVEL:
         return
-    async with aclosing(channel.stream(ControlService.list_nodes, pb.ListNodesRequest())) as pages:
-        nodes = [from_message(each, Node) async for page in pages for each in page.nodes]
-    raise old_cluster_error(level, nodes)
+    raise old_cluster_error(level, await read_nodes(channel))
 
 
 async def _level(channel: Channel) -> int:
