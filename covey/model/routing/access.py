@@ -13,9 +13,6 @@ from covey.model.objects import Revision, Service
 from covey.model.specs import ServiceSpec
 from covey.model.updates.canaries import settings_revision_id
 
-ALLOW_FROM_LABEL = "covey.allow-from"
-ROUTE_LOGIN_LABEL = "covey.route-login"
-
 
 class Access(NamedTuple):
     """The limits of a service: its allow list, and the name of its login. Each is empty if there is none."""
