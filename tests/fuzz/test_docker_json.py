@@ -63,7 +63,7 @@ def service(body: bytes) -> None:
 def container(body: bytes) -> None:
     wanted = decode(body, DockerContainerCreate)
     check_honoured(body, wanted)
-    spec = one_off_spec(wanted, "once", ("80/tcp",), as_docker=True)
+    spec = one_off_spec(wanted, "once", ("80/tcp",))
     checked(spec)
     revision = Revision(spec=spec, docker_wording=one_off_wording(body, wanted, image_defaults(b"")))
     inspected_container(NodeContainer(revision=revision))

@@ -160,20 +160,15 @@ def check_honoured(body: bytes, wanted: DockerContainerCreate) -> None:
     refuse(refused)
 
 
-def one_off_spec(
-    wanted: DockerContainerCreate, name: str, exposed: Sequence[str] = (), *, as_docker: bool = False
-) -> ServiceSpec:
-    """Translate a container. Networks keep the names that the client has for them. `exposed` are the image's ports.
-
-    `as_docker` needs a cluster with `SINGLE_CONTAINERS`.
-    """
+def one_off_spec(wanted: DockerContainerCreate, name: str, exposed: Sequence[str] = ()) -> ServiceSpec:
+    """Translate a container. Networks keep the names that the client has for them. `exposed` are the image's ports."""
     config = wanted.HostConfig
     nano_cpus = nano_cpus_of(config.NanoCpus, config.CpuQuota, config.CpuPeriod)
     resources = ResourceRequirements(
         Resources(nano_cpus, config.Memory, max(config.PidsLimit, 0)),
         Resources(memory_bytes=config.MemoryReservation, generic=_gpus(config.DeviceRequests)),
     )
-    networks = _networks(wanted, with_bridge=as_docker)
+    networks = _networks(wanted)
     spec = ServiceSpec(
         name=name,
         task=TaskSpec(
@@ -185,14 +180,11 @@ def one_off_spec(
         spec, config.MemorySwap, cpu_shares=config.CpuShares or 0, cpuset_cpus=config.CpusetCpus
     )
     restart = policy_of(config.RestartPolicy)
-    spec = as_one_off(
-        with_named_owner(spec), auto_remove=config.AutoRemove, restart=restart, as_docker=as_docker
+    spec = as_one_off(with_named_owner(spec), auto_remove=config.AutoRemove, restart=restart, as_docker=True)
+    assert spec.one_off is not None
+    return replace(
+        spec, one_off=replace(spec.one_off, made_sources=tuple(map(escaped, _made_sources(config))))
     )
-    if as_docker and spec.one_off is not None:
-        return replace(
-            spec, one_off=replace(spec.one_off, made_sources=tuple(map(escaped, _made_sources(config))))
-        )
-    return spec
 
 
 def policy_of(wanted: DockerContainerRestarts) -> RestartPolicy | None:
@@ -335,7 +327,7 @@ def _made_sources(config: DockerWantedHostConfig) -> tuple[str, ...]:
     return tuple(dict.fromkeys((*short, *long)))
 
 
-def _networks(wanted: DockerContainerCreate, *, with_bridge: bool) -> tuple[NetworkAttachmentSpec, ...]:
+def _networks(wanted: DockerContainerCreate) -> tuple[NetworkAttachmentSpec, ...]:
     """Return the networks. As with Docker, `bridge` stands beside others only if it is among the endpoints."""
     if wanted.NetworkDisabled:
         return (NetworkAttachmentSpec(predefined.NONE),)
@@ -348,7 +340,7 @@ def _networks(wanted: DockerContainerCreate, *, with_bridge: bool) -> tuple[Netw
     for name in (each for each in DEFAULT_NETWORKS if each in endpoints):
         bridge = replace(attachment_of(predefined.BRIDGE, endpoints[name]), aliases=())
         # Managers say why it can have no fixed address.
-        if fixed_address(bridge) or (with_bridge and found and not predefined.kind_of(found)):
+        if fixed_address(bridge) or (found and not predefined.kind_of(found)):
             return (*found, bridge)
     return found
 

@@ -65,7 +65,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
         image = await _find_image(request, cluster, wanted.Image)
         name = name or generated_name(default_name(image.name), SystemRandom())
         tables, status = await request.follower.read()
-        spec = one_off_spec(wanted, name, list(image.defaults.ExposedPorts), as_docker=True)
+        spec = one_off_spec(wanted, name, list(image.defaults.ExposedPorts))
         spec = on_node(spec, status.answered_by)
         if project:
             check_project(tables, project)

@@ -35,7 +35,7 @@ ASKING: list[dict[str, Any]] = [
 def outcome(host: dict[str, Any], **fields: object) -> tuple[ServiceSpec, list[str]]:
     body = json.dumps({"Image": "app", "HostConfig": BASE | host, **fields}).encode()
     check_honoured(body, wanted := decode(body, DockerContainerCreate))
-    return one_off_spec(wanted, "a", as_docker=True), list(no_effect.of_container(body))
+    return one_off_spec(wanted, "a"), list(no_effect.of_container(body))
 
 
 @pytest.mark.parametrize("host", ASKING, ids=str)

@@ -111,7 +111,10 @@ def test_settings() -> None:
         (MountKind.VOLUME, "", "/cache"),
     ]
     assert spec.task.networks == (NetworkAttachmentSpec("front", ("api",)), NetworkAttachmentSpec("back"))
-    assert (spec.one_off, spec.task.restart.condition) == (OneOff(auto_remove=True), RestartCondition.NONE)
+    assert (spec.one_off, spec.task.restart.condition) == (
+        OneOff(auto_remove=True, as_docker=True),
+        RestartCondition.NONE,
+    )
 
 
 def test_ports_and_restarts() -> None:

@@ -58,7 +58,7 @@ def created(**fields: object) -> NodeContainer:
     body = json.dumps({"Image": "app", **fields}).encode()
     wanted = decode(body, DockerContainerCreate)
     check_honoured(body, wanted)
-    spec = one_off_spec(wanted, "db", as_docker=True)
+    spec = one_off_spec(wanted, "db")
     check_service(spec)
     spec = replace(
         spec, task=replace(spec.task, container=replace(spec.task.container, image_digest="sha256:0"))
