@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from covey.model.objects import (
     BackupSeries,
+    Binding,
     Cluster,
     ClusterImage,
     FileContent,
@@ -33,6 +34,7 @@ from covey.model.objects import (
     SpareCopy,
     StoredFile,
     SwitchRecord,
+    Volume,
     VolumeLocation,
 )
 from covey.option import DeclaredField, Option, fields_of, option_of
@@ -57,6 +59,8 @@ KINDS_SINCE: dict[type[Struct], int] = {
     Release: 7,
     SpareCopy: 8,
     SwitchRecord: 8,
+    Volume: 9,
+    Binding: 9,
 }
 """The levels of the kinds of objects that the first release did not have."""
 

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from covey.derived.copy_state import OLD, copy_state, has_local_data
 from covey.model.names import listed, node_name
+from covey.model.node_names import NodeNames
 from covey.model.objects import Node, RebootMove, Service, VolumeLocation
 from covey.model.states import Availability
-from covey.model.volume_doubts import NodeNames
 from covey.model.volume_moves import PlannedMove
 
 from .reboot_rules import ClusterState

@@ -3,8 +3,9 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from covey.model.node_names import NodeNames
 from covey.model.objects import Node, VolumeLocation
-from covey.model.volume_doubts import NodeNames, copies_to_follow
+from covey.model.volume_doubts import copies_to_follow
 
 from .exported import SwarmExport, SwarmService, SwarmVolume
 from .record import ImportRecord

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 from covey.model.backups import moment_text
 from covey.model.missing_data import REPLACE_MEMBER
 from covey.model.names import listed
+from covey.model.node_names import NodeNames
 from covey.model.objects import LostData, Node, Service, VolumeLocation, location_id
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
-from covey.model.volume_doubts import NodeNames
 
 from .known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy, is_out_of_reach
 from .lost_data import is_member, loss_of, recover_command, replace_command, services_needing, shard_advice

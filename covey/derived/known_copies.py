@@ -15,12 +15,13 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.model.chosen_backups import best_backup_ns, is_replaced, series_with
+from covey.model.node_names import NodeNames
 from covey.model.nodes.node_troubles import DOWN
 from covey.model.objects import BackupSeries, Cluster, Node, Service, SpareCopy, VolumeLocation, location_id
 from covey.model.standbys import is_complete
 from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
-from covey.model.volume_doubts import NodeNames, copies_to_follow, is_gone
+from covey.model.volume_doubts import copies_to_follow, is_gone
 from covey.model.volumes import is_folder
 
 

@@ -6,13 +6,13 @@ from collections.abc import Iterator, Sequence
 from covey.model.backups import moment_text
 from covey.model.chosen_backups import best_backup_ns
 from covey.model.names import node_name
+from covey.model.node_names import NodeNames
 from covey.model.objects import BackupSeries, Cluster, LostData, Node, Service, VolumeLocation, location_id
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import is_complete
 from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.updates.stable_revision import stable_revision
-from covey.model.volume_doubts import NodeNames
 from covey.model.volumes import has_members, is_folder
 
 

@@ -8,12 +8,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from covey.model.names import listed
+from covey.model.node_names import NodeNames
 from covey.model.objects import Service, VolumeClaim, VolumeLocation
 from covey.model.quantity import plural
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import ServiceModeKind
 from covey.model.stored_objects import StoredObjects
-from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SEPARATE
 from covey.model.volumes import ANONYMOUS_LABEL, is_common, local_mounts
 

@@ -6,11 +6,11 @@ from typing import NamedTuple
 
 from covey.model.missing_data import counted_state
 from covey.model.names import listed
+from covey.model.node_names import NodeNames
 from covey.model.objects import Service, Storage, Task
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import MountKind, TaskState
 from covey.model.storage import is_on_file_server, may_hold_data, storage_of, storage_text
-from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SEPARATE, SHARED, most_replicas, spreading_rule
 from covey.model.volumes import has_members, is_common
 

@@ -15,13 +15,17 @@ from covey.model.objects import (
     Task,
     TaskStatus,
     Timeline,
+    Volume,
+    VolumeMark,
 )
+from covey.model.states import VolumeFault
 
 
 class AssignmentSet(Part, frozen=True):
     """Everything that a node needs to know to run its tasks. Tuples are ordered by id.
 
-    `nodes` has only the node itself, with its labels and its own description, for use in templates.
+    `nodes` has only the node itself, with its labels and its own description, for use in templates. `volumes` are
+    those whose home it is, without their standbys, and without old ones that have left it.
     """
 
     tasks: tuple[Task, ...] = ()
@@ -29,12 +33,14 @@ class AssignmentSet(Part, frozen=True):
     networks: tuple[Network, ...] = ()
     endpoints: tuple[Endpoint, ...] = ()
     nodes: tuple[Node, ...] = ()
+    volumes: tuple[Volume, ...] = ()
 
 
 class Assignments(Part, frozen=True):
     """The whole set (`full`), or what has changed since `applies_to`.
 
-    In a difference, objects replace those with the same id, and those in `removed_...` are deleted.
+    In a difference, objects replace those with the same id, and those in `removed_...` are deleted. With `has_volumes`,
+    the set is from a cluster that stores volumes. Otherwise, the agent knows them only by name.
     """
 
     full: bool = False
@@ -46,6 +52,8 @@ class Assignments(Part, frozen=True):
     removed_networks: tuple[str, ...] = ()
     removed_endpoints: tuple[str, ...] = ()
     removed_nodes: tuple[str, ...] = ()
+    removed_volumes: tuple[str, ...] = ()
+    has_volumes: bool = False
 
 
 class TaskReport(Part, frozen=True):
@@ -60,7 +68,11 @@ class TaskReport(Part, frozen=True):
 
 
 class ReportedVolume(Part, frozen=True):
-    """A named volume of a node, as its agent reports it. `VolumeLocation` explains the fields."""
+    """The directory of a named volume, as its node reports it. `Volume` and `VolumeLocation` explain the fields.
+
+    It is `used` if it has files, and `is_written` unless those are known to be only the image's. `lost`: the node's own
+    record of it has a fault. The `mark` has no id until a manager has told one; agents of 0.8.0 send none.
+    """
 
     name: str = ""
     used: bool = False
@@ -70,6 +82,16 @@ class ReportedVolume(Part, frozen=True):
     lost: bool = False
     copied_from: str = ""
     created_ns: int = 0
+    mark: VolumeMark | None = None
+    is_written: bool = False
+    stack: str = ""
+
+
+class VolumeVerdict(Part, frozen=True):
+    """The `fault` that a node has found when it compared its directory with the volume that it was `told`."""
+
+    told: VolumeMark = VolumeMark()
+    fault: VolumeFault = VolumeFault.NONE
 
 
 class ReportedTrash(Part, frozen=True):
@@ -87,6 +109,7 @@ class ReportedTrash(Part, frozen=True):
     files_ns: int = 0
     is_pinned: bool = False
     is_permanent: bool = False
+    volume_id: str = ""
 
 
 class TrashReport(Part, frozen=True):
@@ -111,12 +134,19 @@ class VolumeReport(Part, frozen=True):
     Those in `unreadable` exist, but nothing more can be said of them now. `truncated`: the node has more than
     `limits.volumes_reported_max`, and some are left out. The `trash` is listed after the volumes; it is None if that has
     failed.
+
+    It `is_compared` with the volumes in the assignments of this session. Of those, `faults` lists the ones that the node
+    lacks, `removed_ids` the ones that a user has removed, and `retired_ids` the ones that have left it as it was told.
     """
 
     volumes: tuple[ReportedVolume, ...] = ()
     unreadable: tuple[str, ...] = ()
     truncated: bool = False
     trash: TrashReport | None = None
+    is_compared: bool = False
+    faults: tuple[VolumeVerdict, ...] = ()
+    removed_ids: tuple[str, ...] = ()
+    retired_ids: tuple[str, ...] = ()
 
 
 class VolumeSources(Part, frozen=True):

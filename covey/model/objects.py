@@ -23,6 +23,7 @@ from covey.model.specs import (
     StoredFileSpec,
 )
 from covey.model.states import (
+    AdviceKind,
     Availability,
     CertificateIssuer,
     ClientRole,
@@ -31,12 +32,15 @@ from covey.model.states import (
     HealthState,
     NodeRole,
     NodeState,
+    OperationKind,
     ReleaseKind,
     ReleaseOutcome,
     RunState,
     SilenceState,
     TaskState,
     UpdateState,
+    VolumeFault,
+    VolumeState,
 )
 from covey.option import Option
 
@@ -251,6 +255,8 @@ class Cluster(Part, frozen=True):
     awaited_backups: Annotated[tuple[AwaitedBackup, ...], Option(since=4)] = ()
     dns_secret_id: Annotated[str, Option(since=5)] = ""  # has the zones whose hosts ACME proves by DNS
     address_records: Annotated[AddressRecords | None, Option(since=8)] = None
+    volumes_migrated: Annotated[bool, Option(since=9)] = False
+    """The store has `Volume` and `Binding` objects. Until then, they are computed from older records."""
 
 
 class TunnelKey(Part, frozen=True):
@@ -791,7 +797,8 @@ class MountInspection(Part, frozen=True):
     `database_targets` are the targets of the mounts that hold that database's files, and `unreadable_targets` those of
     the mounts that the node may not read. The task `runs_server` if it runs that database's server program.
     `other_server` is the name of a task that runs a server on the same files. The mounts at `file_targets` are no
-    directories, and those at `shared_targets` are on a file server or in memory.
+    directories, and those at `shared_targets` are on a file server or in memory. Nothing has been written to those at
+    `unwritten_targets`.
     """
 
     database_targets: tuple[str, ...] = ()
@@ -800,6 +807,7 @@ class MountInspection(Part, frozen=True):
     other_server: str = ""
     file_targets: tuple[str, ...] = ()
     shared_targets: tuple[str, ...] = ()
+    unwritten_targets: Annotated[tuple[str, ...], Option(since=9)] = ()
 
 
 class TaskStatus(Part, frozen=True):
@@ -873,7 +881,7 @@ class Task(Part, frozen=True):
     each node has one task. `desired_state` never goes back; it is COMPLETE for tasks of a job. A restart
     creates a new task in the same slot. `generic` are the generic resources assigned to the task. `quick_ends`
     is the number of previous tasks in the slot that failed in a row soon after they had started.
-    `missing_data` is set while it waits for the node of its volume, and if it got another node instead. `silence`
+    `missing_data` is only set in tasks of releases up to 0.8.0. `silence`
     is set while its node is down and it is still meant to run. A task that `lingers` is to stop, but its node is not
     told yet (`covey.model.updates.lingering`). The tasks of a scheduled job have the number of their `run`. A `canary`
     runs beside the task of its slot (`covey.model.updates.canaries`). One with a `move` was made by rebalancing.
@@ -913,6 +921,8 @@ class Task(Part, frozen=True):
     """The cluster's setting when the task was created."""
     restart_round: Annotated[int, Option(since=8, managers_only=True)] = 0
     """That of its service when the task was created."""
+    volume_ids: Annotated[tuple[str, ...], Option(since=9)] = ()
+    """The volumes and folders that it was assigned with. For any other name, it gets its node's directory."""
 
 
 class Subnet(Part, frozen=True):
@@ -1073,24 +1083,143 @@ class Standby(Part, frozen=True):
 
 
 class Retirement(Part, frozen=True):
-    """Marks the old copy that a switch to its standby has left. The leader has its node put the files into the trash.
+    """Tells the home of an old volume to put its directory into the trash.
 
-    After a loss, they have what was written since `unsent_since_ns`, and stay there until a user deletes them.
-    Their entry will have the pin `pinned_for`: the copy that took their place was lost too.
+    After a loss, the files have what was written since `unsent_since_ns`. With `is_permanent`, they stay in the trash
+    until a user deletes them. The entry will have the pin `pinned_for`: the volume that took their place was lost too.
     """
 
     unsent_since_ns: int = 0
     pinned_for: Annotated[str, Option(since=8)] = ""
+    is_permanent: Annotated[bool, Option(since=9)] = False
+
+
+class Advice(Part, frozen=True):
+    """Something that a person can do about a volume. `covey.wording.advice` words it, and explains the fields."""
+
+    kind: AdviceKind = AdviceKind.START_NODE
+    service: str = ""
+    slot: str = ""
+    volume: str = ""
+    node_id: str = ""
+    source: str = ""
+
+
+class VolumeOperation(Part, frozen=True):
+    """What a volume is busy with. It puts files on the node `to_node_id`, which may be the home.
+
+    A move is cancelled unless `renewals` keeps rising. Cancelling returns the volume to the state `before`. A person
+    has to `finish` or `undo` a restore that was interrupted.
+    """
+
+    id: str = ""
+    kind: OperationKind = OperationKind.MOVE
+    to_node_id: str = ""
+    renewals: int = 0
+    before: VolumeState = VolumeState.NEW
+    finish: Advice | None = None
+    undo: Advice | None = None
+
+
+class VolumeStandby(Part, frozen=True):
+    """The standby of a volume. `node_id` is empty while no node can keep it. It is not written for each snapshot.
+
+    It has at least what was written before `equal_at_ns`; 0 means that it has no complete snapshot yet. `fault` says why
+    it is missing or late, and `no_room` why its node could not run the tasks now. `has_restarted`: the leader has
+    stopped the tasks so that the volume can have snapshots, and none was sent since.
+    """
+
+    node_id: str = ""
+    equal_at_ns: int = 0
+    is_late: bool = False
+    fault: str = ""
+    no_room: str = ""
+    has_restarted: bool = False
+    leaves_at_ns: int = 0
+    """While its node has an obstacle: from when another node is to get it."""
+    replaced_ns: int = 0
+    """When a user replaced the volume's files, until it has the new ones."""
+
+
+class Volume(Part, frozen=True):
+    """One directory of one node, its `home`: a named volume, or a folder. Only `manager.volumes.records` changes it.
+
+    `name` has no templates any more; a folder's is its path. `home_name` outlives the node. The id is also the lineage of
+    its backups. A restore, a revert or a switch after a loss raises `generation`. `stamp` is a counter that the home
+    raises while tasks write, and that never falls.
+
+    The directory `is_marked` once it has the id. Until then, it is the one that has the id `origin`, or none, and that
+    was created at `created_ns`; 0 means at any time.
+    """
+
+    id: str = ""
+    meta: Meta = Meta()
+    name: str = ""
+    home: str = ""
+    home_name: str = ""
+    state: VolumeState = VolumeState.NEW
+    fault: VolumeFault = VolumeFault.NONE
+    generation: int = 0
+    stamp: int = 0
+    is_marked: bool = False
+    origin: str = ""
+    created_ns: int = 0
+    is_written: bool = False
+    """It is known to have data. `covey.derived.bindings.counts_as_written` adds those that may have some."""
+    is_remote: bool = False
+    """Its files are on a file server, or in memory."""
+    stack: str = ""
+    """The stack that has made it."""
+    operation: VolumeOperation | None = None
+    standby: VolumeStandby | None = None
+    retirement: Retirement | None = None
+    left_ns: int = 0
+    """The moment of an old volume's files: when its tasks left it, or its node went down before that. 0: unknown."""
+    copied_from: str = ""
+    """The folder of its node, or `VOLUME:/PATH`, whose files it has. No task could write to either since the copy."""
+    awaits_dump: bool = False
+    """A restore has written it for a dump that is not loaded yet, and nothing has replaced its files since."""
+
+
+class BindingUser(Part, frozen=True):
+    """A mount by which a task of `service` (a name) was assigned a binding. Dropping the mount empties `target`."""
+
+    service: str = ""
+    target: str = ""
+    subpath: str = ""
+
+
+class Binding(Part, frozen=True):
+    """Says which volume a `name` means for an `owner`. Its id is `binding_id(owner, name)`.
+
+    The owner is empty for the cluster, or `SERVICE`, `SERVICE/SLOT` or `@NODE`. Services are named, so that their
+    bindings outlive them.
+    """
+
+    id: str = ""
+    meta: Meta = Meta()
+    name: str = ""
+    owner: str = ""
+    volume_id: str = ""
+    replaced_id: str = ""
+    """The volume that an empty start has left, until that is restored, used, removed or accepted as lost."""
+    may_start_empty: bool = False
+    """Set by `start --empty` or the end of a limited wait. It is cleared when no task waits, or an operation begins."""
+    users: tuple[BindingUser, ...] = ()
+    addresses: tuple[str, ...] = ()
+    """Of a member's volume: the addresses that its last task had on overlay networks."""
 
 
 class VolumeLocation(Part, frozen=True):
-    """A *copy*: a named volume on one node. Its id is `location_id(node_id, name)`; `name` has no templates any more.
+    """What releases up to 0.8.0 stored in place of a `Volume` and its bindings. `ListVolumeLocations` still answers so.
+
+    It is a *copy*: a named volume on one node. Its id is `location_id(node_id, name)`; `name` has no templates any more.
 
     The node's agent says that the volume exists (`reported`), whether it has files (`used`), whether those are on a file
     server or in memory (`shared`), and when a backup was last restored to it (`restored_ns`, only compared with itself).
 
-    The marks `superseded`, `leftover`, `borrowed` and `unconfirmed` make up its state: see `covey.derived.copy_state`.
-    `from_backup`: all that is known of it is from a restored backup of the cluster (`manager.volumes.cluster_restore`).
+    The marks `superseded`, `leftover`, `borrowed` and `unconfirmed` make up its state.
+    `from_backup`: all that is known of it is from a restored backup of the cluster.
 
     `restored_on` is the node on which a backup was restored since this copy was last in use. While there is a `move`, no
     task may use the volume; `moved_by` is the id of the move that has made this copy. `former_claims` are of the slots
@@ -1150,10 +1279,10 @@ class SpareCopy(Part, frozen=True):
     The id is `location_id(node_id, entry_id)`. The files are of the moment `files_ns`; 0 if that is unknown. They came
     into the trash at `removed_ns`. `is_removed`: the user has removed or replaced that data.
 
-    `source_id` is the copy whose standby it may become again. `pinned_for` names the files, lost or out of reach, of
-    which it may be the best surviving copy (`covey.derived.known_copies.files_of`). `is_pinned`: its node has that mark.
-    `is_permanent`: it does not expire even without the mark. `is_leaving`: its node may have been told to put this former
-    standby into the trash, so it never becomes the standby again.
+    They are of the volume `volume_id`, if that is known. `source_id` is the volume whose standby it may become again, and
+    `pinned_for` the one, lost or out of reach, of which it may be the best surviving copy. `is_pinned`: its node has
+    that mark. `is_permanent`: it does not expire even without the mark. `is_leaving`: its node may have been told to put
+    this former standby into the trash, so it never becomes the standby again.
     """
 
     id: str = ""
@@ -1170,6 +1299,7 @@ class SpareCopy(Part, frozen=True):
     is_pinned: bool = False
     is_permanent: bool = False
     is_leaving: bool = False
+    volume_id: Annotated[str, Option(since=9)] = ""
 
 
 class SwitchRestore(Part, frozen=True):
@@ -1230,6 +1360,11 @@ class SwitchRecord(Part, frozen=True):
     warnings: tuple[str, ...] = ()
     skipped: tuple[SwitchRestore, ...] = ()
     is_resumed: bool = False
+
+
+def binding_id(owner: str, name: str) -> str:
+    """Return the id of a binding."""
+    return f"{owner}:{name}"
 
 
 def location_id(node_id: str, name: str) -> str:
@@ -1408,6 +1543,14 @@ class RouteCertificate(Part, frozen=True):
     wildcard: Annotated[str, Option(since=5)] = ""
 
 
+class VolumeMark(Part, frozen=True):
+    """What a node stores beside the files of a volume, and what calls and backups say of one: see `Volume`."""
+
+    id: str = ""
+    generation: int = 0
+    stamp: int = 0
+
+
 class BackupSource(Part, frozen=True):
     """What a series of backups is of: a volume of a slot or, without `volume`, the dumps of its task.
 
@@ -1483,6 +1626,8 @@ class BackupSeries(Part, frozen=True):
     """Until its next good backup: the moment to which a restore has taken its data back. Later ones are replaced."""
     chosen_id: Annotated[str, Option(since=8)] = ""
     """The backup of that restore, if it is of this series."""
+    stamps: Annotated[tuple[VolumeMark, ...], Option(since=9)] = ()
+    """For each of its volumes, the highest stamp that one of its backups may have."""
 
 
 class SentProblem(Part, frozen=True):
@@ -1602,6 +1747,8 @@ Object = (
     | Release
     | SpareCopy
     | SwitchRecord
+    | Volume
+    | Binding
 )
 
 KINDS: tuple[type[Object], ...] = (
@@ -1623,4 +1770,6 @@ KINDS: tuple[type[Object], ...] = (
     Release,
     SpareCopy,
     SwitchRecord,
+    Volume,
+    Binding,
 )

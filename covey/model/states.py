@@ -225,6 +225,55 @@ class DataState(IntEnum):
     OTHER_COPY = 3
 
 
+class VolumeState(IntEnum):
+    """The state of a volume. `covey.model.volume_states` explains them, and has the transitions."""
+
+    NEW = 0
+    READY = 1
+    BUSY = 2
+    MISSING = 3
+    IN_DOUBT = 4
+    OLD = 5
+
+
+class VolumeFault(IntEnum):
+    """Why the home of a volume does not have its files.
+
+    VANISHED: there is no directory. REPLACED: the directory is another one. GONE_BACK: it is older than it has been.
+    """
+
+    NONE = 0
+    VANISHED = 1
+    REPLACED = 2
+    GONE_BACK = 3
+    NODE_REMOVED = 4
+
+
+class OperationKind(IntEnum):
+    """What a busy volume is busy with. A switch to its standby is a move."""
+
+    MOVE = 0
+    RESTORE = 1
+
+
+class AdviceKind(IntEnum):
+    """What a person can do about a volume. `covey.wording.advice` has the command of each."""
+
+    START_NODE = 0
+    ACTIVATE_NODE = 1
+    MOVE = 2
+    USE = 3
+    RECOVER = 4
+    RESTORE_BACKUP = 5
+    RESTORE_ARCHIVE = 6
+    RESTORE_TRASH = 7
+    REVERT = 8
+    START_EMPTY = 9
+    REMOVE = 10
+    DECLARE_SEPARATE = 11
+    STORED_COMMAND = 12
+
+
 class SilenceState(IntEnum):
     """What becomes of a task while its node is down.
 

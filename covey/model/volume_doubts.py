@@ -3,10 +3,10 @@
 A volume is *in doubt* if the managers cannot tell which of its copies has the newest data, so a person must choose.
 """
 
-from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from .names import listed, node_name
+from .names import listed
+from .node_names import NodeNames
 from .objects import Cluster, Node, VolumeLocation
 from .states import NodeRole, NodeState
 from .stored_objects import StoredObjects
@@ -106,21 +106,3 @@ def unheard_text(node_ids: Sequence[str], nodes: Iterable[Node], copy: VolumeLoc
         hint += f", or continue with the backup's copy (covey volume use {copy.name} --node {names.typed(copy.node_id)})"
     who = listed(sorted(map(names.shown, absent)))
     return f"node {who} may have newer data for {what} than the restored backup records; hint: {hint}"
-
-
-class NodeNames:
-    """Names nodes in messages. If several nodes have the same name, as after a host has joined again, it uses ids."""
-
-    def __init__(self, nodes: Iterable[Node]) -> None:
-        self._names = {node.id: node_name(node) for node in nodes}
-        self._times = Counter(self._names.values())
-
-    def typed(self, node_id: str) -> str:
-        """Return a node as a user types it in a command: its name, or its id if the name is ambiguous."""
-        name = self._names.get(node_id, node_id)
-        return name if self._times[name] == 1 else node_id
-
-    def shown(self, node_id: str) -> str:
-        """Return a node as a sentence shows it: its name, followed by its id if the name is ambiguous."""
-        name = self._names.get(node_id, node_id)
-        return name if self._times[name] <= 1 else f"{name} ({node_id})"

@@ -9,12 +9,12 @@ from covey.derived.lost_data import open_losses, replace_command
 from covey.derived.replica_copies import ReplicaCopies, common_mounts, left_words, replica_copies
 from covey.derived.split_volumes import MountingService, Split, find_splits, may_split, split_words
 from covey.model.names import listed
+from covey.model.node_names import NodeNames
 from covey.model.objects import MountedStorage, Node, Service, Storage, Task, VolumeLocation
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age
 from covey.model.storage import storage_at, storage_of, storage_text
 from covey.model.updates.stable_revision import current_revision, stable_revision
-from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SEPARATE, SHARED
 from covey.model.volumes import volume_name
 

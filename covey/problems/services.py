@@ -12,6 +12,7 @@ from covey.derived.lost_data import is_given_up
 from covey.model.containers.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
 from covey.model.missing_data import awaited_data, counted_state, left_data, left_text, waiting_summary
 from covey.model.names import container_name, listed, node_name
+from covey.model.node_names import NodeNames
 from covey.model.objects import MissingData, Node, Revision, Service, Task, VolumeLocation, location_id
 from covey.model.placement.sidecars import left_network_text
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
@@ -33,7 +34,6 @@ from covey.model.updates.paused_releases import (
     without_remedies,
 )
 from covey.model.updates.stable_revision import stable_revision
-from covey.model.volume_doubts import NodeNames
 from covey.model.volumes import is_folder
 
 from .facts import ProblemFacts

@@ -75,7 +75,7 @@ class TunnelTurn(_message.Message):
     def __init__(self, generation: _Optional[int] = ..., since_ns: _Optional[int] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation", "unlock_keys", "rebalance", "unheard_nodes", "backups", "is_paused", "managers_without_apprise", "awaited_backups", "dns_secret_id", "address_records")
+    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation", "unlock_keys", "rebalance", "unheard_nodes", "backups", "is_paused", "managers_without_apprise", "awaited_backups", "dns_secret_id", "address_records", "volumes_migrated")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -96,6 +96,7 @@ class Cluster(_message.Message):
     AWAITED_BACKUPS_FIELD_NUMBER: _ClassVar[int]
     DNS_SECRET_ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_MIGRATED_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: _specs_pb2.ClusterSpec
@@ -116,7 +117,8 @@ class Cluster(_message.Message):
     awaited_backups: _containers.RepeatedCompositeFieldContainer[AwaitedBackup]
     dns_secret_id: str
     address_records: AddressRecords
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ..., unlock_keys: _Optional[_Union[UnlockKeys, _Mapping]] = ..., rebalance: _Optional[_Union[RebalanceRun, _Mapping]] = ..., unheard_nodes: _Optional[_Iterable[str]] = ..., backups: _Optional[_Union[BackupSettings, _Mapping]] = ..., is_paused: _Optional[bool] = ..., managers_without_apprise: _Optional[_Iterable[str]] = ..., awaited_backups: _Optional[_Iterable[_Union[AwaitedBackup, _Mapping]]] = ..., dns_secret_id: _Optional[str] = ..., address_records: _Optional[_Union[AddressRecords, _Mapping]] = ...) -> None: ...
+    volumes_migrated: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ..., unlock_keys: _Optional[_Union[UnlockKeys, _Mapping]] = ..., rebalance: _Optional[_Union[RebalanceRun, _Mapping]] = ..., unheard_nodes: _Optional[_Iterable[str]] = ..., backups: _Optional[_Union[BackupSettings, _Mapping]] = ..., is_paused: _Optional[bool] = ..., managers_without_apprise: _Optional[_Iterable[str]] = ..., awaited_backups: _Optional[_Iterable[_Union[AwaitedBackup, _Mapping]]] = ..., dns_secret_id: _Optional[str] = ..., address_records: _Optional[_Union[AddressRecords, _Mapping]] = ..., volumes_migrated: _Optional[bool] = ...) -> None: ...
 
 class AddressRecords(_message.Message):
     __slots__ = ("secret_id", "names", "addresses")
@@ -914,20 +916,22 @@ class TaskStatus(_message.Message):
     def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ..., reason: _Optional[str] = ..., image_volumes: _Optional[bool] = ..., paused: _Optional[bool] = ..., limits_hit: _Optional[_Union[LimitsHit, _Mapping]] = ..., database: _Optional[str] = ..., kept_unhealthy: _Optional[bool] = ..., inspection: _Optional[_Union[MountInspection, _Mapping]] = ...) -> None: ...
 
 class MountInspection(_message.Message):
-    __slots__ = ("database_targets", "unreadable_targets", "runs_server", "other_server", "file_targets", "shared_targets")
+    __slots__ = ("database_targets", "unreadable_targets", "runs_server", "other_server", "file_targets", "shared_targets", "unwritten_targets")
     DATABASE_TARGETS_FIELD_NUMBER: _ClassVar[int]
     UNREADABLE_TARGETS_FIELD_NUMBER: _ClassVar[int]
     RUNS_SERVER_FIELD_NUMBER: _ClassVar[int]
     OTHER_SERVER_FIELD_NUMBER: _ClassVar[int]
     FILE_TARGETS_FIELD_NUMBER: _ClassVar[int]
     SHARED_TARGETS_FIELD_NUMBER: _ClassVar[int]
+    UNWRITTEN_TARGETS_FIELD_NUMBER: _ClassVar[int]
     database_targets: _containers.RepeatedScalarFieldContainer[str]
     unreadable_targets: _containers.RepeatedScalarFieldContainer[str]
     runs_server: bool
     other_server: str
     file_targets: _containers.RepeatedScalarFieldContainer[str]
     shared_targets: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, database_targets: _Optional[_Iterable[str]] = ..., unreadable_targets: _Optional[_Iterable[str]] = ..., runs_server: _Optional[bool] = ..., other_server: _Optional[str] = ..., file_targets: _Optional[_Iterable[str]] = ..., shared_targets: _Optional[_Iterable[str]] = ...) -> None: ...
+    unwritten_targets: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, database_targets: _Optional[_Iterable[str]] = ..., unreadable_targets: _Optional[_Iterable[str]] = ..., runs_server: _Optional[bool] = ..., other_server: _Optional[str] = ..., file_targets: _Optional[_Iterable[str]] = ..., shared_targets: _Optional[_Iterable[str]] = ..., unwritten_targets: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LimitsHit(_message.Message):
     __slots__ = ("oom_kills", "oom_at_ns", "throttled", "drain_ms", "grace_ms")
@@ -979,7 +983,7 @@ class MissingData(_message.Message):
     def __init__(self, volume: _Optional[str] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.DataState, str]] = ..., is_restored: _Optional[bool] = ..., is_lost: _Optional[bool] = ..., is_new_member: _Optional[bool] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary", "move", "awaited_move", "restarts", "files_left_on", "owner_id", "unloaded", "unchecked", "strict_confinement", "restart_round")
+    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary", "move", "awaited_move", "restarts", "files_left_on", "owner_id", "unloaded", "unchecked", "strict_confinement", "restart_round", "volume_ids")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1005,6 +1009,7 @@ class Task(_message.Message):
     UNCHECKED_FIELD_NUMBER: _ClassVar[int]
     STRICT_CONFINEMENT_FIELD_NUMBER: _ClassVar[int]
     RESTART_ROUND_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_IDS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -1030,7 +1035,8 @@ class Task(_message.Message):
     unchecked: bool
     strict_confinement: bool
     restart_round: int
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ..., lingers: _Optional[bool] = ..., run: _Optional[int] = ..., canary: _Optional[bool] = ..., move: _Optional[_Union[TaskMove, _Mapping]] = ..., awaited_move: _Optional[bool] = ..., restarts: _Optional[int] = ..., files_left_on: _Optional[str] = ..., owner_id: _Optional[str] = ..., unloaded: _Optional[bool] = ..., unchecked: _Optional[bool] = ..., strict_confinement: _Optional[bool] = ..., restart_round: _Optional[int] = ...) -> None: ...
+    volume_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ..., lingers: _Optional[bool] = ..., run: _Optional[int] = ..., canary: _Optional[bool] = ..., move: _Optional[_Union[TaskMove, _Mapping]] = ..., awaited_move: _Optional[bool] = ..., restarts: _Optional[int] = ..., files_left_on: _Optional[str] = ..., owner_id: _Optional[str] = ..., unloaded: _Optional[bool] = ..., unchecked: _Optional[bool] = ..., strict_confinement: _Optional[bool] = ..., restart_round: _Optional[int] = ..., volume_ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class TaskMove(_message.Message):
     __slots__ = ("task_id", "from_node", "to_node", "ended", "error")
@@ -1246,12 +1252,156 @@ class Standby(_message.Message):
     def __init__(self, source_node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., sent_ns: _Optional[int] = ..., checked_boot_id: _Optional[str] = ..., leaves_at_ns: _Optional[int] = ..., replaced_ns: _Optional[int] = ...) -> None: ...
 
 class Retirement(_message.Message):
-    __slots__ = ("unsent_since_ns", "pinned_for")
+    __slots__ = ("unsent_since_ns", "pinned_for", "is_permanent")
     UNSENT_SINCE_NS_FIELD_NUMBER: _ClassVar[int]
     PINNED_FOR_FIELD_NUMBER: _ClassVar[int]
+    IS_PERMANENT_FIELD_NUMBER: _ClassVar[int]
     unsent_since_ns: int
     pinned_for: str
-    def __init__(self, unsent_since_ns: _Optional[int] = ..., pinned_for: _Optional[str] = ...) -> None: ...
+    is_permanent: bool
+    def __init__(self, unsent_since_ns: _Optional[int] = ..., pinned_for: _Optional[str] = ..., is_permanent: _Optional[bool] = ...) -> None: ...
+
+class Advice(_message.Message):
+    __slots__ = ("kind", "service", "slot", "volume", "node_id", "source")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    SLOT_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    kind: _types_pb2.AdviceKind
+    service: str
+    slot: str
+    volume: str
+    node_id: str
+    source: str
+    def __init__(self, kind: _Optional[_Union[_types_pb2.AdviceKind, str]] = ..., service: _Optional[str] = ..., slot: _Optional[str] = ..., volume: _Optional[str] = ..., node_id: _Optional[str] = ..., source: _Optional[str] = ...) -> None: ...
+
+class VolumeOperation(_message.Message):
+    __slots__ = ("id", "kind", "to_node_id", "renewals", "before", "finish", "undo")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    RENEWALS_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_FIELD_NUMBER: _ClassVar[int]
+    FINISH_FIELD_NUMBER: _ClassVar[int]
+    UNDO_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    kind: _types_pb2.OperationKind
+    to_node_id: str
+    renewals: int
+    before: _types_pb2.VolumeState
+    finish: Advice
+    undo: Advice
+    def __init__(self, id: _Optional[str] = ..., kind: _Optional[_Union[_types_pb2.OperationKind, str]] = ..., to_node_id: _Optional[str] = ..., renewals: _Optional[int] = ..., before: _Optional[_Union[_types_pb2.VolumeState, str]] = ..., finish: _Optional[_Union[Advice, _Mapping]] = ..., undo: _Optional[_Union[Advice, _Mapping]] = ...) -> None: ...
+
+class VolumeStandby(_message.Message):
+    __slots__ = ("node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted", "leaves_at_ns", "replaced_ns")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    IS_LATE_FIELD_NUMBER: _ClassVar[int]
+    FAULT_FIELD_NUMBER: _ClassVar[int]
+    NO_ROOM_FIELD_NUMBER: _ClassVar[int]
+    HAS_RESTARTED_FIELD_NUMBER: _ClassVar[int]
+    LEAVES_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_NS_FIELD_NUMBER: _ClassVar[int]
+    node_id: str
+    equal_at_ns: int
+    is_late: bool
+    fault: str
+    no_room: str
+    has_restarted: bool
+    leaves_at_ns: int
+    replaced_ns: int
+    def __init__(self, node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., leaves_at_ns: _Optional[int] = ..., replaced_ns: _Optional[int] = ...) -> None: ...
+
+class StoredVolume(_message.Message):
+    __slots__ = ("id", "meta", "name", "home", "home_name", "state", "fault", "generation", "stamp", "is_marked", "origin", "created_ns", "is_written", "is_remote", "stack", "operation", "standby", "retirement", "left_ns", "copied_from", "awaits_dump")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    HOME_FIELD_NUMBER: _ClassVar[int]
+    HOME_NAME_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    FAULT_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    STAMP_FIELD_NUMBER: _ClassVar[int]
+    IS_MARKED_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    CREATED_NS_FIELD_NUMBER: _ClassVar[int]
+    IS_WRITTEN_FIELD_NUMBER: _ClassVar[int]
+    IS_REMOTE_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    OPERATION_FIELD_NUMBER: _ClassVar[int]
+    STANDBY_FIELD_NUMBER: _ClassVar[int]
+    RETIREMENT_FIELD_NUMBER: _ClassVar[int]
+    LEFT_NS_FIELD_NUMBER: _ClassVar[int]
+    COPIED_FROM_FIELD_NUMBER: _ClassVar[int]
+    AWAITS_DUMP_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    name: str
+    home: str
+    home_name: str
+    state: _types_pb2.VolumeState
+    fault: _types_pb2.VolumeFault
+    generation: int
+    stamp: int
+    is_marked: bool
+    origin: str
+    created_ns: int
+    is_written: bool
+    is_remote: bool
+    stack: str
+    operation: VolumeOperation
+    standby: VolumeStandby
+    retirement: Retirement
+    left_ns: int
+    copied_from: str
+    awaits_dump: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., home: _Optional[str] = ..., home_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.VolumeState, str]] = ..., fault: _Optional[_Union[_types_pb2.VolumeFault, str]] = ..., generation: _Optional[int] = ..., stamp: _Optional[int] = ..., is_marked: _Optional[bool] = ..., origin: _Optional[str] = ..., created_ns: _Optional[int] = ..., is_written: _Optional[bool] = ..., is_remote: _Optional[bool] = ..., stack: _Optional[str] = ..., operation: _Optional[_Union[VolumeOperation, _Mapping]] = ..., standby: _Optional[_Union[VolumeStandby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., left_ns: _Optional[int] = ..., copied_from: _Optional[str] = ..., awaits_dump: _Optional[bool] = ...) -> None: ...
+
+class BindingUser(_message.Message):
+    __slots__ = ("service", "target", "subpath")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    TARGET_FIELD_NUMBER: _ClassVar[int]
+    SUBPATH_FIELD_NUMBER: _ClassVar[int]
+    service: str
+    target: str
+    subpath: str
+    def __init__(self, service: _Optional[str] = ..., target: _Optional[str] = ..., subpath: _Optional[str] = ...) -> None: ...
+
+class Binding(_message.Message):
+    __slots__ = ("id", "meta", "name", "owner", "volume_id", "replaced_id", "may_start_empty", "users", "addresses")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_ID_FIELD_NUMBER: _ClassVar[int]
+    MAY_START_EMPTY_FIELD_NUMBER: _ClassVar[int]
+    USERS_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    name: str
+    owner: str
+    volume_id: str
+    replaced_id: str
+    may_start_empty: bool
+    users: _containers.RepeatedCompositeFieldContainer[BindingUser]
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., owner: _Optional[str] = ..., volume_id: _Optional[str] = ..., replaced_id: _Optional[str] = ..., may_start_empty: _Optional[bool] = ..., users: _Optional[_Iterable[_Union[BindingUser, _Mapping]]] = ..., addresses: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class VolumeMark(_message.Message):
+    __slots__ = ("id", "generation", "stamp")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    STAMP_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    generation: int
+    stamp: int
+    def __init__(self, id: _Optional[str] = ..., generation: _Optional[int] = ..., stamp: _Optional[int] = ...) -> None: ...
 
 class VolumeLocation(_message.Message):
     __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump", "unfinished_restore", "former_lineage", "copied_from", "standby", "retirement", "created_ns", "left_ns", "gone_back", "restored_to_ns")
@@ -1324,7 +1474,7 @@ class VolumeLocation(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ..., former_lineage: _Optional[str] = ..., copied_from: _Optional[str] = ..., standby: _Optional[_Union[Standby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., created_ns: _Optional[int] = ..., left_ns: _Optional[int] = ..., gone_back: _Optional[bool] = ..., restored_to_ns: _Optional[int] = ...) -> None: ...
 
 class SpareCopy(_message.Message):
-    __slots__ = ("id", "meta", "name", "node_id", "entry_id", "files_ns", "removed_ns", "is_standby", "is_removed", "source_id", "pinned_for", "is_pinned", "is_permanent", "is_leaving")
+    __slots__ = ("id", "meta", "name", "node_id", "entry_id", "files_ns", "removed_ns", "is_standby", "is_removed", "source_id", "pinned_for", "is_pinned", "is_permanent", "is_leaving", "volume_id")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1339,6 +1489,7 @@ class SpareCopy(_message.Message):
     IS_PINNED_FIELD_NUMBER: _ClassVar[int]
     IS_PERMANENT_FIELD_NUMBER: _ClassVar[int]
     IS_LEAVING_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -1353,7 +1504,8 @@ class SpareCopy(_message.Message):
     is_pinned: bool
     is_permanent: bool
     is_leaving: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., entry_id: _Optional[str] = ..., files_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., is_standby: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., source_id: _Optional[str] = ..., pinned_for: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ..., is_leaving: _Optional[bool] = ...) -> None: ...
+    volume_id: str
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., entry_id: _Optional[str] = ..., files_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., is_standby: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., source_id: _Optional[str] = ..., pinned_for: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ..., is_leaving: _Optional[bool] = ..., volume_id: _Optional[str] = ...) -> None: ...
 
 class SwitchRestore(_message.Message):
     __slots__ = ("service", "place", "backups", "node_id", "force", "stop", "volumes", "attempts", "stopped", "has_ended", "error", "results", "notes", "warnings")
@@ -1539,7 +1691,7 @@ class BackupSource(_message.Message):
     def __init__(self, service: _Optional[str] = ..., place: _Optional[str] = ..., volume: _Optional[str] = ..., lineage: _Optional[str] = ...) -> None: ...
 
 class BackupSeries(_message.Message):
-    __slots__ = ("id", "meta", "source", "node_id", "address", "schedule", "owed_ns", "attempts", "finished", "wanted", "ends_by_ns", "failures", "error", "good_id", "good_at_ns", "checked_ns", "read_ns", "check_error", "damage", "shrinking", "restore_error", "warnings", "volumes", "has_ended", "is_removed", "is_partial", "is_doubtful", "chosen_at_ns", "chosen_id")
+    __slots__ = ("id", "meta", "source", "node_id", "address", "schedule", "owed_ns", "attempts", "finished", "wanted", "ends_by_ns", "failures", "error", "good_id", "good_at_ns", "checked_ns", "read_ns", "check_error", "damage", "shrinking", "restore_error", "warnings", "volumes", "has_ended", "is_removed", "is_partial", "is_doubtful", "chosen_at_ns", "chosen_id", "stamps")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
@@ -1569,6 +1721,7 @@ class BackupSeries(_message.Message):
     IS_DOUBTFUL_FIELD_NUMBER: _ClassVar[int]
     CHOSEN_AT_NS_FIELD_NUMBER: _ClassVar[int]
     CHOSEN_ID_FIELD_NUMBER: _ClassVar[int]
+    STAMPS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     source: BackupSource
@@ -1598,7 +1751,8 @@ class BackupSeries(_message.Message):
     is_doubtful: bool
     chosen_at_ns: int
     chosen_id: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[BackupSource, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., owed_ns: _Optional[int] = ..., attempts: _Optional[int] = ..., finished: _Optional[int] = ..., wanted: _Optional[int] = ..., ends_by_ns: _Optional[int] = ..., failures: _Optional[int] = ..., error: _Optional[str] = ..., good_id: _Optional[str] = ..., good_at_ns: _Optional[int] = ..., checked_ns: _Optional[int] = ..., read_ns: _Optional[int] = ..., check_error: _Optional[str] = ..., damage: _Optional[_Union[BackupFinding, _Mapping]] = ..., shrinking: _Optional[_Union[BackupFinding, _Mapping]] = ..., restore_error: _Optional[str] = ..., warnings: _Optional[_Union[BackupFinding, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., has_ended: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_partial: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., chosen_at_ns: _Optional[int] = ..., chosen_id: _Optional[str] = ...) -> None: ...
+    stamps: _containers.RepeatedCompositeFieldContainer[VolumeMark]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[BackupSource, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., owed_ns: _Optional[int] = ..., attempts: _Optional[int] = ..., finished: _Optional[int] = ..., wanted: _Optional[int] = ..., ends_by_ns: _Optional[int] = ..., failures: _Optional[int] = ..., error: _Optional[str] = ..., good_id: _Optional[str] = ..., good_at_ns: _Optional[int] = ..., checked_ns: _Optional[int] = ..., read_ns: _Optional[int] = ..., check_error: _Optional[str] = ..., damage: _Optional[_Union[BackupFinding, _Mapping]] = ..., shrinking: _Optional[_Union[BackupFinding, _Mapping]] = ..., restore_error: _Optional[str] = ..., warnings: _Optional[_Union[BackupFinding, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., has_ended: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_partial: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., chosen_at_ns: _Optional[int] = ..., chosen_id: _Optional[str] = ..., stamps: _Optional[_Iterable[_Union[VolumeMark, _Mapping]]] = ...) -> None: ...
 
 class BackupFinding(_message.Message):
     __slots__ = ("at_ns", "text", "backup_id")

@@ -1,3 +1,4 @@
+from covey.v1 import objects_pb2 as _objects_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -47,7 +48,7 @@ class HeldStandby(_message.Message):
     def __init__(self, name: _Optional[str] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., held_ids: _Optional[_Iterable[str]] = ..., has_volume: _Optional[bool] = ..., promoted: _Optional[bool] = ..., volume_created_ns: _Optional[int] = ..., stamp_ns: _Optional[int] = ...) -> None: ...
 
 class TakeSnapshot(_message.Message):
-    __slots__ = ("names", "standbys", "sent_ns", "only_check")
+    __slots__ = ("names", "standbys", "sent_ns", "only_check", "expected")
     class SentNsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -55,15 +56,24 @@ class TakeSnapshot(_message.Message):
         key: str
         value: int
         def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
+    class ExpectedEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: _objects_pb2.VolumeMark
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
     NAMES_FIELD_NUMBER: _ClassVar[int]
     STANDBYS_FIELD_NUMBER: _ClassVar[int]
     SENT_NS_FIELD_NUMBER: _ClassVar[int]
     ONLY_CHECK_FIELD_NUMBER: _ClassVar[int]
+    EXPECTED_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     standbys: _containers.RepeatedCompositeFieldContainer[HeldStandby]
     sent_ns: _containers.ScalarMap[str, int]
     only_check: bool
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., standbys: _Optional[_Iterable[_Union[HeldStandby, _Mapping]]] = ..., sent_ns: _Optional[_Mapping[str, int]] = ..., only_check: _Optional[bool] = ...) -> None: ...
+    expected: _containers.MessageMap[str, _objects_pb2.VolumeMark]
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., standbys: _Optional[_Iterable[_Union[HeldStandby, _Mapping]]] = ..., sent_ns: _Optional[_Mapping[str, int]] = ..., only_check: _Optional[bool] = ..., expected: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ...) -> None: ...
 
 class TakenSnapshot(_message.Message):
     __slots__ = ("id", "unchanged", "volumes", "needs_restart", "gone_back")
@@ -144,14 +154,23 @@ class ReleaseSnapshots(_message.Message):
     def __init__(self, names: _Optional[_Iterable[str]] = ..., keep_id: _Optional[str] = ...) -> None: ...
 
 class PromoteStandbys(_message.Message):
-    __slots__ = ("names", "snapshot_id", "not_before_ns")
+    __slots__ = ("names", "snapshot_id", "not_before_ns", "marks")
+    class MarksEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: _objects_pb2.VolumeMark
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
     NAMES_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     NOT_BEFORE_NS_FIELD_NUMBER: _ClassVar[int]
+    MARKS_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     snapshot_id: str
     not_before_ns: int
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., snapshot_id: _Optional[str] = ..., not_before_ns: _Optional[int] = ...) -> None: ...
+    marks: _containers.MessageMap[str, _objects_pb2.VolumeMark]
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., snapshot_id: _Optional[str] = ..., not_before_ns: _Optional[int] = ..., marks: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ...) -> None: ...
 
 class DemoteVolume(_message.Message):
     __slots__ = ("name", "unsent", "only_promoted", "files_ns", "pin")

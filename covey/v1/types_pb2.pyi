@@ -129,6 +129,44 @@ class DataState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     DATA_STATE_EMPTY: _ClassVar[DataState]
     DATA_STATE_OTHER_COPY: _ClassVar[DataState]
 
+class VolumeState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    VOLUME_STATE_NEW: _ClassVar[VolumeState]
+    VOLUME_STATE_READY: _ClassVar[VolumeState]
+    VOLUME_STATE_BUSY: _ClassVar[VolumeState]
+    VOLUME_STATE_MISSING: _ClassVar[VolumeState]
+    VOLUME_STATE_IN_DOUBT: _ClassVar[VolumeState]
+    VOLUME_STATE_OLD: _ClassVar[VolumeState]
+
+class VolumeFault(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    VOLUME_FAULT_NONE: _ClassVar[VolumeFault]
+    VOLUME_FAULT_VANISHED: _ClassVar[VolumeFault]
+    VOLUME_FAULT_REPLACED: _ClassVar[VolumeFault]
+    VOLUME_FAULT_GONE_BACK: _ClassVar[VolumeFault]
+    VOLUME_FAULT_NODE_REMOVED: _ClassVar[VolumeFault]
+
+class OperationKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    OPERATION_KIND_MOVE: _ClassVar[OperationKind]
+    OPERATION_KIND_RESTORE: _ClassVar[OperationKind]
+
+class AdviceKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    ADVICE_KIND_START_NODE: _ClassVar[AdviceKind]
+    ADVICE_KIND_ACTIVATE_NODE: _ClassVar[AdviceKind]
+    ADVICE_KIND_MOVE: _ClassVar[AdviceKind]
+    ADVICE_KIND_USE: _ClassVar[AdviceKind]
+    ADVICE_KIND_RECOVER: _ClassVar[AdviceKind]
+    ADVICE_KIND_RESTORE_BACKUP: _ClassVar[AdviceKind]
+    ADVICE_KIND_RESTORE_ARCHIVE: _ClassVar[AdviceKind]
+    ADVICE_KIND_RESTORE_TRASH: _ClassVar[AdviceKind]
+    ADVICE_KIND_REVERT: _ClassVar[AdviceKind]
+    ADVICE_KIND_START_EMPTY: _ClassVar[AdviceKind]
+    ADVICE_KIND_REMOVE: _ClassVar[AdviceKind]
+    ADVICE_KIND_DECLARE_SEPARATE: _ClassVar[AdviceKind]
+    ADVICE_KIND_STORED_COMMAND: _ClassVar[AdviceKind]
+
 class SilenceState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     SILENCE_STATE_NONE: _ClassVar[SilenceState]
@@ -261,6 +299,32 @@ DATA_STATE_AWAITED: DataState
 DATA_STATE_RELEASED: DataState
 DATA_STATE_EMPTY: DataState
 DATA_STATE_OTHER_COPY: DataState
+VOLUME_STATE_NEW: VolumeState
+VOLUME_STATE_READY: VolumeState
+VOLUME_STATE_BUSY: VolumeState
+VOLUME_STATE_MISSING: VolumeState
+VOLUME_STATE_IN_DOUBT: VolumeState
+VOLUME_STATE_OLD: VolumeState
+VOLUME_FAULT_NONE: VolumeFault
+VOLUME_FAULT_VANISHED: VolumeFault
+VOLUME_FAULT_REPLACED: VolumeFault
+VOLUME_FAULT_GONE_BACK: VolumeFault
+VOLUME_FAULT_NODE_REMOVED: VolumeFault
+OPERATION_KIND_MOVE: OperationKind
+OPERATION_KIND_RESTORE: OperationKind
+ADVICE_KIND_START_NODE: AdviceKind
+ADVICE_KIND_ACTIVATE_NODE: AdviceKind
+ADVICE_KIND_MOVE: AdviceKind
+ADVICE_KIND_USE: AdviceKind
+ADVICE_KIND_RECOVER: AdviceKind
+ADVICE_KIND_RESTORE_BACKUP: AdviceKind
+ADVICE_KIND_RESTORE_ARCHIVE: AdviceKind
+ADVICE_KIND_RESTORE_TRASH: AdviceKind
+ADVICE_KIND_REVERT: AdviceKind
+ADVICE_KIND_START_EMPTY: AdviceKind
+ADVICE_KIND_REMOVE: AdviceKind
+ADVICE_KIND_DECLARE_SEPARATE: AdviceKind
+ADVICE_KIND_STORED_COMMAND: AdviceKind
 SILENCE_STATE_NONE: SilenceState
 SILENCE_STATE_KEPT: SilenceState
 SILENCE_STATE_REPLACEABLE: SilenceState

@@ -22,10 +22,11 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from covey.v1 import objects_pb2 as covey_dot_v1_dot_objects__pb2
 from covey.v1 import trash_pb2 as covey_dot_v1_dot_trash__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x63ovey/v1/volumes.proto\x12\x08\x63ovey.v1\x1a\x14\x63ovey/v1/trash.proto\"*\n\x0bListVolumes\x12\r\n\x05sizes\x18\x01 \x01(\x08\x12\x0c\n\x04name\x18\x02 \x01(\t\"w\n\nVolumeList\x12!\n\x07volumes\x18\x01 \x03(\x0b\x32\x10.covey.v1.Volume\x12\x10\n\x08warnings\x18\x02 \x03(\t\x12\x12\n\nfree_bytes\x18\x03 \x01(\x03\x12\x0c\n\x04used\x18\x04 \x03(\t\x12\x12\n\ndisk_short\x18\x05 \x01(\x08\"\xb1\x03\n\x06Volume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64river\x18\x02 \x01(\t\x12,\n\x06labels\x18\x03 \x03(\x0b\x32\x1c.covey.v1.Volume.LabelsEntry\x12.\n\x07options\x18\x04 \x03(\x0b\x32\x1d.covey.v1.Volume.OptionsEntry\x12\x12\n\ncreated_ns\x18\x05 \x01(\x03\x12\x12\n\nmountpoint\x18\x06 \x01(\t\x12\r\n\x05\x62ytes\x18\x07 \x01(\x03\x12#\n\x05users\x18\x08 \x03(\x0b\x32\x14.covey.v1.VolumeUser\x12\x11\n\tanonymous\x18\t \x01(\x08\x12\x14\n\x0ckept_because\x18\n \x01(\t\x12%\n\tset_aside\x18\x0b \x03(\x0b\x32\x12.covey.v1.SetAside\x12\r\n\x05\x66\x61ult\x18\x0c \x01(\t\x12\x11\n\ttrash_off\x18\r \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a.\n\x0cOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"C\n\x08SetAside\x12\n\n\x02id\x18\x01 \x01(\x03\x12\r\n\x05\x61t_ns\x18\x02 \x01(\x03\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\x12\r\n\x05\x62ytes\x18\x04 \x01(\x03\"N\n\nVolumeUser\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x11\n\ttask_name\x18\x02 \x01(\t\x12\r\n\x05\x65nded\x18\x03 \x01(\x08\x12\r\n\x05waits\x18\x04 \x01(\x08\"\x9c\x02\n\x0c\x43reateVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64river\x18\x02 \x01(\t\x12\x32\n\x06labels\x18\x03 \x03(\x0b\x32\".covey.v1.CreateVolume.LabelsEntry\x12\x34\n\x07options\x18\x04 \x03(\x0b\x32#.covey.v1.CreateVolume.OptionsEntry\x12\x0f\n\x07move_id\x18\x05 \x01(\t\x12\x14\n\x0c\x61\x63\x63\x65pt_files\x18\x06 \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a.\n\x0cOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"_\n\rRemoveVolumes\x12\r\n\x05names\x18\x01 \x03(\t\x12\r\n\x05named\x18\x02 \x01(\x08\x12\x0e\n\x06labels\x18\x03 \x03(\t\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\x12\x11\n\tset_aside\x18\x05 \x01(\x08\"\xb9\x01\n\x07Removed\x12\r\n\x05names\x18\x01 \x03(\t\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12)\n\x04kept\x18\x03 \x03(\x0b\x32\x1b.covey.v1.Removed.KeptEntry\x12\x11\n\tset_aside\x18\x04 \x03(\t\x12%\n\x07trashed\x18\x05 \x03(\x0b\x32\x14.covey.v1.TrashEntry\x1a+\n\tKeptEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x1c\n\x0c\x42\x61\x63kUpVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\"\xd4\x01\n\rRestoreVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05\x66orce\x18\x02 \x01(\x08\x12\x0f\n\x07move_id\x18\x03 \x01(\t\x12\x33\n\x06labels\x18\x04 \x03(\x0b\x32#.covey.v1.RestoreVolume.LabelsEntry\x12\x0f\n\x07no_keep\x18\x05 \x01(\x08\x12\x11\n\tis_import\x18\x06 \x01(\x08\x12\r\n\x05\x62ytes\x18\x07 \x01(\x03\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"C\n\nCopyFolder\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04path\x18\x02 \x01(\t\x12\x19\n\x11writers_elsewhere\x18\x03 \x03(\t\"R\n\x0cRevertVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x14\n\x0cset_aside_id\x18\x02 \x01(\x03\x12\r\n\x05\x66orce\x18\x03 \x01(\x08\x12\x0f\n\x07no_keep\x18\x04 \x01(\x08\"\x1c\n\x0c\x44igestVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\"-\n\x0cVolumeDigest\x12\r\n\x05\x62ytes\x18\x01 \x01(\x03\x12\x0e\n\x06\x64igest\x18\x02 \x01(\t\"\x90\x01\n\tHostPaths\x12\r\n\x05paths\x18\x01 \x03(\t\x12\x0e\n\x06listed\x18\x02 \x03(\t\x12\x33\n\x08listings\x18\x03 \x03(\x0b\x32!.covey.v1.HostPaths.ListingsEntry\x1a/\n\rListingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x63ovey/v1/volumes.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/trash.proto\"*\n\x0bListVolumes\x12\r\n\x05sizes\x18\x01 \x01(\x08\x12\x0c\n\x04name\x18\x02 \x01(\t\"w\n\nVolumeList\x12!\n\x07volumes\x18\x01 \x03(\x0b\x32\x10.covey.v1.Volume\x12\x10\n\x08warnings\x18\x02 \x03(\t\x12\x12\n\nfree_bytes\x18\x03 \x01(\x03\x12\x0c\n\x04used\x18\x04 \x03(\t\x12\x12\n\ndisk_short\x18\x05 \x01(\x08\"\xd5\x03\n\x06Volume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64river\x18\x02 \x01(\t\x12,\n\x06labels\x18\x03 \x03(\x0b\x32\x1c.covey.v1.Volume.LabelsEntry\x12.\n\x07options\x18\x04 \x03(\x0b\x32\x1d.covey.v1.Volume.OptionsEntry\x12\x12\n\ncreated_ns\x18\x05 \x01(\x03\x12\x12\n\nmountpoint\x18\x06 \x01(\t\x12\r\n\x05\x62ytes\x18\x07 \x01(\x03\x12#\n\x05users\x18\x08 \x03(\x0b\x32\x14.covey.v1.VolumeUser\x12\x11\n\tanonymous\x18\t \x01(\x08\x12\x14\n\x0ckept_because\x18\n \x01(\t\x12%\n\tset_aside\x18\x0b \x03(\x0b\x32\x12.covey.v1.SetAside\x12\r\n\x05\x66\x61ult\x18\x0c \x01(\t\x12\x11\n\ttrash_off\x18\r \x01(\x08\x12\"\n\x04mark\x18\x0e \x01(\x0b\x32\x14.covey.v1.VolumeMark\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a.\n\x0cOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"C\n\x08SetAside\x12\n\n\x02id\x18\x01 \x01(\x03\x12\r\n\x05\x61t_ns\x18\x02 \x01(\x03\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\x12\r\n\x05\x62ytes\x18\x04 \x01(\x03\"N\n\nVolumeUser\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x11\n\ttask_name\x18\x02 \x01(\t\x12\r\n\x05\x65nded\x18\x03 \x01(\x08\x12\r\n\x05waits\x18\x04 \x01(\x08\"\x9c\x02\n\x0c\x43reateVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64river\x18\x02 \x01(\t\x12\x32\n\x06labels\x18\x03 \x03(\x0b\x32\".covey.v1.CreateVolume.LabelsEntry\x12\x34\n\x07options\x18\x04 \x03(\x0b\x32#.covey.v1.CreateVolume.OptionsEntry\x12\x0f\n\x07move_id\x18\x05 \x01(\t\x12\x14\n\x0c\x61\x63\x63\x65pt_files\x18\x06 \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a.\n\x0cOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"_\n\rRemoveVolumes\x12\r\n\x05names\x18\x01 \x03(\t\x12\r\n\x05named\x18\x02 \x01(\x08\x12\x0e\n\x06labels\x18\x03 \x03(\t\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\x12\x11\n\tset_aside\x18\x05 \x01(\x08\"\xb9\x01\n\x07Removed\x12\r\n\x05names\x18\x01 \x03(\t\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12)\n\x04kept\x18\x03 \x03(\x0b\x32\x1b.covey.v1.Removed.KeptEntry\x12\x11\n\tset_aside\x18\x04 \x03(\t\x12%\n\x07trashed\x18\x05 \x03(\x0b\x32\x14.covey.v1.TrashEntry\x1a+\n\tKeptEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"D\n\x0c\x42\x61\x63kUpVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12&\n\x08\x65xpected\x18\x02 \x01(\x0b\x32\x14.covey.v1.VolumeMark\"\xf8\x01\n\rRestoreVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05\x66orce\x18\x02 \x01(\x08\x12\x0f\n\x07move_id\x18\x03 \x01(\t\x12\x33\n\x06labels\x18\x04 \x03(\x0b\x32#.covey.v1.RestoreVolume.LabelsEntry\x12\x0f\n\x07no_keep\x18\x05 \x01(\x08\x12\x11\n\tis_import\x18\x06 \x01(\x08\x12\r\n\x05\x62ytes\x18\x07 \x01(\x03\x12\"\n\x04mark\x18\x08 \x01(\x0b\x32\x14.covey.v1.VolumeMark\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"C\n\nCopyFolder\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04path\x18\x02 \x01(\t\x12\x19\n\x11writers_elsewhere\x18\x03 \x03(\t\"R\n\x0cRevertVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x14\n\x0cset_aside_id\x18\x02 \x01(\x03\x12\r\n\x05\x66orce\x18\x03 \x01(\x08\x12\x0f\n\x07no_keep\x18\x04 \x01(\x08\"\x1c\n\x0c\x44igestVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\"-\n\x0cVolumeDigest\x12\r\n\x05\x62ytes\x18\x01 \x01(\x03\x12\x0e\n\x06\x64igest\x18\x02 \x01(\t\"\x90\x01\n\tHostPaths\x12\r\n\x05paths\x18\x01 \x03(\t\x12\x0e\n\x06listed\x18\x02 \x03(\t\x12\x33\n\x08listings\x18\x03 \x03(\x0b\x32!.covey.v1.HostPaths.ListingsEntry\x1a/\n\rListingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -46,48 +47,48 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RESTOREVOLUME_LABELSENTRY']._serialized_options = b'8\001'
   _globals['_HOSTPATHS_LISTINGSENTRY']._loaded_options = None
   _globals['_HOSTPATHS_LISTINGSENTRY']._serialized_options = b'8\001'
-  _globals['_LISTVOLUMES']._serialized_start=58
-  _globals['_LISTVOLUMES']._serialized_end=100
-  _globals['_VOLUMELIST']._serialized_start=102
-  _globals['_VOLUMELIST']._serialized_end=221
-  _globals['_VOLUME']._serialized_start=224
-  _globals['_VOLUME']._serialized_end=657
-  _globals['_VOLUME_LABELSENTRY']._serialized_start=564
-  _globals['_VOLUME_LABELSENTRY']._serialized_end=609
-  _globals['_VOLUME_OPTIONSENTRY']._serialized_start=611
-  _globals['_VOLUME_OPTIONSENTRY']._serialized_end=657
-  _globals['_SETASIDE']._serialized_start=659
-  _globals['_SETASIDE']._serialized_end=726
-  _globals['_VOLUMEUSER']._serialized_start=728
-  _globals['_VOLUMEUSER']._serialized_end=806
-  _globals['_CREATEVOLUME']._serialized_start=809
-  _globals['_CREATEVOLUME']._serialized_end=1093
-  _globals['_CREATEVOLUME_LABELSENTRY']._serialized_start=564
-  _globals['_CREATEVOLUME_LABELSENTRY']._serialized_end=609
-  _globals['_CREATEVOLUME_OPTIONSENTRY']._serialized_start=611
-  _globals['_CREATEVOLUME_OPTIONSENTRY']._serialized_end=657
-  _globals['_REMOVEVOLUMES']._serialized_start=1095
-  _globals['_REMOVEVOLUMES']._serialized_end=1190
-  _globals['_REMOVED']._serialized_start=1193
-  _globals['_REMOVED']._serialized_end=1378
-  _globals['_REMOVED_KEPTENTRY']._serialized_start=1335
-  _globals['_REMOVED_KEPTENTRY']._serialized_end=1378
-  _globals['_BACKUPVOLUME']._serialized_start=1380
-  _globals['_BACKUPVOLUME']._serialized_end=1408
-  _globals['_RESTOREVOLUME']._serialized_start=1411
-  _globals['_RESTOREVOLUME']._serialized_end=1623
-  _globals['_RESTOREVOLUME_LABELSENTRY']._serialized_start=564
-  _globals['_RESTOREVOLUME_LABELSENTRY']._serialized_end=609
-  _globals['_COPYFOLDER']._serialized_start=1625
-  _globals['_COPYFOLDER']._serialized_end=1692
-  _globals['_REVERTVOLUME']._serialized_start=1694
-  _globals['_REVERTVOLUME']._serialized_end=1776
-  _globals['_DIGESTVOLUME']._serialized_start=1778
-  _globals['_DIGESTVOLUME']._serialized_end=1806
-  _globals['_VOLUMEDIGEST']._serialized_start=1808
-  _globals['_VOLUMEDIGEST']._serialized_end=1853
-  _globals['_HOSTPATHS']._serialized_start=1856
-  _globals['_HOSTPATHS']._serialized_end=2000
-  _globals['_HOSTPATHS_LISTINGSENTRY']._serialized_start=1953
-  _globals['_HOSTPATHS_LISTINGSENTRY']._serialized_end=2000
+  _globals['_LISTVOLUMES']._serialized_start=82
+  _globals['_LISTVOLUMES']._serialized_end=124
+  _globals['_VOLUMELIST']._serialized_start=126
+  _globals['_VOLUMELIST']._serialized_end=245
+  _globals['_VOLUME']._serialized_start=248
+  _globals['_VOLUME']._serialized_end=717
+  _globals['_VOLUME_LABELSENTRY']._serialized_start=624
+  _globals['_VOLUME_LABELSENTRY']._serialized_end=669
+  _globals['_VOLUME_OPTIONSENTRY']._serialized_start=671
+  _globals['_VOLUME_OPTIONSENTRY']._serialized_end=717
+  _globals['_SETASIDE']._serialized_start=719
+  _globals['_SETASIDE']._serialized_end=786
+  _globals['_VOLUMEUSER']._serialized_start=788
+  _globals['_VOLUMEUSER']._serialized_end=866
+  _globals['_CREATEVOLUME']._serialized_start=869
+  _globals['_CREATEVOLUME']._serialized_end=1153
+  _globals['_CREATEVOLUME_LABELSENTRY']._serialized_start=624
+  _globals['_CREATEVOLUME_LABELSENTRY']._serialized_end=669
+  _globals['_CREATEVOLUME_OPTIONSENTRY']._serialized_start=671
+  _globals['_CREATEVOLUME_OPTIONSENTRY']._serialized_end=717
+  _globals['_REMOVEVOLUMES']._serialized_start=1155
+  _globals['_REMOVEVOLUMES']._serialized_end=1250
+  _globals['_REMOVED']._serialized_start=1253
+  _globals['_REMOVED']._serialized_end=1438
+  _globals['_REMOVED_KEPTENTRY']._serialized_start=1395
+  _globals['_REMOVED_KEPTENTRY']._serialized_end=1438
+  _globals['_BACKUPVOLUME']._serialized_start=1440
+  _globals['_BACKUPVOLUME']._serialized_end=1508
+  _globals['_RESTOREVOLUME']._serialized_start=1511
+  _globals['_RESTOREVOLUME']._serialized_end=1759
+  _globals['_RESTOREVOLUME_LABELSENTRY']._serialized_start=624
+  _globals['_RESTOREVOLUME_LABELSENTRY']._serialized_end=669
+  _globals['_COPYFOLDER']._serialized_start=1761
+  _globals['_COPYFOLDER']._serialized_end=1828
+  _globals['_REVERTVOLUME']._serialized_start=1830
+  _globals['_REVERTVOLUME']._serialized_end=1912
+  _globals['_DIGESTVOLUME']._serialized_start=1914
+  _globals['_DIGESTVOLUME']._serialized_end=1942
+  _globals['_VOLUMEDIGEST']._serialized_start=1944
+  _globals['_VOLUMEDIGEST']._serialized_end=1989
+  _globals['_HOSTPATHS']._serialized_start=1992
+  _globals['_HOSTPATHS']._serialized_end=2136
+  _globals['_HOSTPATHS_LISTINGSENTRY']._serialized_start=2089
+  _globals['_HOSTPATHS_LISTINGSENTRY']._serialized_end=2136
 # @@protoc_insertion_point(module_scope)

@@ -1,3 +1,4 @@
+from covey.v1 import objects_pb2 as _objects_pb2
 from covey.v1 import trash_pb2 as _trash_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
@@ -30,7 +31,7 @@ class VolumeList(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., free_bytes: _Optional[int] = ..., used: _Optional[_Iterable[str]] = ..., disk_short: _Optional[bool] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because", "set_aside", "fault", "trash_off")
+    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because", "set_aside", "fault", "trash_off", "mark")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -58,6 +59,7 @@ class Volume(_message.Message):
     SET_ASIDE_FIELD_NUMBER: _ClassVar[int]
     FAULT_FIELD_NUMBER: _ClassVar[int]
     TRASH_OFF_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     name: str
     driver: str
     labels: _containers.ScalarMap[str, str]
@@ -71,7 +73,8 @@ class Volume(_message.Message):
     set_aside: _containers.RepeatedCompositeFieldContainer[SetAside]
     fault: str
     trash_off: bool
-    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ..., kept_because: _Optional[str] = ..., set_aside: _Optional[_Iterable[_Union[SetAside, _Mapping]]] = ..., fault: _Optional[str] = ..., trash_off: _Optional[bool] = ...) -> None: ...
+    mark: _objects_pb2.VolumeMark
+    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ..., kept_because: _Optional[str] = ..., set_aside: _Optional[_Iterable[_Union[SetAside, _Mapping]]] = ..., fault: _Optional[str] = ..., trash_off: _Optional[bool] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
 
 class SetAside(_message.Message):
     __slots__ = ("id", "at_ns", "cause", "bytes")
@@ -163,13 +166,15 @@ class Removed(_message.Message):
     def __init__(self, names: _Optional[_Iterable[str]] = ..., bytes: _Optional[int] = ..., kept: _Optional[_Mapping[str, str]] = ..., set_aside: _Optional[_Iterable[str]] = ..., trashed: _Optional[_Iterable[_Union[_trash_pb2.TrashEntry, _Mapping]]] = ...) -> None: ...
 
 class BackUpVolume(_message.Message):
-    __slots__ = ("name",)
+    __slots__ = ("name", "expected")
     NAME_FIELD_NUMBER: _ClassVar[int]
+    EXPECTED_FIELD_NUMBER: _ClassVar[int]
     name: str
-    def __init__(self, name: _Optional[str] = ...) -> None: ...
+    expected: _objects_pb2.VolumeMark
+    def __init__(self, name: _Optional[str] = ..., expected: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
 
 class RestoreVolume(_message.Message):
-    __slots__ = ("name", "force", "move_id", "labels", "no_keep", "is_import", "bytes")
+    __slots__ = ("name", "force", "move_id", "labels", "no_keep", "is_import", "bytes", "mark")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -184,6 +189,7 @@ class RestoreVolume(_message.Message):
     NO_KEEP_FIELD_NUMBER: _ClassVar[int]
     IS_IMPORT_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     name: str
     force: bool
     move_id: str
@@ -191,7 +197,8 @@ class RestoreVolume(_message.Message):
     no_keep: bool
     is_import: bool
     bytes: int
-    def __init__(self, name: _Optional[str] = ..., force: _Optional[bool] = ..., move_id: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., no_keep: _Optional[bool] = ..., is_import: _Optional[bool] = ..., bytes: _Optional[int] = ...) -> None: ...
+    mark: _objects_pb2.VolumeMark
+    def __init__(self, name: _Optional[str] = ..., force: _Optional[bool] = ..., move_id: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., no_keep: _Optional[bool] = ..., is_import: _Optional[bool] = ..., bytes: _Optional[int] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
 
 class CopyFolder(_message.Message):
     __slots__ = ("name", "path", "writers_elsewhere")

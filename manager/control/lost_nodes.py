@@ -8,11 +8,11 @@ from covey.derived.lost_data import data_on, is_restored, loss_of, services_need
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed
+from covey.model.node_names import NodeNames
 from covey.model.objects import LostData, Node, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from covey.model.updates.stable_revision import stable_revision
-from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SHARED
 from manager.store.lookup import find_node, find_service
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View

@@ -18,9 +18,9 @@ from covey.errors import InvalidArgument, Refused
 from covey.model.backups import SeriesEntry, moment_text
 from covey.model.missing_data import REPLACE_MEMBER, awaited_data, left_data
 from covey.model.names import listed
+from covey.model.node_names import NodeNames
 from covey.model.objects import BackupSeries, MissingData, Node, Service, Task, VolumeLocation
 from covey.model.states import DataState, NodeRole, NodeState
-from covey.model.volume_doubts import NodeNames
 from covey.model.volumes import is_folder
 from manager.backups.restore_plan import NodeHasData, RestorePlan, plan_restore
 from manager.backups.restore_target import NoEmptyNode, own_target

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from covey.model.objects import (
     BackupSeries,
+    Binding,
     Cluster,
     ClusterImage,
     Endpoint,
@@ -25,6 +26,7 @@ from covey.model.objects import (
     SwitchRecord,
     Task,
     UnlockKeys,
+    Volume,
     VolumeLocation,
 )
 from covey.model.specs import RegistryAuth
@@ -44,6 +46,8 @@ HIDDEN_KINDS = (
     Release,
     SpareCopy,
     SwitchRecord,
+    Volume,
+    Binding,
 )
 """What the feed leaves out: the data of secrets and configs, keys, and kinds that released readers cannot skip."""
 
@@ -93,6 +97,8 @@ def _visible_fields(item: Object) -> dict[str, Any]:
             | Release()
             | SpareCopy()
             | SwitchRecord()
+            | Volume()
+            | Binding()
         ):
             raise AssertionError("the hidden kinds are left out")
 

@@ -13,6 +13,7 @@ from covey.derived.lost_data import loss_of
 from covey.derived.replica_copies import left_words
 from covey.model.backups import moment_text
 from covey.model.names import listed
+from covey.model.node_names import NodeNames
 from covey.model.nodes.conditions import is_schedulable
 from covey.model.objects import Node, Service, Storage, VolumeLocation, location_id
 from covey.model.risks import RiskKind
@@ -20,7 +21,6 @@ from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from covey.model.storage import storage_text
 from covey.model.updates.stable_revision import stable_revision
-from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SHARED, USE_SEPARATE, spreading_rule
 from covey.model.volumes import has_members
 from manager.store.view import BY_NAME, BY_VOLUME, View

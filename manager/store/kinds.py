@@ -4,6 +4,7 @@ from typing import Any, TypeVar
 
 from covey.model.objects import (
     BackupSeries,
+    Binding,
     Cluster,
     ClusterImage,
     Endpoint,
@@ -21,6 +22,7 @@ from covey.model.objects import (
     StoredFile,
     SwitchRecord,
     Task,
+    Volume,
     VolumeLocation,
 )
 
@@ -47,6 +49,8 @@ TAGS: dict[ObjectKind, int] = {
     Release: 16,
     SpareCopy: 17,
     SwitchRecord: 18,
+    Volume: 19,
+    Binding: 20,
 }
 KIND_OF_TAG: dict[int, ObjectKind] = {tag: kind for kind, tag in TAGS.items()}
 

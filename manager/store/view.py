@@ -6,9 +6,11 @@ A new index is one constant here and one line per kind in `KEYS`.
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
+from covey.model.binding_owners import services_of
 from covey.model.cluster_images import cluster_image_of
 from covey.model.networks.fixed_addresses import fixed_numbers
 from covey.model.objects import (
+    Binding,
     ClusterImage,
     Endpoint,
     FileContent,
@@ -20,6 +22,7 @@ from covey.model.objects import (
     SpareCopy,
     StoredFile,
     Task,
+    Volume,
     VolumeLocation,
 )
 from covey.model.released_texts import firewall_problems
@@ -51,8 +54,9 @@ class Index:
 
 BY_NAME = Index("name", folded=True, unique=frozenset({Service, Network, StoredFile}))
 BY_SERVICE = Index("service")
-BY_LEAVER = Index("leaver")  # the volumes that a service went on without, by its name
-BY_UNFINISHED = Index("unfinished")  # True finds the volumes whose restore has not finished
+BY_BOUND = Index("bound")  # the bindings that name a volume, by its id
+BY_REPLACED = Index("replaced")  # the bindings whose empty start has left a volume, by its id
+BY_TARGET = Index("target")  # the busy volumes that put files on a node, by its id
 BY_NODE = Index("node")  # "" finds the tasks that have no node yet
 BY_NETWORK = Index("network")
 BY_TASK = Index("task")
@@ -62,7 +66,6 @@ BY_FILE = Index("file")
 BY_LOGIN = Index("login")  # the name of its secret, in lower case; True finds all revisions that have one
 BY_VOLUME = Index("volume")  # unlike other names, those of volumes differ by case
 BY_IMAGE = Index("image")  # a name of an image of the cluster; for revisions, its digest
-BY_SLOT = Index("slot")  # (the name of a service, a number)
 BY_STACK = Index("stack")
 BY_ROLE = Index("role")  # the one that a node has, and the one that it is to have
 BY_STATE = Index("state")
@@ -70,9 +73,9 @@ BY_FIREWALL = Index("firewall")  # True: the nodes that report a problem with th
 BY_INGRESS = Index("ingress")  # True finds the ingress network, and those before it that are being removed
 BY_ROUTED = Index("routed")  # True finds the revisions that have routes
 BY_BACKUP = Index("backup")  # True finds the revisions that have backups
-BY_STANDBY = Index("standby")  # True finds the standbys of volumes, and the revisions that ask for one
-BY_RETIRED = Index("retired")  # True finds the old copies that a switch to a standby has left
-BY_RESTORED = Index("restored")  # True finds the claimed copies of which another node has a restored backup
+BY_STANDBY = Index(
+    "standby"
+)  # True finds the volumes that have a standby, and the revisions that ask for one
 BY_ROUTE = Index("route")  # the host names of routes
 BY_ADDRESS = Index("address")  # the fixed ones: (the id of a network, a number)
 BY_PORT = Index("port")  # the published numbers, with those of health ports; 0 is not among them
@@ -133,16 +136,19 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
     FileContent: {
         BY_FILE: lambda content: (content.file_id,),
     },
-    VolumeLocation: {
-        BY_VOLUME: lambda location: () if location.standby else (location.name,),
-        BY_NODE: lambda location: () if location.standby else (location.node_id,),
-        BY_STANDBY: lambda location: (True,) if location.standby else (),
-        BY_RETIRED: lambda location: (True,) if location.retirement else (),
-        BY_RESTORED: lambda location: (True,) if location.restored_on and location.claims else (),
-        BY_SERVICE: lambda location: {claim.service for claim in location.claims},  # by its name
-        BY_UNFINISHED: lambda location: (True,) if location.unfinished_restore else (),
-        BY_LEAVER: lambda location: location.left_by,
-        BY_SLOT: lambda location: {(claim.service, claim.slot) for claim in location.claims},
+    VolumeLocation: {},
+    Volume: {
+        BY_VOLUME: lambda volume: (volume.name,),
+        BY_NODE: lambda volume: (volume.home,),
+        BY_STATE: lambda volume: (volume.state,),
+        BY_TARGET: lambda volume: (volume.operation.to_node_id,) if volume.operation else (),
+        BY_STANDBY: lambda volume: (True,) if volume.standby else (),
+    },
+    Binding: {
+        BY_VOLUME: lambda binding: (binding.name,),
+        BY_BOUND: lambda binding: (binding.volume_id,),
+        BY_REPLACED: lambda binding: (binding.replaced_id,) if binding.replaced_id else (),
+        BY_SERVICE: services_of,  # by name
     },
     SpareCopy: {
         BY_VOLUME: lambda spare: (spare.name,),

@@ -18,6 +18,7 @@ from collections.abc import Callable, Collection, Sequence
 from msgspec.structs import replace
 
 from covey.model.missing_data import backup_wait_text
+from covey.model.node_names import NodeNames
 from covey.model.objects import (
     AwaitedBackup,
     Cluster,
@@ -31,7 +32,6 @@ from covey.model.objects import (
 from covey.model.services.slot_key import is_global_place
 from covey.model.specs import ServiceSpec
 from covey.model.updates.stable_revision import stable_revision
-from covey.model.volume_doubts import NodeNames
 from covey.model.volumes import local_mounts
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster

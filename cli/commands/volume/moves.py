@@ -20,9 +20,9 @@ from covey.client.host import Host
 from covey.client.volumes import NodeVolume
 from covey.errors import NotFound
 from covey.model.names import listed, node_name
+from covey.model.node_names import NodeNames
 from covey.model.objects import Node, location_id
 from covey.model.states import NodeState
-from covey.model.volume_doubts import NodeNames
 from covey.model.volumes import REPLACED, VANISHED
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume

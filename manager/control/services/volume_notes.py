@@ -6,12 +6,13 @@ from covey.derived.database_servers import OWN_VOLUMES, Evidence, database_serve
 from covey.derived.replica_copies import written_copies
 from covey.derived.split_volumes import MountingService, find_splits, may_split, split_words
 from covey.model.names import listed
+from covey.model.node_names import NodeNames
 from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import MountKind, UpdateOrder
 from covey.model.updates.stable_revision import stable_revision
 from covey.model.updates.task_changes import needs_new_tasks
-from covey.model.volume_doubts import NodeNames, copies_to_follow
+from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import SEPARATE, SHARED, USE_SEPARATE, most_replicas, spreading_rule
 from covey.model.volumes import (
     has_members,

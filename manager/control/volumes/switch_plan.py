@@ -10,10 +10,10 @@ from covey.derived.lost_data import is_scaled_away, services_needing
 from covey.derived.recovery_plan import RecoverySwitch
 from covey.errors import FailedPrecondition
 from covey.model.names import listed, node_name
+from covey.model.node_names import NodeNames
 from covey.model.objects import Node, VolumeLocation, location_id
 from covey.model.standbys import is_complete, late_after_ns
 from covey.model.states import NodeState
-from covey.model.volume_doubts import NodeNames
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import is_folder
 from manager.store.lookup import find_node

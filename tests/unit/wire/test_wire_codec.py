@@ -23,7 +23,7 @@ NEVER_SENT = (
 )
 
 PAIRS = [
-    (struct, getattr(protos, name))
+    (struct, getattr(protos, "StoredVolume" if name == "Volume" else name))  # a node's calls have a `Volume`
     for module, protos in (
         (specs, specs_pb2),
         (objects, objects_pb2),

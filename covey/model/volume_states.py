@@ -1,0 +1,87 @@
+"""The states of a volume, and the only transitions between them. `manager.volumes.records` applies them.
+
+| state | it means | its tasks |
+|---|---|---|
+| `NEW` | its home has not confirmed the directory yet, and may create it | run at its home |
+| `READY` | its home has its files | run at its home |
+| `BUSY` | a move, a switch or a restore has it | stop, and wait |
+| `MISSING` | its home lacks its files, or was removed | wait |
+| `IN_DOUBT` | the cluster was restored, and other files may be newer | go on if they run, or else wait |
+| `OLD` | other files have taken its place | never get it |
+"""
+
+from collections.abc import Mapping
+from enum import Enum, auto
+from typing import NamedTuple
+
+from covey.errors import Bug
+
+from .objects import Volume
+from .states import VolumeFault, VolumeState
+
+NEW, READY, BUSY, MISSING, IN_DOUBT, OLD = VolumeState
+USABLE = (NEW, READY)
+"""The states in which a task may be assigned a volume."""
+
+
+class VolumeEvent(Enum):
+    """What happens to a volume."""
+
+    PLACE = auto()  # the scheduler binds a name on a node that has no such directory
+    FIND = auto()  # a node reports a directory that no record accounts for
+    CONFIRM = auto()  # its home finds no fault
+    LOSE = auto()  # its home finds a fault, or is removed
+    BEGIN = auto()  # a person begins a move, a switch or a restore
+    FINISH = auto()  # that is complete
+    CANCEL = auto()  # it is called off
+    LEAVE = auto()  # one of those leaves a directory on another node
+    REPLACE = auto()  # other files take its place
+    USE = auto()  # `covey volume use` chooses it
+    DOUBT = auto()  # the cluster is restored
+    SETTLE = auto()  # all nodes are heard, and none contradicts the backup
+
+
+class Transition(NamedTuple):
+    """An event leads from any of the states `before` to any of those `after`. None: the volume has no record yet."""
+
+    before: tuple[VolumeState | None, ...]
+    after: tuple[VolumeState, ...]
+
+
+TRANSITIONS: Mapping[VolumeEvent, Transition] = {
+    VolumeEvent.PLACE: Transition((None,), (NEW,)),
+    VolumeEvent.FIND: Transition((None,), (READY, OLD, IN_DOUBT)),
+    VolumeEvent.CONFIRM: Transition((NEW, MISSING), (READY,)),
+    VolumeEvent.LOSE: Transition((NEW, READY), (MISSING,)),
+    VolumeEvent.BEGIN: Transition((NEW, READY, BUSY, MISSING, IN_DOUBT), (BUSY,)),
+    VolumeEvent.FINISH: Transition((BUSY,), (READY,)),
+    VolumeEvent.CANCEL: Transition((BUSY,), (NEW, READY, MISSING, IN_DOUBT)),
+    VolumeEvent.LEAVE: Transition((None,), (OLD,)),
+    VolumeEvent.REPLACE: Transition((NEW, READY, MISSING, IN_DOUBT), (OLD,)),
+    VolumeEvent.USE: Transition((READY, MISSING, IN_DOUBT, OLD), (READY,)),
+    VolumeEvent.DOUBT: Transition((NEW, READY, BUSY, MISSING, OLD), (IN_DOUBT,)),
+    VolumeEvent.SETTLE: Transition((IN_DOUBT,), (READY,)),
+}
+_MAY_CHANGE_HOME = (VolumeEvent.FINISH, VolumeEvent.USE)
+
+
+def allows(event: VolumeEvent, volume: Volume) -> bool:
+    """Tell whether an event can happen to a volume in its state."""
+    return volume.state in TRANSITIONS[event].before
+
+
+def check_change(before: Volume | None, event: VolumeEvent | None, after: Volume) -> None:
+    """Raise `Bug` unless the table has this change. Without an event, the state and the home must stay."""
+    state = None if before is None else before.state
+    allowed = Transition((after.state,), (after.state,)) if event is None else TRANSITIONS[event]
+    cause = "without an event" if event is None else f"by {event.name}"
+    if state not in allowed.before or after.state not in allowed.after:
+        was = "nothing" if state is None else state.name
+        raise Bug(f"volume {after.name} ({after.id}) cannot go from {was} to {after.state.name} {cause}")
+    if before is not None and before.home != after.home and event not in _MAY_CHANGE_HOME:
+        raise Bug(f"volume {after.name} ({after.id}) cannot change its home {cause}")
+
+
+def has_directory(volume: Volume) -> bool:
+    """Tell whether the home of a volume still has its directory, as far as the managers know. It may have gone back."""
+    return volume.fault in (VolumeFault.NONE, VolumeFault.GONE_BACK)
