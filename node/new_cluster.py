@@ -136,6 +136,7 @@ def create_cluster(
         ),
         unlock_keys=UnlockKeys(current=unlock_key),
         feature_level=FEATURE_LEVEL,
+        volumes_migrated=True,
         root_ca=RootCa(
             certificate_pem=root.certificate_pem.decode(),
             key_pem=root.key_pem.decode(),

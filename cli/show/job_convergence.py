@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.client.views import Progress, ServiceDetail
-from covey.model.missing_data import counted_state
+from covey.model.data_waits import counted_state
 from covey.model.objects import ScheduleState, Task
 from covey.model.services.jobs import has_timed_out, time_limit_text
 from covey.model.services.schedules import explained_run_text, run_text

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.client.views import Progress
-from covey.model.missing_data import counted_state
+from covey.model.data_waits import counted_state
 from covey.model.objects import Task
 from covey.model.quantity import counted
 from covey.model.reasons import pending_check

@@ -54,8 +54,8 @@ def written_mounts(spec: ServiceSpec, task: Task, node: Node, name: str) -> list
 def counts_as_written(view: StoredObjects, volume: Volume, tasks: Iterable[Task]) -> bool:
     """Tell whether a volume has data, or may have some. `tasks` are those of its home.
 
-    It may while a writer is assigned whose status does not say otherwise. What a silent node has last said counts only for
-    folders, or each service with a folder of settings would wait for a lost node.
+    It may while a writer is assigned whose status does not say otherwise. What a silent node has last said counts only
+    for folders, or each service with a folder of settings would wait for a lost node.
     """
     if volume.is_written:
         return True

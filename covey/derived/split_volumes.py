@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
-from covey.model.missing_data import counted_state
+from covey.model.data_waits import counted_state
 from covey.model.names import listed
 from covey.model.node_names import NodeNames
 from covey.model.objects import Service, Storage, Task

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import counted_state
+from covey.model.data_waits import counted_state
 from covey.model.objects import Endpoint, Network, Revision, Service, Task, TaskStatus
 from covey.model.services.dependencies import with_wait
 from covey.model.specs import PortConfig

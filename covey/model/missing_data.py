@@ -6,10 +6,9 @@ from .nodes.conditions import excluding
 from .objects import AwaitedBackup, MissingData, Node, Task
 from .quantity import duration_text
 from .reasons import TaskReason
-from .released_texts import task_reason
 from .services.jobs import extent
 from .specs import FOREVER_NS, ClusterSpec, ServiceSpec
-from .states import Availability, DataState, TaskState
+from .states import Availability, DataState
 from .volumes import has_members, is_folder
 
 REPLACE_MEMBER = "replace the member with its program's tools"
@@ -21,22 +20,6 @@ def awaited_data(task: Task) -> MissingData | None:
     if missing is None or missing.state is not DataState.AWAITED:
         return None
     return missing if task.desired_state.wants_up and not task.status.state.terminal else None
-
-
-def waits_for_ever(task: Task) -> bool:
-    """Tell whether a task waits for its data until somebody acts. Only the leader knows, and says so in the status."""
-    return awaited_data(task) is not None and task_reason(task.status) == TaskReason.AWAITS_DATA_FOREVER
-
-
-def counted_state(task: Task) -> TaskState:
-    """Return the state in which a task is counted, and shown to programs.
-
-    That is pending while it is cut off with its node, and starting while it is kept although it is unhealthy.
-    """
-    status = task.status
-    if task.silence and not status.state.terminal:
-        return TaskState.PENDING
-    return TaskState.STARTING if status.kept_unhealthy and not status.state.terminal else status.state
 
 
 def left_data(task: Task) -> MissingData | None:

@@ -10,7 +10,8 @@ from covey import limits
 from covey.derived.copy_advice import better_left
 from covey.derived.lost_data import is_given_up
 from covey.model.containers.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
-from covey.model.missing_data import awaited_data, counted_state, left_data, left_text, waiting_summary
+from covey.model.data_waits import counted_state
+from covey.model.missing_data import awaited_data, left_data, left_text, waiting_summary
 from covey.model.names import container_name, listed, node_name
 from covey.model.node_names import NodeNames
 from covey.model.objects import MissingData, Node, Revision, Service, Task, VolumeLocation, location_id

@@ -8,7 +8,8 @@ from typing import Any, cast
 from covey import limits
 from covey.metrics.family import MetricFamily, gauge
 from covey.model.backups import overdue_at_ns
-from covey.model.missing_data import awaited_data, counted_state
+from covey.model.data_waits import counted_state
+from covey.model.missing_data import awaited_data
 from covey.model.names import node_name
 from covey.model.nodes.conditions import DISK_SLOW, in_effect
 from covey.model.objects import (

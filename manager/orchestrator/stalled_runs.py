@@ -6,7 +6,8 @@ A wait with an end of its own is no stall: that for a volume that is being moved
 from collections.abc import Sequence
 
 from covey import limits
-from covey.model.missing_data import awaited_data, awaits_lost_data, waits_for_ever
+from covey.model.data_waits import waits_for_ever
+from covey.model.missing_data import awaited_data, awaits_lost_data
 from covey.model.names import node_name
 from covey.model.objects import Task
 from covey.model.reasons import TaskReason

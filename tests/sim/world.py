@@ -200,7 +200,7 @@ class World:
                 rebalance_after_ns=AFTER_NS if self.profile == "automatic" else None,
                 data_wait=DataWait(others_ns=2 * 10**9) if self.profile == "data" else None,
             )
-            draft.put(Cluster(id="c", spec=settings, feature_level=FEATURE_LEVEL))
+            draft.put(Cluster(id="c", spec=settings, feature_level=FEATURE_LEVEL, volumes_migrated=True))
             for name in self.managers:
                 spec = NodeSpec(role=NodeRole.MANAGER, availability=Availability.DRAIN)
                 node = Node(

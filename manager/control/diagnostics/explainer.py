@@ -6,7 +6,8 @@ from collections.abc import Sequence
 
 from covey import limits
 from covey.errors import InvalidArgument, NotFound
-from covey.model.missing_data import awaited_data, counted_state
+from covey.model.data_waits import counted_state
+from covey.model.missing_data import awaited_data
 from covey.model.names import node_name, place_name
 from covey.model.nodes.conditions import MOUNT_MISSING, first_texts, in_effect
 from covey.model.objects import Node, Revision, Service, Task

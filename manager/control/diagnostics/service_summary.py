@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Sequence
 
 from covey.model.containers.limits_hit import limits_hit, oom_remedy
-from covey.model.missing_data import awaited_data, counted_state
+from covey.model.data_waits import counted_state
+from covey.model.missing_data import awaited_data
 from covey.model.objects import Revision, Service, Task
 from covey.model.quantity import counted
 from covey.model.services.dependencies import describe_wait, held_for

@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import awaited_data, left_data, left_text, waits_for_ever
+from covey.model.data_waits import waits_for_ever
+from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import listed
 from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
 from covey.model.quantity import counted

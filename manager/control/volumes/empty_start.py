@@ -7,7 +7,8 @@ from msgspec.structs import replace
 
 from covey.derived.lost_data import is_member
 from covey.errors import FailedPrecondition
-from covey.model.missing_data import awaited_data, counted_state, gave_up_lost_data
+from covey.model.data_waits import counted_state
+from covey.model.missing_data import awaited_data, gave_up_lost_data
 from covey.model.objects import Node, Service, Task
 from covey.model.states import DataState, TaskState
 from covey.model.updates.stable_revision import stable_revision

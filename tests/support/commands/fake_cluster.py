@@ -340,4 +340,4 @@ def _error(state: TaskState) -> str:
 
 def raise_feature_level(draft: Draft) -> None:
     (cluster,) = draft.all(Cluster)
-    draft.put(replace(cluster, feature_level=FEATURE_LEVEL))
+    draft.put(replace(cluster, feature_level=FEATURE_LEVEL, volumes_migrated=True))

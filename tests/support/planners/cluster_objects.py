@@ -34,7 +34,7 @@ def two_nodes_one_service() -> Tables:
     spec = ServiceSpec(name="web", task=TaskSpec(networks=(NetworkAttachmentSpec(target="net"),)))
     change(
         tables,
-        Cluster(id="c"),
+        Cluster(id="c", volumes_migrated=True),
         *[
             Node(
                 id=f"n{i}",

@@ -110,7 +110,10 @@ class DispatchingLeader:
 
     def __init__(self) -> None:
         self.tables = two_nodes_one_service()
-        change(self.tables, replace(next(iter(self.tables.all(Cluster))), feature_level=FEATURE_LEVEL))
+        change(
+            self.tables,
+            replace(next(iter(self.tables.all(Cluster))), feature_level=FEATURE_LEVEL, volumes_migrated=True),
+        )
         self.now_ms = 1_000_000
         self.effects: list[events.Effect] = []
         self.elect()

@@ -56,7 +56,7 @@ class ManySessions:
         self._due: dict[str, None] = {}  # the agents that get a batch in this step
         self._to_leader = deque[events.Event]()
         self.put(
-            Cluster(id="c", feature_level=FEATURE_LEVEL),
+            Cluster(id="c", feature_level=FEATURE_LEVEL, volumes_migrated=True),
             Network(id="ingress", spec=NetworkSpec(name="ingress", ingress=True)),
             Service(id="web", name="web", revision_id="r"),
             Revision(id="r", service_id="web"),

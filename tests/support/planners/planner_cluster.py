@@ -94,7 +94,12 @@ class PlannerCluster:
         spec = replace(
             spec, encrypt_networks=bool(spec.encrypt_networks)
         )  # an open choice would be a problem
-        cluster = Cluster(id=new_id(self.rng), spec=spec, feature_level=feature_level)
+        cluster = Cluster(
+            id=new_id(self.rng),
+            spec=spec,
+            feature_level=feature_level,
+            volumes_migrated=feature_level == FEATURE_LEVEL,
+        )
         self.write(lambda draft: draft.put(cluster))
         if ingress:
             self.network("ingress", ingress=True)

@@ -95,7 +95,7 @@ class StoreWithDatabase(StackStore):
     def __init__(self) -> None:
         super().__init__()
         (cluster,) = self.tables.all(Cluster)
-        change(self.tables, replace(cluster, feature_level=FEATURE_LEVEL))
+        change(self.tables, replace(cluster, feature_level=FEATURE_LEVEL, volumes_migrated=True))
 
     def up(
         self,

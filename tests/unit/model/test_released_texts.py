@@ -17,7 +17,7 @@ from cli.show.convergence import allocation_text
 from covey.client.views import ServiceDetail
 from covey.errors import InvalidArgument, ResourceExhausted
 from covey.model.assignments import TaskReport
-from covey.model.missing_data import waits_for_ever
+from covey.model.data_waits import waits_for_ever
 from covey.model.objects import Cluster, ClusterVersion, Node, NodeStatus, Revision, Task, TaskStatus
 from covey.model.one_offs import exit_code_of, why_ended
 from covey.model.reasons import NodeReason, TaskReason, with_reason

@@ -7,7 +7,8 @@ from covey.backups.selection import ChosenBackup
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.backups import Backup, SeriesEntry
-from covey.model.missing_data import left_data, waits_for_ever
+from covey.model.data_waits import waits_for_ever
+from covey.model.missing_data import left_data
 from covey.model.objects import KINDS, BackupSeries, BackupSettings, Cluster, StoredFile
 from covey.model.states import NodeState
 from covey.parse.backup import backup_policy

@@ -7,7 +7,8 @@ import pytest
 from covey.client.volume_copies import VolumeCopies, status
 from covey.client.volumes import NodeAnswers
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model.missing_data import left_data, waits_for_ever
+from covey.model.data_waits import waits_for_ever
+from covey.model.missing_data import left_data
 from covey.model.objects import Node, Object, VolumeLocation
 from covey.model.specs import ClusterSpec
 from covey.model.states import DataState, NodeState, TaskState

@@ -3,7 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.model.missing_data import gave_up_lost_data, waits_for_ever
+from covey.model.data_waits import waits_for_ever
+from covey.model.missing_data import gave_up_lost_data
 from covey.model.reasons import TaskReason, with_error
 from covey.model.states import NodeState, TaskState
 from manager.control.volumes.empty_start import start_empty

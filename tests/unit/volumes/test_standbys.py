@@ -7,7 +7,8 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Corrupt, FailedPrecondition, InvalidArgument, ResourceExhausted, Unavailable
-from covey.model.missing_data import left_data, waits_for_ever
+from covey.model.data_waits import waits_for_ever
+from covey.model.missing_data import left_data
 from covey.model.nodes.conditions import EFFECT_EXCLUDE
 from covey.model.objects import NodeCondition
 from covey.model.specs import Mount
