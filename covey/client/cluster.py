@@ -10,6 +10,7 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.model.diagnosis.audit import AuditReport
 from covey.model.diagnosis.host_files import HostFile
 from covey.model.objects import (
+    Binding,
     Cluster,
     ClusterVersion,
     Network,
@@ -18,6 +19,7 @@ from covey.model.objects import (
     Revision,
     StoredFile,
     Task,
+    Volume,
     VolumeLocation,
 )
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, RegistryAuth, ServiceSpec, StoredFileSpec
@@ -227,6 +229,14 @@ class ClusterClient:
         found = list[Node]()
         for page in await self._pages(ControlService.list_nodes, pb.ListNodesRequest()):
             found += [from_message(node, Node) for node in page.nodes]
+        return found
+
+    async def stored_volumes(self, name: str = "") -> list[Volume | Binding]:
+        """Return all volumes and bindings, or those with this name. See `covey.client.stored_volumes`."""
+        found = list[Volume | Binding]()
+        for page in await self._pages(ControlService.read_volumes, pb.ReadVolumesRequest(name=name)):
+            found += [from_message(each, Volume) for each in page.volumes]
+            found += [from_message(each, Binding) for each in page.bindings]
         return found
 
     async def list_volume_locations(self, name: str = "", node_id: str = "") -> list[VolumeLocation]:

@@ -409,6 +409,20 @@ class ListNodesResponse(_message.Message):
     nodes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Node]
     def __init__(self, nodes: _Optional[_Iterable[_Union[_objects_pb2.Node, _Mapping]]] = ...) -> None: ...
 
+class ReadVolumesRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class ReadVolumesResponse(_message.Message):
+    __slots__ = ("volumes", "bindings")
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    BINDINGS_FIELD_NUMBER: _ClassVar[int]
+    volumes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.StoredVolume]
+    bindings: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Binding]
+    def __init__(self, volumes: _Optional[_Iterable[_Union[_objects_pb2.StoredVolume, _Mapping]]] = ..., bindings: _Optional[_Iterable[_Union[_objects_pb2.Binding, _Mapping]]] = ...) -> None: ...
+
 class ListVolumeLocationsRequest(_message.Message):
     __slots__ = ("name", "node_id")
     NAME_FIELD_NUMBER: _ClassVar[int]

@@ -42,6 +42,7 @@ class ControlService:
     )
     backup = ServerStream(pb.BackupRequest, pb.BackupResponse, OPERATORS, ServedBy.UP_TO_DATE)
     list_nodes = ServerStream(pb.ListNodesRequest, pb.ListNodesResponse, STACK_READERS, ServedBy.UP_TO_DATE)
+    read_volumes = ServerStream(pb.ReadVolumesRequest, pb.ReadVolumesResponse, READERS, ServedBy.UP_TO_DATE)
     list_volume_locations = ServerStream(
         pb.ListVolumeLocationsRequest, pb.ListVolumeLocationsResponse, READERS, ServedBy.UP_TO_DATE
     )

@@ -37,8 +37,10 @@ from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.lookup import find_cluster, find_node, name_of_node
 from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_SERVICE
+from manager.volumes.upgrade import as_locations
 
 from .visible import visible
+from .volume_listing import VolumeListing
 
 log = logging.getLogger(__name__)
 
@@ -83,6 +85,7 @@ class ControlServer:
             *self._stacks.bindings(),
             *self._networks.bindings(),
             *self._volumes.bindings(),
+            *VolumeListing(self._store).bindings(),
             bind(ControlService.get_cluster, self._get_cluster),
             bind(ControlService.update_cluster, self._update_cluster),
             bind(ControlService.accept_loss, self._accept_loss),
@@ -179,7 +182,7 @@ class ControlServer:
         change = self._node_change(request.update)
         rng, now_ns = Random(self._rng.getrandbits(64)), time.time_ns()  # noqa: S311  of ids that nobody keeps
         change(draft := Draft(self._store))
-        risks = check_change(draft, accepted=caller.accepts_risk, plan=True)
+        risks = check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code, plan=True)
         plan = await self._copy_worker.run(
             lambda tables, is_cancelled: plan_node_update(tables, change, rng, now_ns, is_cancelled)
         )
@@ -192,7 +195,7 @@ class ControlServer:
         def write(draft: Draft) -> tuple[Node, list[str]]:
             if request.HasField("reboot"):
                 nodes.check_one_reboot(draft, request.node_id)
-            return change(draft), check_change(draft, accepted=caller.accepts_risk)
+            return change(draft), check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code)
 
         node, risks = await self._store.update(write)
         return pb.UpdateNodeResponse(node=to_message(node, objects_pb2.Node), warnings=risks, risks=risks)
@@ -201,8 +204,8 @@ class ControlServer:
         name = name_of_node(self._store, request.node_id)
         volumes, risks = await self._store.update(
             lambda draft: (
-                nodes.remove_node(draft, request.node_id, request.force),
-                check_change(draft, accepted=caller.accepts_risk),
+                as_locations(draft.base, nodes.remove_node(draft, request.node_id, request.force)),
+                check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code),
             )
         )
         if volumes:
