@@ -2,10 +2,11 @@
 
 from covey import limits
 
-from .objects import Part, VolumeLocation
+from .objects import Part, Volume
 from .specs import Mount, ServiceSpec
 from .states import MountKind
 from .storage import may_hold_data
+from .volume_moves import move_operation
 from .volumes import ANONYMOUS_LABEL, depends_on_node, is_shared, local_mounts, mounted_type
 
 
@@ -14,7 +15,7 @@ class StandbyStatus(Part, frozen=True):
 
     The standby has all that was written before `equal_at_ns`, which is `lag_ns` ago. Both are 0 while it has no complete
     snapshot. `snapshot_id` is empty until this leader has read the standby's disk; the lag may be overstated until then.
-    `services` are all that have to switch together. `fault` and `no_room` are as in `Standby`.
+    `services` are all that have to switch together. `fault` and `no_room` are as in `VolumeStandby`.
     """
 
     volume: str = ""
@@ -32,19 +33,20 @@ class StandbyStatus(Part, frozen=True):
     """Why it stays on its node, although another one is to get it."""
 
 
-def standby_id(source_node_id: str, name: str) -> str:
-    """Return the id of the location that is the standby of a node's volume."""
-    return f"{source_node_id}.{name}:standby"
+def standby_node(volume: Volume) -> str:
+    """Return the node that has the standby of a volume, or is to get it; empty if there is none."""
+    return "" if volume.standby is None else volume.standby.node_id
 
 
-def is_complete(copy: VolumeLocation | None) -> bool:
-    """Tell whether a location is a standby that has a complete snapshot."""
-    return copy is not None and copy.standby is not None and copy.standby.equal_at_ns > 0
+def is_complete(volume: Volume | None) -> bool:
+    """Tell whether a volume has a standby with a complete snapshot."""
+    return volume is not None and volume.standby is not None and volume.standby.equal_at_ns > 0
 
 
-def is_restarting(copy: VolumeLocation) -> bool:
-    """Tell whether the tasks of a copy are stopped so that it can have snapshots: that is a move to its own node."""
-    return copy.move is not None and copy.move.to_node_id == copy.node_id and not copy.leftover
+def is_restarting(volume: Volume) -> bool:
+    """Tell whether the tasks of a volume are stopped so that it can have snapshots: that is a move to its own home."""
+    operation = move_operation(volume)
+    return operation is not None and operation.to_node_id == volume.home
 
 
 def late_after_ns(interval_ns: int) -> int:

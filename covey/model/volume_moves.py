@@ -1,6 +1,11 @@
 """Moves of volumes between nodes, as the managers plan them and the command carries them out."""
 
-from .objects import Part, VolumeLocation
+from msgspec.structs import replace
+
+from .objects import Part, Volume, VolumeMark, VolumeOperation
+from .states import OperationKind
+
+STAMP_LEAP = 1_000_000  # more than a source can raise its stamp during a move, or before it has reported that
 
 
 class PlannedMove(Part, frozen=True):
@@ -8,7 +13,8 @@ class PlannedMove(Part, frozen=True):
 
     It is a *switch* if some are `standby_volumes`: those are made from their standbys on the target, not copied. The
     source then keeps the standbys, unless the move `leaves_node`. A switch after a loss has `equal_at_ns`, the time that
-    was reported to the user: what the source has written since may be given up.
+    was reported to the user: what the source has written since may be given up. `marks` are those of the
+    `volumes` when the move was planned.
     """
 
     id: str = ""
@@ -19,12 +25,15 @@ class PlannedMove(Part, frozen=True):
     standby_volumes: tuple[str, ...] = ()
     leaves_node: bool = False
     equal_at_ns: int = 0
+    marks: tuple[VolumeMark, ...] = ()
 
 
-def is_reported(copy: VolumeLocation, created_ns: int) -> bool:
-    """Tell whether a node has reported the volume that it created at this time, and not just an earlier one of its name.
+def move_operation(volume: Volume) -> VolumeOperation | None:
+    """Return the operation of a volume, if that is a move or a switch."""
+    operation = volume.operation
+    return operation if operation is not None and operation.kind is OperationKind.MOVE else None
 
-    A move must not end before that. The report of the earlier volume's removal may still be on its way, and would delete
-    the record of the moved data. Reports arrive in order, so it has come once the new volume is listed.
-    """
-    return copy.reported and copy.created_ns in (0, created_ns)
+
+def moved_mark(mark: VolumeMark) -> VolumeMark:
+    """Return the mark for the target of a move. Its stamp is above any that the directory which it leaves can have."""
+    return replace(mark, stamp=mark.stamp + STAMP_LEAP)

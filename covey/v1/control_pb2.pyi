@@ -1,3 +1,4 @@
+from covey.v1 import assignments_pb2 as _assignments_pb2
 from covey.v1 import audit_pb2 as _audit_pb2
 from covey.v1 import objects_pb2 as _objects_pb2
 from covey.v1 import specs_pb2 as _specs_pb2
@@ -532,7 +533,7 @@ class KnownCopy(_message.Message):
     def __init__(self, id: _Optional[str] = ..., volume: _Optional[str] = ..., kind: _Optional[str] = ..., place: _Optional[str] = ..., node_id: _Optional[str] = ..., at_ns: _Optional[int] = ..., before_ns: _Optional[int] = ..., obstacle: _Optional[str] = ..., command: _Optional[str] = ..., owner_id: _Optional[str] = ..., is_live: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., is_pinned: _Optional[bool] = ..., also_takes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class PlannedMove(_message.Message):
-    __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids", "standby_volumes", "leaves_node", "equal_at_ns")
+    __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids", "standby_volumes", "leaves_node", "equal_at_ns", "marks")
     ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -541,6 +542,7 @@ class PlannedMove(_message.Message):
     STANDBY_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     LEAVES_NODE_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    MARKS_FIELD_NUMBER: _ClassVar[int]
     id: str
     from_node_id: str
     to_node_id: str
@@ -549,7 +551,8 @@ class PlannedMove(_message.Message):
     standby_volumes: _containers.RepeatedScalarFieldContainer[str]
     leaves_node: bool
     equal_at_ns: int
-    def __init__(self, id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ..., standby_volumes: _Optional[_Iterable[str]] = ..., leaves_node: _Optional[bool] = ..., equal_at_ns: _Optional[int] = ...) -> None: ...
+    marks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeMark]
+    def __init__(self, id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ..., standby_volumes: _Optional[_Iterable[str]] = ..., leaves_node: _Optional[bool] = ..., equal_at_ns: _Optional[int] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ...) -> None: ...
 
 class TransferStandbyRequest(_message.Message):
     __slots__ = ("move", "last")
@@ -560,8 +563,10 @@ class TransferStandbyRequest(_message.Message):
     def __init__(self, move: _Optional[_Union[PlannedMove, _Mapping]] = ..., last: _Optional[bool] = ...) -> None: ...
 
 class TransferStandbyResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("directories",)
+    DIRECTORIES_FIELD_NUMBER: _ClassVar[int]
+    directories: _containers.RepeatedCompositeFieldContainer[_assignments_pb2.ReportedVolume]
+    def __init__(self, directories: _Optional[_Iterable[_Union[_assignments_pb2.ReportedVolume, _Mapping]]] = ...) -> None: ...
 
 class PlanVolumeMovesRequest(_message.Message):
     __slots__ = ("names", "from_node_id", "to_node_id", "ruled_out", "standbys_only")
@@ -617,12 +622,14 @@ class RenewVolumeMoveResponse(_message.Message):
     def __init__(self, waits_for: _Optional[str] = ...) -> None: ...
 
 class EndVolumeMoveRequest(_message.Message):
-    __slots__ = ("move", "verified")
+    __slots__ = ("move", "verified", "directories")
     MOVE_FIELD_NUMBER: _ClassVar[int]
     VERIFIED_FIELD_NUMBER: _ClassVar[int]
+    DIRECTORIES_FIELD_NUMBER: _ClassVar[int]
     move: PlannedMove
     verified: bool
-    def __init__(self, move: _Optional[_Union[PlannedMove, _Mapping]] = ..., verified: _Optional[bool] = ...) -> None: ...
+    directories: _containers.RepeatedCompositeFieldContainer[_assignments_pb2.ReportedVolume]
+    def __init__(self, move: _Optional[_Union[PlannedMove, _Mapping]] = ..., verified: _Optional[bool] = ..., directories: _Optional[_Iterable[_Union[_assignments_pb2.ReportedVolume, _Mapping]]] = ...) -> None: ...
 
 class EndVolumeMoveResponse(_message.Message):
     __slots__ = ("complete",)
@@ -631,22 +638,35 @@ class EndVolumeMoveResponse(_message.Message):
     def __init__(self, complete: _Optional[bool] = ...) -> None: ...
 
 class UseVolumeRequest(_message.Message):
-    __slots__ = ("name", "node_id", "from_node_id")
+    __slots__ = ("name", "node_id", "from_node_id", "directories", "alone")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    DIRECTORIES_FIELD_NUMBER: _ClassVar[int]
+    ALONE_FIELD_NUMBER: _ClassVar[int]
     name: str
     node_id: str
     from_node_id: str
-    def __init__(self, name: _Optional[str] = ..., node_id: _Optional[str] = ..., from_node_id: _Optional[str] = ...) -> None: ...
+    directories: _containers.RepeatedCompositeFieldContainer[_assignments_pb2.ReportedVolume]
+    alone: bool
+    def __init__(self, name: _Optional[str] = ..., node_id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., directories: _Optional[_Iterable[_Union[_assignments_pb2.ReportedVolume, _Mapping]]] = ..., alone: _Optional[bool] = ...) -> None: ...
 
 class UseVolumeResponse(_message.Message):
-    __slots__ = ("service_ids", "left")
+    __slots__ = ("service_ids", "left", "from_trash")
+    class FromTrashEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     SERVICE_IDS_FIELD_NUMBER: _ClassVar[int]
     LEFT_FIELD_NUMBER: _ClassVar[int]
+    FROM_TRASH_FIELD_NUMBER: _ClassVar[int]
     service_ids: _containers.RepeatedScalarFieldContainer[str]
     left: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeLocation]
-    def __init__(self, service_ids: _Optional[_Iterable[str]] = ..., left: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ...) -> None: ...
+    from_trash: _containers.ScalarMap[str, str]
+    def __init__(self, service_ids: _Optional[_Iterable[str]] = ..., left: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ..., from_trash: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class ListRewindsRequest(_message.Message):
     __slots__ = ("services", "volumes")
