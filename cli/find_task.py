@@ -6,8 +6,8 @@ from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
 from covey.ids import is_id
+from covey.model.data_reports import awaited_data
 from covey.model.data_waits import counted_state
-from covey.model.missing_data import awaited_data
 from covey.model.names import listed, place_name
 from covey.model.objects import Task
 from covey.model.one_offs import newest_task

@@ -14,7 +14,6 @@ from covey.client.host import Host
 from covey.client.one_offs import NotStarted, OneOffs
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import cancel_and_wait
-from covey.model.missing_data import borrowed_text, left_data
 from covey.model.objects import Task
 from covey.model.one_offs import NOT_RUN, as_one_off, exit_code_of, why_ended
 from covey.model.reasons import TaskReason
@@ -175,11 +174,9 @@ class TaskRun:
             await asyncio.wait([waiting], timeout=PULL_NOTICE_S)
             if not (waiting.done() or self.quiet) and _pulls(self._last):
                 click.echo(f"Pulling {self.spec.task.container.image}", err=True)
-            prepared = await waiting
+            await waiting
         finally:
             waiting.cancel()
-        if (left := left_data(prepared)) is not None:
-            print_warnings([borrowed_text(left)])
 
     async def _remove(self) -> None:
         try:

@@ -8,8 +8,8 @@ from covey.client.views import Progress, ServiceDetail
 from covey.derived.database_servers import database_server
 from covey.errors import FailedPrecondition
 from covey.model.containers.limits_hit import forced_stop_texts
+from covey.model.data_reports import awaited_data, waiting_summary
 from covey.model.data_waits import waits_for_ever
-from covey.model.missing_data import awaited_data, waiting_summary
 from covey.model.objects import Task
 from covey.model.reasons import TaskReason
 from covey.model.released_texts import awaits_port

@@ -447,6 +447,8 @@ class Node(Part, frozen=True):
     """By the leader's clock; see `covey.model.nodes.node_troubles`."""
     reboot: Annotated[NodeReboot | None, Option(since=7)] = None
     network_reservation: Annotated[NetworkReservation | None, Option(since=8)] = None
+    awaits_volumes: Annotated[bool, Option(since=9)] = False
+    """It has joined, and not yet reported which volumes it brings along."""
 
 
 class VirtualIp(Part, frozen=True):
@@ -881,7 +883,7 @@ class Task(Part, frozen=True):
     each node has one task. `desired_state` never goes back; it is COMPLETE for tasks of a job. A restart
     creates a new task in the same slot. `generic` are the generic resources assigned to the task. `quick_ends`
     is the number of previous tasks in the slot that failed in a row soon after they had started.
-    `missing_data` is only set in tasks of releases up to 0.8.0. `silence`
+    `missing_data` tells readers which volume it waits for, or has started without; no decision depends on it. `silence`
     is set while its node is down and it is still meant to run. A task that `lingers` is to stop, but its node is not
     told yet (`covey.model.updates.lingering`). The tasks of a scheduled job have the number of their `run`. A `canary`
     runs beside the task of its slot (`covey.model.updates.canaries`). One with a `move` was made by rebalancing.

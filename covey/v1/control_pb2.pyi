@@ -753,12 +753,14 @@ class PlanNodeUpdateRequest(_message.Message):
     def __init__(self, update: _Optional[_Union[UpdateNodeRequest, _Mapping]] = ...) -> None: ...
 
 class PlanNodeUpdateResponse(_message.Message):
-    __slots__ = ("services", "warnings")
+    __slots__ = ("services", "warnings", "risk_code")
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    RISK_CODE_FIELD_NUMBER: _ClassVar[int]
     services: _containers.RepeatedCompositeFieldContainer[ServicePlan]
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, services: _Optional[_Iterable[_Union[ServicePlan, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    risk_code: str
+    def __init__(self, services: _Optional[_Iterable[_Union[ServicePlan, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., risk_code: _Optional[str] = ...) -> None: ...
 
 class ServicePlan(_message.Message):
     __slots__ = ("name", "kind", "tasks")
@@ -1137,7 +1139,7 @@ class FieldChange(_message.Message):
     def __init__(self, path: _Optional[str] = ..., before: _Optional[str] = ..., after: _Optional[str] = ...) -> None: ...
 
 class PlanServiceResponse(_message.Message):
-    __slots__ = ("steps", "changes", "warnings", "rollout", "lingering", "notes", "harms")
+    __slots__ = ("steps", "changes", "warnings", "rollout", "lingering", "notes", "harms", "risk_code")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
@@ -1145,6 +1147,7 @@ class PlanServiceResponse(_message.Message):
     LINGERING_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     HARMS_FIELD_NUMBER: _ClassVar[int]
+    RISK_CODE_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[PlanStep]
     changes: _containers.RepeatedCompositeFieldContainer[FieldChange]
     warnings: _containers.RepeatedScalarFieldContainer[str]
@@ -1152,7 +1155,8 @@ class PlanServiceResponse(_message.Message):
     lingering: str
     notes: _containers.RepeatedScalarFieldContainer[str]
     harms: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, steps: _Optional[_Iterable[_Union[PlanStep, _Mapping]]] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., rollout: _Optional[str] = ..., lingering: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., harms: _Optional[_Iterable[str]] = ...) -> None: ...
+    risk_code: str
+    def __init__(self, steps: _Optional[_Iterable[_Union[PlanStep, _Mapping]]] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., rollout: _Optional[str] = ..., lingering: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., harms: _Optional[_Iterable[str]] = ..., risk_code: _Optional[str] = ...) -> None: ...
 
 class ExplainServiceRequest(_message.Message):
     __slots__ = ("target",)
@@ -1366,20 +1370,22 @@ class RollBackStackRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ..., plan: _Optional[bool] = ..., to: _Optional[int] = ..., last_release: _Optional[int] = ...) -> None: ...
 
 class RollBackStackResponse(_message.Message):
-    __slots__ = ("steps", "warnings", "notes", "target", "risks", "skipped")
+    __slots__ = ("steps", "warnings", "notes", "target", "risks", "skipped", "risk_code")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     TARGET_FIELD_NUMBER: _ClassVar[int]
     RISKS_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    RISK_CODE_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[StackStep]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     notes: _containers.RepeatedScalarFieldContainer[str]
     target: int
     risks: _containers.RepeatedScalarFieldContainer[str]
     skipped: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., target: _Optional[int] = ..., risks: _Optional[_Iterable[str]] = ..., skipped: _Optional[_Iterable[str]] = ...) -> None: ...
+    risk_code: str
+    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., target: _Optional[int] = ..., risks: _Optional[_Iterable[str]] = ..., skipped: _Optional[_Iterable[str]] = ..., risk_code: _Optional[str] = ...) -> None: ...
 
 class ListTasksRequest(_message.Message):
     __slots__ = ("service_id", "node_id")

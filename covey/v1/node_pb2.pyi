@@ -101,7 +101,7 @@ class FollowUnlockKeyResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class InitRequest(_message.Message):
-    __slots__ = ("advertise_address", "data_address", "address_pools", "subnet_prefix_length", "vxlan_port", "availability", "store", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "listen_address", "autolock", "encrypt_networks", "preferred_address", "refuse_risky_changes", "plain_networks")
+    __slots__ = ("advertise_address", "data_address", "address_pools", "subnet_prefix_length", "vxlan_port", "availability", "store", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "listen_address", "autolock", "encrypt_networks", "preferred_address", "refuse_risky_changes", "plain_networks", "warn_of_risky_changes")
     ADVERTISE_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_POOLS_FIELD_NUMBER: _ClassVar[int]
@@ -119,6 +119,7 @@ class InitRequest(_message.Message):
     PREFERRED_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     REFUSE_RISKY_CHANGES_FIELD_NUMBER: _ClassVar[int]
     PLAIN_NETWORKS_FIELD_NUMBER: _ClassVar[int]
+    WARN_OF_RISKY_CHANGES_FIELD_NUMBER: _ClassVar[int]
     advertise_address: str
     data_address: str
     address_pools: _containers.RepeatedScalarFieldContainer[str]
@@ -136,7 +137,8 @@ class InitRequest(_message.Message):
     preferred_address: str
     refuse_risky_changes: bool
     plain_networks: bool
-    def __init__(self, advertise_address: _Optional[str] = ..., data_address: _Optional[str] = ..., address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., store: _Optional[_Union[StoreOptions, _Mapping]] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., listen_address: _Optional[str] = ..., autolock: _Optional[bool] = ..., encrypt_networks: _Optional[bool] = ..., preferred_address: _Optional[str] = ..., refuse_risky_changes: _Optional[bool] = ..., plain_networks: _Optional[bool] = ...) -> None: ...
+    warn_of_risky_changes: bool
+    def __init__(self, advertise_address: _Optional[str] = ..., data_address: _Optional[str] = ..., address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., store: _Optional[_Union[StoreOptions, _Mapping]] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., listen_address: _Optional[str] = ..., autolock: _Optional[bool] = ..., encrypt_networks: _Optional[bool] = ..., preferred_address: _Optional[str] = ..., refuse_risky_changes: _Optional[bool] = ..., plain_networks: _Optional[bool] = ..., warn_of_risky_changes: _Optional[bool] = ...) -> None: ...
 
 class StoreOptions(_message.Message):
     __slots__ = ("url", "ca_file", "certificate_file", "key_file", "username", "password_file", "prefix")

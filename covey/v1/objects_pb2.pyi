@@ -400,7 +400,7 @@ class NodeHost(_message.Message):
     def __init__(self, address: _Optional[str] = ..., boot_id: _Optional[str] = ...) -> None: ...
 
 class Node(_message.Message):
-    __slots__ = ("id", "meta", "spec", "description", "status", "role", "certificate_expires_at_ns", "certificate_begins_at_ns", "troubles_began_ns", "reboot", "network_reservation")
+    __slots__ = ("id", "meta", "spec", "description", "status", "role", "certificate_expires_at_ns", "certificate_begins_at_ns", "troubles_began_ns", "reboot", "network_reservation", "awaits_volumes")
     class TroublesBeganNsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -419,6 +419,7 @@ class Node(_message.Message):
     TROUBLES_BEGAN_NS_FIELD_NUMBER: _ClassVar[int]
     REBOOT_FIELD_NUMBER: _ClassVar[int]
     NETWORK_RESERVATION_FIELD_NUMBER: _ClassVar[int]
+    AWAITS_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: _specs_pb2.NodeSpec
@@ -430,7 +431,8 @@ class Node(_message.Message):
     troubles_began_ns: _containers.ScalarMap[str, int]
     reboot: NodeReboot
     network_reservation: NetworkReservation
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., certificate_expires_at_ns: _Optional[int] = ..., certificate_begins_at_ns: _Optional[int] = ..., troubles_began_ns: _Optional[_Mapping[str, int]] = ..., reboot: _Optional[_Union[NodeReboot, _Mapping]] = ..., network_reservation: _Optional[_Union[NetworkReservation, _Mapping]] = ...) -> None: ...
+    awaits_volumes: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., certificate_expires_at_ns: _Optional[int] = ..., certificate_begins_at_ns: _Optional[int] = ..., troubles_began_ns: _Optional[_Mapping[str, int]] = ..., reboot: _Optional[_Union[NodeReboot, _Mapping]] = ..., network_reservation: _Optional[_Union[NetworkReservation, _Mapping]] = ..., awaits_volumes: _Optional[bool] = ...) -> None: ...
 
 class NetworkReservation(_message.Message):
     __slots__ = ("vnis", "addresses", "stop_ns")

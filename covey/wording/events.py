@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from covey.client.views import ObjectChange, StateChange, StoredObject
 from covey.model.containers.limits_hit import limits_hit
-from covey.model.missing_data import awaited_data, left_data, left_text
+from covey.model.data_reports import awaited_data, left_data, left_text
 from covey.model.names import node_name
 from covey.model.objects import MissingData, Network, Node, Revision, Service, StoredFile, Task
 from covey.model.placement.rebalancing import ended_move
@@ -114,8 +114,7 @@ class EventReader:
         if awaited is not None and not waited:
             yield self._of_data(at_ns, task, "waiting-for-data", awaited, task.status.err)
         if (left := left_data(task)) is not None and (before is None or left_data(before) is None):
-            text = left_text(left, node_exists=left.node_id in self._present_nodes)
-            yield self._of_data(at_ns, task, "started-without-data", left, text)
+            yield self._of_data(at_ns, task, "started-without-data", left, left_text(left))
         if task.files_left_on and (before is None or not before.files_left_on):
             event = self._task(at_ns, task)
             told = {

@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 from covey.client.views import ServiceDetail
 from covey.model.containers.limits_hit import limits_hit
+from covey.model.data_reports import awaited_data, waiting_summary
 from covey.model.data_waits import counted_state
-from covey.model.missing_data import awaited_data, waiting_summary
 from covey.model.names import listed, place_name
 from covey.model.networks.addressing import is_ipv6
 from covey.model.objects import Revision, Task

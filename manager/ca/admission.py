@@ -110,6 +110,7 @@ def admit(
                 spec=NodeSpec(role=role, availability=availability, routes_denied=is_denied),
                 description=NodeDescription(hostname=hostname),
                 role=role,
+                awaits_volumes=True,
             )
         )
     return cluster, Identity(node_id, cluster.id, role)

@@ -20,6 +20,7 @@ for an agent is sent as one, and in a large cluster what is not urgent waits for
 * `network_table`: the rows of a network's table.
 * `versioned_table`: a table that follows the store row by row, and what an agent lacks of it.
 * `table_delivery`: when each agent is sent that.
+* `cluster_changes`: the changes of the cluster that concern all sessions.
 * `kept_volumes`: which volumes no prune on a node may remove.
 * `dirty_set`: which nodes and rows a commit affects.
 * `withdrawals`: when a task that leaves gets no new connections any more.

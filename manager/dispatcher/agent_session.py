@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from covey.model.assignments import AssignmentSet, KeptVolumes, VolumeReport
+from covey.model.assignments import AssignmentSet, KeptVolumes
 from covey.model.objects import ClusterVersion, NodeDescription, NodeHost
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from manager.dispatcher.assignments import SentForms
@@ -32,7 +32,6 @@ class AgentSession:
     host: NodeHost
     description: NodeDescription
     is_backlogged: bool = False
-    volumes: VolumeReport | None = None
     updated_at_ms: int = 0
     version: ClusterVersion = _NEVER
     assigned: AssignmentSet = _NOTHING

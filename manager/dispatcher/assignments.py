@@ -10,8 +10,8 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
+from covey.derived.doubts import unheard_nodes
 from covey.model.assignments import Assignments, AssignmentSet
-from covey.model.missing_data import gave_up_lost_data
 from covey.model.networks.changes import changes
 from covey.model.objects import (
     ClusterVersion,
@@ -25,6 +25,7 @@ from covey.model.objects import (
     Task,
     TaskStatus,
     Timeline,
+    Volume,
 )
 from covey.model.routing.access import access_of, merged, without_loosening
 from covey.model.services.serving import awaits_dump
@@ -33,9 +34,11 @@ from covey.model.states import EndpointState, PublishMode, SilenceState, TaskSta
 from covey.model.updates.canaries import settings_revision_id
 from covey.model.updates.lingering import desired_on_node
 from covey.model.updates.stable_revision import current_revision
+from covey.model.volume_states import OLD, has_directory
 from manager.allocator.ports import with_numbers
 from manager.store.revisions import access_in_force
 from manager.store.view import BY_NODE, BY_SERVICE, BY_TASK, View
+from manager.volumes.upgrade import is_migrated
 
 _NO_META = Meta()
 _NO_STATUS = TaskStatus()
@@ -54,7 +57,7 @@ class SentForms:
 
 
 def assignment_set(view: View, node_id: str, forms: SentForms | None = None) -> AssignmentSet:
-    """Collect what a node needs: its tasks, their revisions, endpoints and networks, and its own labels.
+    """Collect what a node needs: its tasks, their revisions, endpoints and networks, its volumes, and its own labels.
 
     Tasks stay in the set after they have ended, until they are deleted, as people may still read their logs.
     Orphaned ones do not, unless the node would then delete the files of a one-off task.
@@ -95,6 +98,20 @@ def assignment_set(view: View, node_id: str, forms: SentForms | None = None) -> 
             replace(endpoints[id], meta=_NO_META, state=EndpointState.JOINING) for id in sorted(endpoints)
         ),
         nodes=_for_templates(node),
+        volumes=told_volumes(view, node_id),
+    )
+
+
+def told_volumes(view: View, node_id: str) -> tuple[Volume, ...]:
+    """Return the volumes of a node as it is told them. It retires none while the store may be behind its disk."""
+    volumes = view.find(Volume, BY_NODE, node_id)
+    if not volumes or not is_migrated(view):
+        return ()
+    is_heard = node_id not in unheard_nodes(view)
+    return tuple(
+        replace(each, meta=_NO_META, standby=None, retirement=each.retirement if is_heard else None)
+        for each in volumes
+        if each.state is not OLD or each.retirement is not None or has_directory(each)
     )
 
 
@@ -114,7 +131,7 @@ def _for_agent(task: Task) -> Task:
         lingers=False,
         status=TaskStatus(state=task.status.state),
         timeline=_NO_TIMELINE,
-        missing_data=task.missing_data if gave_up_lost_data(task) else None,
+        missing_data=None,
         silence=SilenceState.NONE,
     )
 
@@ -205,12 +222,17 @@ def _without_status(task: Task) -> Task:
     return replace(task, status=_NO_STATUS)
 
 
-def _id(item: Task | Revision | Network | Endpoint | Node) -> str:
+def _id(item: Task | Revision | Network | Endpoint | Node | Volume) -> str:
     return item.id
 
 
 def assignments_delta(
-    old: AssignmentSet, new: AssignmentSet, applies_to: ClusterVersion, version: ClusterVersion
+    old: AssignmentSet,
+    new: AssignmentSet,
+    applies_to: ClusterVersion,
+    version: ClusterVersion,
+    *,
+    has_volumes: bool = True,
 ) -> Assignments | None:
     """Return the message that turns `old` into `new`, or None if nothing changed for the agent."""
     tasks, removed_tasks = changes(old.tasks, new.tasks, _id, _without_status)
@@ -218,10 +240,16 @@ def assignments_delta(
     networks, removed_networks = changes(old.networks, new.networks, _id)
     endpoints, removed_endpoints = changes(old.endpoints, new.endpoints, _id)
     nodes, removed_nodes = changes(old.nodes, new.nodes, _id)
-    changed = AssignmentSet(
-        tasks=tasks, revisions=revisions, networks=networks, endpoints=endpoints, nodes=nodes
+    volumes, removed_volumes = changes(old.volumes, new.volumes, _id)
+    changed = AssignmentSet(tasks, revisions, networks, endpoints, nodes, volumes)
+    removed = (
+        removed_tasks,
+        removed_revisions,
+        removed_networks,
+        removed_endpoints,
+        removed_nodes,
+        removed_volumes,
     )
-    removed = (removed_tasks, removed_revisions, removed_networks, removed_endpoints, removed_nodes)
     if changed == AssignmentSet() and not any(removed):
         return None
     return Assignments(
@@ -233,9 +261,13 @@ def assignments_delta(
         removed_networks=removed_networks,
         removed_endpoints=removed_endpoints,
         removed_nodes=removed_nodes,
+        removed_volumes=removed_volumes,
+        has_volumes=has_volumes,
     )
 
 
-def full_assignments(assigned: AssignmentSet, version: ClusterVersion) -> Assignments:
+def full_assignments(
+    assigned: AssignmentSet, version: ClusterVersion, *, has_volumes: bool = True
+) -> Assignments:
     """Return the message with the whole set, for the start of a session."""
-    return Assignments(full=True, version=version, changed=assigned)
+    return Assignments(full=True, version=version, changed=assigned, has_volumes=has_volumes)

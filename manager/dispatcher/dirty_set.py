@@ -7,10 +7,11 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from covey.model.networks import network_options
-from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task
+from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task, Volume
 from covey.model.routing.access import access_revision_ids
 from covey.model.states import TaskState, UnhealthyAction
 from covey.model.updates.canaries import revision_ids_in_force, settings_revision_id
+from manager.dispatcher.cluster_changes import heard_nodes
 from manager.dispatcher.network_table import awaits_health, is_down, is_probed
 from manager.store.revisions import access_in_force
 from manager.store.transaction import Change, Commit
@@ -57,6 +58,8 @@ class DirtySet:
                         self._add_tunnels(view)  # there may be, or have been, a single node, which has none
                 case Cluster():
                     self._add_cluster(view, change)
+                case Volume():
+                    self.nodes.update(e.home for e in (change.before, change.after) if isinstance(e, Volume))
                 case _:
                     pass
         self.nodes.discard("")
@@ -71,6 +74,7 @@ class DirtySet:
                 self.networks[each.id].whole = True
 
     def _add_cluster(self, view: View, change: Change) -> None:
+        self.nodes.update(heard_nodes(change))
         if _key_generation(change.before) != _key_generation(change.after):
             self._add_tunnels(view)
         if _is_ingress_closed(change.before) != _is_ingress_closed(change.after):

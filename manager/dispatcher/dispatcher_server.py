@@ -208,10 +208,15 @@ def _volumes(message: assignments_pb2.VolumeReport, caller: Caller) -> VolumeRep
 
 
 def _bounded_volume(volume: ReportedVolume) -> ReportedVolume:
-    """Make a volume small enough for a log entry, and leave room for the generations after its restore."""
+    """Make a volume small enough for a log entry, and leave room for the generations and stamps after its own."""
     is_path = len(volume.copied_from.encode()) <= limits.copied_folder_bytes_max
-    restored_ns = min(volume.restored_ns, limits.reported_number_max)
-    return replace(volume, copied_from=volume.copied_from if is_path else "", restored_ns=restored_ns)
+    mark, most = volume.mark, limits.reported_number_max
+    return replace(
+        volume,
+        copied_from=volume.copied_from if is_path else "",
+        stack=volume.stack if is_volume_name(volume.stack) else "",
+        mark=mark and replace(mark, generation=min(mark.generation, most), stamp=min(mark.stamp, most)),
+    )
 
 
 def _described(message: objects_pb2.NodeDescription, caller: Caller) -> NodeDescription:

@@ -2,22 +2,24 @@
 
 All nodes get the same list of the volumes that services name, whether they have such a volume or not. So a volume is safe
 from the moment it is created, and the list is encoded once. Each node also gets its own short list: the volumes that are
-claimed, superseded, unconfirmed or being moved there. That one is sent first, as it takes over where the other lets a
+bound, old, in doubt or busy there. That one is sent first, as it takes over where the other lets a
 volume go.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
 from covey.model.assignments import KeptVolumes, NamedVolumes, VolumeSources
-from covey.model.objects import Revision, Service, VolumeLocation
+from covey.model.binding_owners import is_of_node, services_of
+from covey.model.objects import Binding, Revision, Service, Volume
 from covey.model.released_texts import OLD_COPY
-from covey.model.states import MountKind
+from covey.model.states import MountKind, OperationKind
 from covey.model.updates.canaries import revision_ids_in_force
+from covey.model.volume_states import IN_DOUBT, OLD, has_directory
+from covey.model.volumes import is_folder
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.events import SendKeptVolumes
 from manager.store.transaction import Commit
-from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
+from manager.store.view import BY_BOUND, BY_NAME, BY_NODE, BY_SERVICE, BY_TARGET, View
 
 
 class VolumeKeeping:
@@ -40,14 +42,16 @@ class VolumeKeeping:
         nodes, changed = set[str](), list[VolumeSources]()
         for change in commit.changes:
             match change.after or change.before:
-                case VolumeLocation(node_id=node_id) if _bonds(change.before) != _bonds(change.after):
-                    nodes.add(node_id)
+                case Volume() if _bonds(change.before) != _bonds(change.after):
+                    nodes.update(id for each in (change.before, change.after) for id in _bonds(each)[:2])
+                case Binding():
+                    nodes.update(
+                        self._homes(e for e in (change.before, change.after) if isinstance(e, Binding))
+                    )
                 case Service(id=id, name=name):
                     changed += self._follow_service(id)
                     if _exists(change.before) != _exists(change.after):
-                        nodes.update(
-                            each.node_id for each in self._view.find(VolumeLocation, BY_SERVICE, name)
-                        )
+                        nodes.update(self._homes(self._view.find(Binding, BY_SERVICE, name)))
                 case _:
                     pass
         for session in map(sessions.__getitem__, sorted(nodes & sessions.keys())):
@@ -55,6 +59,9 @@ class VolumeKeeping:
         message = NamedVolumes(services=tuple(changed))
         for session in sessions.values() if changed else ():
             yield SendKeptVolumes(session.id, message, can_wait=bool(session.paced_for))
+
+    def _homes(self, bindings: Iterable[Binding]) -> list[str]:
+        return [volume.home for each in bindings if (volume := self._view.get(Volume, each.volume_id))]
 
     def _follow_service(self, service_id: str) -> Iterable[VolumeSources]:
         now = _sources(self._view, service_id)
@@ -68,8 +75,10 @@ class VolumeKeeping:
         return (now,)
 
     def _send_own(self, session: AgentSession) -> Iterator[SendKeptVolumes]:
-        locations = self._view.find(VolumeLocation, BY_NODE, session.node_id)
-        kept = KeptVolumes({each.name: why for each in locations if (why := _reason(self._view, each))})
+        volumes = (
+            each for by in (BY_NODE, BY_TARGET) for each in self._view.find(Volume, by, session.node_id)
+        )
+        kept = KeptVolumes({each.name: why for each in volumes if (why := _reason(self._view, each))})
         if kept != session.kept_volumes:
             session.kept_volumes = kept
             yield SendKeptVolumes(session.id, kept)
@@ -90,24 +99,25 @@ def _sources(view: View, service_id: str) -> VolumeSources:
     return VolumeSources(service_id, service.name, sources, labels, specs[0].mode.kind.everywhere)
 
 
-def _reason(view: View, location: VolumeLocation) -> str:
-    if location.move:
-        return "it is being moved"
-    if copy_state(location) in IN_DOUBT:
+def _reason(view: View, volume: Volume) -> str:
+    if is_folder(volume.name):
+        return ""
+    if volume.operation is not None:
+        return "it is being moved" if volume.operation.kind is OperationKind.MOVE else "it is being restored"
+    if volume.state is IN_DOUBT:
         return "it may have newer data than the backup from which the cluster was restored"
-    if copy_state(location) in OLD:
-        return OLD_COPY
-    owners = (each.service for each in location.claims if view.find(Service, BY_NAME, each.service))
-    return next((f"it has data of service {name}" for name in owners), "")
+    if volume.state is OLD:
+        return OLD_COPY if has_directory(volume) else ""
+    bindings = (each for each in view.find(Binding, BY_BOUND, volume.id) if not is_of_node(each))
+    owners = (name for each in bindings for name in services_of(each) if view.find(Service, BY_NAME, name))
+    return min((f"it has data of service {name}" for name in owners), default="")
 
 
-def _bonds(item: object) -> object:
-    """Return what `_reason` reads of a location; None if it has no reason to give."""
-    if isinstance(item, VolumeLocation) and (
-        item.move or item.claims or copy_state(item) in (*OLD, *IN_DOUBT)
-    ):
-        return item.move, item.claims, copy_state(item)
-    return None
+def _bonds(item: object) -> tuple[str, str, object]:
+    """Return the nodes that a volume is on, and what else `_reason` reads of it."""
+    if not isinstance(item, Volume):
+        return "", "", None
+    return item.home, item.operation.to_node_id if item.operation else "", (item.state, item.fault)
 
 
 def _exists(item: object) -> bool:

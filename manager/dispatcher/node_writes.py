@@ -13,10 +13,10 @@ from covey.model.states import NodeState
 from manager.dispatcher.events import WriteClones, WriteNode, WriteStatuses, WriteVolumes
 from manager.store.draft import Draft
 from manager.timeline import AssignmentTimes, with_report
-from manager.volumes.inventory import may_have_run, note_start, write_inventory
+from manager.volumes.reports import node_silent, note_status, write_report
 
 REPORTS_PER_COMMIT_MAX = 250  # small enough even if every report has the maximum length
-LOCATIONS_PER_COMMIT_MAX = 250  # of volumes; a log entry has room for far more, but statuses wait meanwhile
+VOLUMES_PER_COMMIT_MAX = 250  # a log entry has room for far more, but statuses wait meanwhile
 _REASON_CHARS_MAX = 64
 _TASK_NAME_CHARS_MAX = 256
 _TEXT_HEADER_BYTES = 3  # in the log
@@ -42,6 +42,8 @@ def write_node(draft: Draft, write: WriteNode, now_ns: int = 0) -> None:
         status = node.status
     description = node.description if write.description is None else write.description
     draft.put(with_beginnings(node, replace(node, status=status, description=description), now_ns))
+    if write.state is NodeState.DOWN and node.status.state is not NodeState.DOWN:
+        node_silent(draft, node)
 
 
 def write_clones(draft: Draft, write: WriteClones) -> None:
@@ -53,19 +55,9 @@ def write_clones(draft: Draft, write: WriteClones) -> None:
 
 def write_volumes(draft: Draft, writes: Sequence[WriteVolumes], now_ns: int = 0) -> Sequence[WriteVolumes]:
     """Write as much of some reports of volumes as one commit takes. Returns those that have to be written again."""
-    room = LOCATIONS_PER_COMMIT_MAX
+    room = VOLUMES_PER_COMMIT_MAX
     for at, write in enumerate(writes):
-        report = write.report
-        room -= write_inventory(
-            draft,
-            write.node_id,
-            report.volumes,
-            report.unreadable,
-            truncated=report.truncated,
-            trash=report.trash,
-            most=room,
-            now_ns=now_ns,
-        )
+        room -= write_report(draft, write.node_id, write.report, most=room, now_ns=now_ns)
         if room <= 0:
             return writes[at:]
     return ()
@@ -82,8 +74,7 @@ def write_statuses(
         status = with_reason(task, _with_short_texts(report.status))
         after = replace(with_report(draft, task, report, times, now_ns), status=status)
         draft.put(after)
-        if may_have_run(after) and not may_have_run(task):
-            note_start(draft, after)
+        note_status(draft, task, after)
 
 
 def _with_short_texts(status: TaskStatus) -> TaskStatus:
@@ -103,7 +94,13 @@ def _with_short_texts(status: TaskStatus) -> TaskStatus:
 def _short_inspection(inspection: MountInspection) -> MountInspection:
     """Keep the targets that fit, first those that tell most about the data."""
     room, kept = limits.inspected_targets_bytes_max, dict[str, tuple[str, ...]]()
-    for name in ("database_targets", "shared_targets", "unreadable_targets", "file_targets"):
+    for name in (
+        "database_targets",
+        "shared_targets",
+        "unreadable_targets",
+        "file_targets",
+        "unwritten_targets",
+    ):
         fitting = list[str]()
         for target in getattr(inspection, name):
             if (size := len(target.encode()) + _TEXT_HEADER_BYTES) > room:

@@ -25,6 +25,13 @@ from manager.dispatcher.assignments import assignment_set, assignments_delta, fu
 from manager.dispatcher.certificate_delivery import CertificateDelivery
 from manager.dispatcher.clock_offsets import ClockOffsets
 from manager.dispatcher.clones import Clones, host_of
+from manager.dispatcher.cluster_changes import (
+    changes_heartbeat,
+    changes_trust,
+    migrates_volumes,
+    raises_epoch,
+    raises_feature_level,
+)
 from manager.dispatcher.dirty_set import DirtySet
 from manager.dispatcher.events import (
     AcknowledgeStatuses,
@@ -73,8 +80,9 @@ from manager.dispatcher.ready_nodes import ReadyNodes
 from manager.dispatcher.table_delivery import TableDelivery
 from manager.dispatcher.withdrawals import DrainPoint, Withdrawals
 from manager.releases.route_counts import RouteCounts
-from manager.store.transaction import Change, Commit
+from manager.store.transaction import Commit
 from manager.store.view import BY_NODE, View
+from manager.volumes.upgrade import is_migrated
 
 ASSIGNMENT_BATCH_MS = 20
 FLUSH_TASKS_MAX = (
@@ -268,7 +276,6 @@ class Sessions:
                 session.description = description
                 return [WriteNode(session.node_id, NodeState.READY, "", "", description)]
             case VolumesReported(_, report):
-                session.volumes = report
                 return [WriteVolumes(session.node_id, report)]
         return ()
 
@@ -380,7 +387,8 @@ class Sessions:
         effects.extend(self._send_membership((session.node_id,)))
         effects.extend(self.volume_keeping.session_started(session))
         effects.extend(self.certificates.session_started(session, event.certificates_digest))
-        effects.append(SendUpdate(session.id, full_assignments(session.assigned, version)))
+        everything = full_assignments(session.assigned, version, has_volumes=is_migrated(self.view))
+        effects.append(SendUpdate(session.id, everything))
         effects.extend(self.delivery.follow(session, version, dict(event.tables), dict(event.digests)))
         self.withdrawals.session_started(session.node_id, session.sent_tables)
         return effects
@@ -404,15 +412,17 @@ class Sessions:
                 self.silence.forget(change.before.id)
                 effects.extend(self._end_session(change.before.id, "the node was removed from the cluster"))
                 self.lost_log.sent.pop(change.before.id, None)
-            elif _raises_epoch(change):
+            elif raises_epoch(change):
                 # A lost history may have had other tables with the same versions.
                 self.delivery = TableDelivery(self.view, self.sessions)
                 effects.extend(self._begin_anew("the cluster has begun a new epoch"))
-            elif _changes_heartbeat(change):
+            elif changes_heartbeat(change):
                 effects.extend(self._change_period())
-            elif _raises_feature_level(change):
+            elif raises_feature_level(change):
                 effects.extend(self._store_descriptions())
-            if _changes_trust(change):
+            if migrates_volumes(change):  # a session begins with all volumes, and a report of them
+                effects.extend(self._begin_anew("the cluster's volumes have got ids"))
+            if changes_trust(change):
                 effects.extend(self._send_membership(self.by_node))
         return effects
 
@@ -431,11 +441,9 @@ class Sessions:
         return [effect for node_id in list(self.by_node) for effect in self._end_session(node_id, reason)]
 
     def _store_descriptions(self) -> Iterator[Effect]:
-        """Write the descriptions and volumes of all agents again, with what not every manager could read until now."""
+        """Write the descriptions of all agents again, with what not every manager could read until now."""
         for session in self.sessions.values():
             yield WriteNode(session.node_id, NodeState.READY, "", "", session.description)
-            if session.volumes is not None:
-                yield WriteVolumes(session.node_id, session.volumes)
 
     def _send_membership(self, node_ids: Iterable[str]) -> list[Effect]:
         """Tell the agents of these nodes their role and the managers, if they have sessions."""
@@ -523,7 +531,10 @@ class Sessions:
 
     def _send_assignments(self, session: AgentSession, version: ClusterVersion) -> list[Effect]:
         assigned = assignment_set(self.view, session.node_id, session.forms)
-        message = assignments_delta(session.assigned, assigned, session.version, version)
+        has_volumes = is_migrated(self.view)
+        message = assignments_delta(
+            session.assigned, assigned, session.version, version, has_volumes=has_volumes
+        )
         session.assigned = assigned
         if message is None:
             return []
@@ -551,35 +562,6 @@ def _refusal_of_old(event: Registered, node: Node) -> list[Effect]:
     state = NodeState.DOWN if has_booted else NodeState.UNKNOWN
     write = WriteNode(node.id, state, why, event.address, reason=NodeReason.TOO_OLD)
     return [write, EndSession(event.session_id, f"{why}; {UPGRADE_HOST}")]
-
-
-def _changes_heartbeat(change: Change) -> bool:
-    match change.before, change.after:
-        case Cluster(spec=before), Cluster(spec=after):
-            return before.heartbeat_period_ms != after.heartbeat_period_ms
-        case _:
-            return False
-
-
-def _changes_trust(change: Change) -> bool:
-    match change.before, change.after:
-        case Cluster(root_rotation=before), Cluster(root_rotation=after):
-            return before.step != after.step
-        case _:
-            return False
-
-
-def _raises_epoch(change: Change) -> bool:
-    before, after = change.before, change.after
-    return isinstance(before, Cluster) and isinstance(after, Cluster) and before.epoch < after.epoch
-
-
-def _raises_feature_level(change: Change) -> bool:
-    match change.before, change.after:
-        case Cluster(feature_level=before), Cluster(feature_level=after):
-            return before < after
-        case _:
-            return False
 
 
 _: type[StateMachine[Event, Effect]] = Sessions

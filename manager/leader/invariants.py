@@ -12,6 +12,7 @@ from ipaddress import ip_address, ip_network
 from covey.model.cluster_images import cluster_image_of
 from covey.model.networks.addressing import addresses_of, number_of
 from covey.model.objects import (
+    Binding,
     ClusterImage,
     Endpoint,
     FileContent,
@@ -22,21 +23,21 @@ from covey.model.objects import (
     Service,
     StoredFile,
     Task,
-    VolumeLocation,
+    Volume,
+    binding_id,
     content_id,
-    location_id,
 )
 from covey.model.routing.routes import route_key
 from covey.model.services.jobs import extent
 from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.specs import PortConfig, files_of
-from covey.model.standbys import standby_id
 from covey.model.states import (
     Protocol,
     PublishMode,
     ServiceModeKind,
     TaskState,
     UpdateOrder,
+    VolumeState,
 )
 from covey.model.updates.canaries import revision_ids_in_force
 from manager.allocator.endpoints import network_ids, wanted_state
@@ -310,24 +311,26 @@ def _nodes(view: View) -> Iterator[str]:
 
 
 def _volumes(view: View) -> Iterator[str]:
-    """A slot claims one copy of a volume at most. Nobody claims old data, or a volume on a file server."""
-    claimed: Counter[tuple[str, int, str]] = Counter()
-    for location in view.all(VolumeLocation):
-        if (standby := location.standby) is not None:
-            if location.id != standby_id(standby.source_node_id, location.name):
-                yield f"the standby of volume {location.name} is stored as {location.id}"
-            if location.claims or location.used or location.node_id == standby.source_node_id:
-                yield f"the standby {location.id} is claimed, used, or on the node of its source"
-        elif location.id != location_id(location.node_id, location.name):
-            yield f"volume {location.name} of node {location.node_id} is stored as {location.id}"
-        if location.claims and (location.superseded or location.shared):
-            yield f"volume {location.name} of node {location.node_id} is claimed, but it is superseded or shared"
-        if location.leftover and not location.superseded:
-            yield f"volume {location.name} of node {location.node_id} is left of a move, but it counts"
-        claimed.update((claim.service, claim.slot, location.name) for claim in location.claims)
-    for (service, slot, name), times in claimed.items():
+    """A binding names a volume of its name that is not old. Of a node's volumes of one name, at most one is not old."""
+    present = Counter(
+        (each.home, each.name) for each in view.all(Volume) if each.state is not VolumeState.OLD
+    )
+    for (node_id, name), times in present.items():
         if times > 1:
-            yield f"{service}.{slot} claims {times} copies of volume {name}"
+            yield f"node {node_id} has {times} volumes named {name} that are not old"
+    for volume in view.all(Volume):
+        if (volume.operation is not None) != (volume.state is VolumeState.BUSY):
+            yield f"volume {volume.id} is {volume.state.name}, and has the operation {volume.operation}"
+        if volume.retirement is not None and volume.state is not VolumeState.OLD:
+            yield f"volume {volume.id} is to go to the trash, but is not old"
+        if volume.standby is not None and volume.standby.node_id == volume.home:
+            yield f"the standby of volume {volume.id} is on its home"
+    for binding in view.all(Binding):
+        bound = view.get(Volume, binding.volume_id)
+        if binding.id != binding_id(binding.owner, binding.name):
+            yield f"the binding of {binding.name} for {binding.owner!r} is stored as {binding.id}"
+        if bound is None or bound.name != binding.name or bound.state is VolumeState.OLD:
+            yield f"binding {binding.id} names volume {binding.volume_id}, which is gone, old, or has another name"
 
 
 def _images(view: View) -> Iterator[str]:

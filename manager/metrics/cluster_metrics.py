@@ -8,13 +8,15 @@ from typing import Any, cast
 from covey import limits
 from covey.metrics.family import MetricFamily, gauge
 from covey.model.backups import overdue_at_ns
+from covey.model.binding_owners import services_of
+from covey.model.data_reports import awaited_data
 from covey.model.data_waits import counted_state
-from covey.model.missing_data import awaited_data
 from covey.model.names import node_name
 from covey.model.nodes.conditions import DISK_SLOW, in_effect
 from covey.model.objects import (
     KINDS,
     BackupSeries,
+    Binding,
     Cluster,
     Network,
     Node,
@@ -23,7 +25,7 @@ from covey.model.objects import (
     Service,
     StoredFile,
     Task,
-    VolumeLocation,
+    Volume,
 )
 from covey.model.objects_by_id import ObjectsById
 from covey.model.services.service_counts import count_tasks
@@ -246,11 +248,11 @@ def _data_families(objects: ObjectsByKind, tasks: Mapping[str, Iterable[Task]]) 
         for task in own
         if task.missing_data is not None and (missing := awaited_data(task)) is not None
     }
-    names = {node.id: node_name(node) for node in _all(objects, Node)}
     left = (
-        (service, each.name, names.get(each.node_id, each.node_id))
-        for each in _all(objects, VolumeLocation)
-        for service in each.left_by
+        (service, volume.name, volume.home_name)
+        for each in _all(objects, Binding)
+        if (volume := objects[Volume].get(each.replaced_id)) is not None
+        for service in services_of(each)
         if service in tasks
     )
     labels = ("service", "volume", "node")

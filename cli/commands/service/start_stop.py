@@ -19,7 +19,6 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.errors import InvalidArgument
-from covey.model.missing_data import earlier_data_text
 
 ServiceAction = Callable[[ClusterClient, str], Awaitable[WaitTarget | None]]
 """Returns what to wait for; None if it has only printed a plan."""
@@ -94,12 +93,7 @@ async def _start_empty(
     released = await cluster.start_service_empty(service.id, int(slot) if dot else None)
     if detach or is_one_off:  # else the wait says so, once the tasks have their nodes
         print_notes(
-            f"{service.name}.{task.slot} no longer waits for volume {missing.volume}: "
-            + (
-                "it starts empty"
-                if missing.is_lost or missing.is_new_member
-                else earlier_data_text(missing.volume, missing.node_name)
-            )
+            f"{service.name}.{task.slot} no longer waits for volume {missing.volume}: it starts empty"
             for task in released
             if (missing := task.missing_data) is not None
         )

@@ -111,3 +111,11 @@ def _next_stage(task: Task, last: Stage | None, *, has_files: bool) -> Stage | N
         skipped.add(Stage.HEALTHY)
     following = START_STAGES[START_STAGES.index(last) + 1 :] if last is not None else START_STAGES
     return next((stage for stage in following if stage not in skipped), None)
+
+
+def may_have_run(task: Task) -> bool:
+    """Tell whether the container of a task has started, or nobody can tell any more."""
+    state = task.status.state
+    if state is TaskState.SHUTDOWN:
+        return task.status.exit_code is not None or Stage.RELEASED in task.timeline.reached_ms
+    return state >= TaskState.STARTING and state is not TaskState.REJECTED
