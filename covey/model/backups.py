@@ -1,6 +1,6 @@
 """Backups as users see them: series, their names, and when a series is overdue. Pure.
 
-A *series* has the backups of one copy of a volume, or the dumps of one task. The cluster has two series of its own
+A *series* has the backups of one volume, or the dumps of one task. The cluster has two series of its own
 (`STATE`, `IMAGES`), whose sources have no service.
 
 The destination lists all series, with their backups (`SeriesEntry`). The store knows only the last result of each
@@ -18,7 +18,7 @@ from msgspec.structs import asdict
 
 from covey import limits
 
-from .objects import BackupSeries, BackupSource, VolumeLocation
+from .objects import BackupSeries, BackupSource, Volume, VolumeMark
 from .quantity import duration_text
 from .services.schedules import schedule_text
 from .specs import BackupPolicy, ServiceSpec
@@ -58,6 +58,8 @@ class Backup(Struct, frozen=True):
     - `order`: rises with each backup of a series, even if a clock was wrong.
     - `generation`: changes whenever a restore has replaced the data.
     - `protects`: the earlier backups of the series that are protected.
+    - `keeps_through`: the backups up to this `order` never expire, because their disk has gone back in time since.
+    - `marks`: the id, generation and stamp of each volume that it stands for. Releases up to 0.8.0 noted none.
     - `repository`: the number of the series' repository that has the snapshot (see `SeriesEntry`).
 
     Only for a dump:
@@ -89,6 +91,8 @@ class Backup(Struct, frozen=True):
     covers: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     task_id: str = ""
+    marks: tuple[VolumeMark, ...] = ()
+    keeps_through: int = 0
 
 
 class SeriesEntry(Struct, frozen=True):
@@ -112,7 +116,7 @@ class SeriesEntry(Struct, frozen=True):
 
 
 def series_name(cluster_id: str, source: BackupSource) -> str:
-    """Return the name of a series. Its digest makes it differ between clusters, and between copies of a volume."""
+    """Return the name of a series. Its digest makes it differ between clusters, and between volumes of one name."""
     parts = (cluster_id, source.service, source.place, source.volume, source.lineage)
     digest = hashlib.sha256("\n".join(parts).encode()).hexdigest()[:10]
     if not source.service:
@@ -173,30 +177,23 @@ def command_argv(command: str) -> tuple[str, ...]:
     return tuple(command.split()) if _PLAIN_WORDS.fullmatch(command) else ("/bin/sh", "-c", command)
 
 
-def series_by_copy(
-    all_series: Iterable[BackupSeries], copies: Iterable[VolumeLocation]
-) -> dict[str, BackupSeries]:
-    """Map the id of each copy to the series that tells how recently the copy was backed up.
+def series_by_copy(all_series: Iterable[BackupSeries], volumes: Iterable[Volume]) -> dict[str, BackupSeries]:
+    """Map the id of each volume that has series to the one that tells how recently it was backed up.
 
-    A series of dumps counts for each copy that the dumps cover, and one that has ended counts on any node.
-    Copies without a series are left out.
+    A series of dumps counts for each volume that the dumps cover.
     """
-    by_copy = defaultdict[tuple[str, str], list[BackupSeries]](list)
+    by_id = defaultdict[str, list[BackupSeries]](list)
     for series in all_series:
-        for lineage in filter(None, series.source.lineages):
-            if not (series.has_ended and series.is_partial):
-                by_copy["" if series.has_ended else series.node_id, lineage].append(series)
-    found = (
-        (e.id, [*by_copy.get((e.node_id, e.lineage), ()), *by_copy.get(("", e.lineage), ())]) for e in copies
-    )
-    return {id: _deciding_series(some) for id, some in found if some}
+        for id in () if series.has_ended and series.is_partial else series.source.lineages:
+            by_id[id].append(series)
+    return {each.id: _deciding_series(by_id[each.id]) for each in volumes if each.id in by_id}
 
 
 def _deciding_series(some: list[BackupSeries]) -> BackupSeries:
-    """Among the series of one copy, choose the one whose last good backup counts as the copy's.
+    """Among the series of one volume, choose the one whose last good backup counts as the volume's.
 
     To restore a service takes both its dump and the files saved beside the dump, so its oldest series counts. If
-    several slots back up the copy, any one of them suffices, so the most recent of those series counts.
+    several slots back up the volume, any one of them suffices, so the most recent of those series counts.
     """
     by_age = sorted(some, key=lambda each: each.good_at_ns, reverse=True)
     oldest = {
@@ -208,8 +205,9 @@ def _deciding_series(some: list[BackupSeries]) -> BackupSeries:
 def unloaded_text(service: str) -> str:
     """Say that a service waits for a dump to be loaded, and what the user can do about it."""
     return (
-        f"service {service} accepts no connections and is not backed up, because the restore of its dump is under way "
-        "or has failed. To try again, stop it and restore with --force; to keep its current files, for example after "
+        f"service {service} accepts no connections and is not backed up, because the restore of its dump is under way, "
+        "has failed, or is due since the cluster was restored. To load the dump, stop it and restore with --force; to "
+        "keep its current files, for example after "
         f"`covey volume revert`, run `covey service start --empty {service}`, which deletes nothing"
     )
 

@@ -1630,6 +1630,8 @@ class BackupSeries(Part, frozen=True):
     """The backup of that restore, if it is of this series."""
     stamps: Annotated[tuple[VolumeMark, ...], Option(since=9)] = ()
     """For each of its volumes, the highest stamp that one of its backups may have."""
+    gone_back: Annotated[BackupFinding | None, Option(since=9)] = None
+    """It has had backups with higher ones: the store and the disk have gone back in time. It names the last of them."""
 
 
 class SentProblem(Part, frozen=True):

@@ -71,7 +71,7 @@ class SeriesEntry(_message.Message):
     def __init__(self, name: _Optional[str] = ..., source: _Optional[_Union[_objects_pb2.BackupSource, _Mapping]] = ..., node: _Optional[str] = ..., backups: _Optional[_Iterable[_Union[Backup, _Mapping]]] = ..., damaged_repositories: _Optional[int] = ..., unreadable: _Optional[str] = ...) -> None: ...
 
 class Backup(_message.Message):
-    __slots__ = ("id", "at_ns", "size_bytes", "by_hand", "order", "generation", "protects", "database", "path", "partial", "beside", "repository", "covers", "warnings", "task_id")
+    __slots__ = ("id", "at_ns", "size_bytes", "by_hand", "order", "generation", "protects", "database", "path", "partial", "beside", "repository", "covers", "warnings", "task_id", "marks", "keeps_through")
     ID_FIELD_NUMBER: _ClassVar[int]
     AT_NS_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -87,6 +87,8 @@ class Backup(_message.Message):
     COVERS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    MARKS_FIELD_NUMBER: _ClassVar[int]
+    KEEPS_THROUGH_FIELD_NUMBER: _ClassVar[int]
     id: str
     at_ns: int
     size_bytes: int
@@ -102,7 +104,9 @@ class Backup(_message.Message):
     covers: _containers.RepeatedScalarFieldContainer[str]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     task_id: str
-    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., by_hand: _Optional[bool] = ..., order: _Optional[int] = ..., generation: _Optional[str] = ..., protects: _Optional[_Iterable[_Union[Protection, _Mapping]]] = ..., database: _Optional[str] = ..., path: _Optional[str] = ..., partial: _Optional[bool] = ..., beside: _Optional[_Iterable[str]] = ..., repository: _Optional[int] = ..., covers: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., task_id: _Optional[str] = ...) -> None: ...
+    marks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeMark]
+    keeps_through: int
+    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., by_hand: _Optional[bool] = ..., order: _Optional[int] = ..., generation: _Optional[str] = ..., protects: _Optional[_Iterable[_Union[Protection, _Mapping]]] = ..., database: _Optional[str] = ..., path: _Optional[str] = ..., partial: _Optional[bool] = ..., beside: _Optional[_Iterable[str]] = ..., repository: _Optional[int] = ..., covers: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., task_id: _Optional[str] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ..., keeps_through: _Optional[int] = ...) -> None: ...
 
 class Protection(_message.Message):
     __slots__ = ("id", "until_ns", "cause")
@@ -286,7 +290,7 @@ class Repository(_message.Message):
     def __init__(self, address: _Optional[str] = ..., password: _Optional[str] = ..., env: _Optional[_Mapping[str, str]] = ..., ca_pem: _Optional[str] = ..., ssh_key: _Optional[str] = ..., known_hosts: _Optional[str] = ...) -> None: ...
 
 class SaveBackup(_message.Message):
-    __slots__ = ("repository", "volume", "command", "at_ns", "database", "without", "expected")
+    __slots__ = ("repository", "volume", "command", "at_ns", "database", "without", "expected", "stamp")
     class ExpectedEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -301,6 +305,7 @@ class SaveBackup(_message.Message):
     DATABASE_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_FIELD_NUMBER: _ClassVar[int]
+    STAMP_FIELD_NUMBER: _ClassVar[int]
     repository: Repository
     volume: str
     command: str
@@ -308,21 +313,24 @@ class SaveBackup(_message.Message):
     database: str
     without: _containers.RepeatedScalarFieldContainer[str]
     expected: _containers.MessageMap[str, _objects_pb2.VolumeMark]
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ..., database: _Optional[str] = ..., without: _Optional[_Iterable[str]] = ..., expected: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ...) -> None: ...
+    stamp: int
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ..., database: _Optional[str] = ..., without: _Optional[_Iterable[str]] = ..., expected: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ..., stamp: _Optional[int] = ...) -> None: ...
 
 class SavedBackup(_message.Message):
-    __slots__ = ("snapshot_id", "size_bytes", "warnings", "ephemeral_paths", "covered_paths")
+    __slots__ = ("snapshot_id", "size_bytes", "warnings", "ephemeral_paths", "covered_paths", "marks")
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     EPHEMERAL_PATHS_FIELD_NUMBER: _ClassVar[int]
     COVERED_PATHS_FIELD_NUMBER: _ClassVar[int]
+    MARKS_FIELD_NUMBER: _ClassVar[int]
     snapshot_id: str
     size_bytes: int
     warnings: _containers.RepeatedScalarFieldContainer[str]
     ephemeral_paths: _containers.RepeatedScalarFieldContainer[str]
     covered_paths: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ..., covered_paths: _Optional[_Iterable[str]] = ...) -> None: ...
+    marks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeMark]
+    def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ..., covered_paths: _Optional[_Iterable[str]] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ...) -> None: ...
 
 class LoadBackup(_message.Message):
     __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "detailed", "dump_file", "bytes", "mark")

@@ -1,67 +1,36 @@
-"""Notes the data that a restored cluster has to wait for (`manager.volumes.awaited_backups`)."""
+"""What the restore of a cluster changes about its backups. Its volumes are in doubt: see `manager.volumes.doubts`."""
 
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Sequence
+
+from msgspec.structs import replace
 
 from covey.backups.dumped_files import saved_mounts
-from covey.model.names import node_name, place_name
-from covey.model.objects import AwaitedBackup, Cluster, Node, Object, Revision, Service, Task, VolumeLocation
+from covey.model.backups import has_dump
+from covey.model.names import place_name
+from covey.model.objects import BackupSeries, Object, Revision, Service, Task
 from covey.model.objects_by_id import ObjectsById
-from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 from covey.model.updates.stable_revision import stable_revision
 
-from .sources import mounts_on
 
+def with_restored_backups(objects: Sequence[Object]) -> list[Object]:
+    """Return the objects of a cluster's backup, as the restored cluster has them.
 
-def data_to_await(cluster: Cluster, objects: Sequence[Object]) -> tuple[AwaitedBackup, ...]:
-    """List the data that a cluster has to wait for when it is restored from these `objects`.
-
-    That is the data of each slot of the services with backups, on the node that had it. Data that the cluster was still
-    waiting for when it was saved, because of an earlier restore, stays in the list.
+    A slot that is dumped and has no volume is unloaded, since nothing else keeps it from serving without its data.
+    Series forget their stamps: later backups are to be expected, and the disks tell whether they have that data.
     """
     revisions = ObjectsById({Revision: {each.id: each for each in objects if isinstance(each, Revision)}})
-    nodes = {each.id: each for each in objects if isinstance(each, Node)}
-    copies = [each for each in objects if isinstance(each, VolumeLocation) and not each.shared]
-    tasks = defaultdict[str, list[Task]](list)
-    for task in (each for each in objects if isinstance(each, Task)):
-        tasks[task.service_id].append(task)
-    found = list[AwaitedBackup]()
-    for service in (each for each in objects if isinstance(each, Service) and not each.pending_delete):
-        spec = stable_revision(revisions, service).spec
-        if spec.backup is not None:
-            has_volumes = bool(saved_mounts(spec))
-            found += (
-                _in_volumes(spec, copies, nodes) if has_volumes else _in_tasks(spec, tasks[service.id], nodes)
-            )
-    before = (each for each in cluster.awaited_backups if not each.now_on)
-    return tuple({(each.service, each.place, each.source): each for each in (*found, *before)}.values())
+    tasks = [e for e in objects if isinstance(e, Task) and e.node_id and e.desired_state < TaskState.REMOVE]
 
+    def restored(item: Object) -> Object:
+        if isinstance(item, BackupSeries):
+            return replace(item, stamps=())
+        if not isinstance(item, Service) or item.pending_delete:
+            return item
+        spec = stable_revision(revisions, item).spec
+        if spec.backup is None or not has_dump(spec) or saved_mounts(spec) or spec.mode.kind.job:
+            return item
+        places = {place_name(spec.mode.kind, e) for e in tasks if e.service_id == item.id and not e.canary}
+        return replace(item, unloaded=tuple(sorted({*item.unloaded, *places})))
 
-def _in_volumes(
-    spec: ServiceSpec, copies: Iterable[VolumeLocation], nodes: Mapping[str, Node]
-) -> Iterator[AwaitedBackup]:
-    """Yield an entry for each copy that a slot of a service writes to, and that its backups are of."""
-    for copy in copies:
-        if (node := nodes.get(copy.node_id)) is None:
-            continue
-        if spec.mode.kind.everywhere:
-            places = [node.id] if copy.used else []
-        else:
-            places = [str(claim.slot) for claim in copy.claims if claim.service == spec.name]
-        for place in places:
-            if (mount := mounts_on(spec, place, node).get(copy.name)) is not None:
-                yield AwaitedBackup(
-                    spec.name, place, mount.source, copy.name, node.id, node_name(node), lineage=copy.lineage
-                )
-
-
-def _in_tasks(spec: ServiceSpec, tasks: Iterable[Task], nodes: Mapping[str, Node]) -> Iterator[AwaitedBackup]:
-    """Yield an entry for each task of a service that is dumped and has no local volume.
-
-    The oldest task comes first, because the caller keeps only the last entry of each slot.
-    """
-    for task in sorted(tasks, key=lambda each: each.meta.created_at_ns):
-        node = nodes.get(task.node_id)
-        if node is not None and task.desired_state < TaskState.REMOVE and not task.canary:
-            yield AwaitedBackup(spec.name, place_name(spec.mode.kind, task), "", "", node.id, node_name(node))
+    return [restored(each) for each in objects]
