@@ -652,7 +652,7 @@ class UseVolumeRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ..., node_id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., directories: _Optional[_Iterable[_Union[_assignments_pb2.ReportedVolume, _Mapping]]] = ..., alone: _Optional[bool] = ...) -> None: ...
 
 class UseVolumeResponse(_message.Message):
-    __slots__ = ("service_ids", "left", "from_trash")
+    __slots__ = ("service_ids", "left", "from_trash", "warnings")
     class FromTrashEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -663,10 +663,12 @@ class UseVolumeResponse(_message.Message):
     SERVICE_IDS_FIELD_NUMBER: _ClassVar[int]
     LEFT_FIELD_NUMBER: _ClassVar[int]
     FROM_TRASH_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     service_ids: _containers.RepeatedScalarFieldContainer[str]
     left: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeLocation]
     from_trash: _containers.ScalarMap[str, str]
-    def __init__(self, service_ids: _Optional[_Iterable[str]] = ..., left: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ..., from_trash: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, service_ids: _Optional[_Iterable[str]] = ..., left: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ..., from_trash: _Optional[_Mapping[str, str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListRewindsRequest(_message.Message):
     __slots__ = ("services", "volumes")
