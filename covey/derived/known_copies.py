@@ -1,8 +1,7 @@
 """Lists all known copies of a volume's data, and ranks them ([ADR 72](../../docs/adr/0072-one-list-of-copies.md)).
 
 Recovery, the removal of nodes, the cleanup and all advice read this list. It follows the volume's name, never a
-service. Where several nodes have a current copy of that name, as separate replicas do, an entry's `owner_id` says whose
-data it has.
+service. An entry's `owner_id` says which of the volumes with that name it has the data of.
 """
 
 from collections import defaultdict
@@ -14,15 +13,18 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey import limits
+from covey.model.binding_owners import services_of
 from covey.model.chosen_backups import best_backup_ns, is_replaced, series_with
 from covey.model.node_names import NodeNames
 from covey.model.nodes.node_troubles import DOWN
-from covey.model.objects import BackupSeries, Cluster, Node, Service, SpareCopy, VolumeLocation, location_id
+from covey.model.objects import Advice, BackupSeries, Binding, Cluster, Node, Service, SpareCopy, Volume
 from covey.model.standbys import is_complete
-from covey.model.states import NodeState
+from covey.model.states import AdviceKind, NodeState, OperationKind, VolumeFault, VolumeState
 from covey.model.stored_objects import StoredObjects
-from covey.model.volume_doubts import copies_to_follow, is_gone
+from covey.model.volume_states import has_directory
 from covey.model.volumes import is_folder
+
+from .lost_data import recover_advice, volumes_of_slot, writing_slots
 
 
 class CopyKind(StrEnum):
@@ -38,17 +40,20 @@ class CopyKind(StrEnum):
 
 BACKUP_KINDS = (CopyKind.BACKUP, CopyKind.DUMP)
 UNDER_WAY = "it is not in the trash yet"
+PINNED_FOR_GOOD = "unknown"
+"""A pin that names no volume, so that only the user ends it."""
 
 
 class KnownCopy(Struct, frozen=True):
     """One copy of a volume's data. `id` is that of the stored object, and `place` the name of its node or its series.
 
     Its files are of the moment `at_ns`. If that is 0, they are the present ones (`is_live`), or of an unknown moment
-    that is not after `before_ns`. `obstacle` says why it cannot be reached, and `command` brings it back.
+    that is not after `before_ns`. `obstacle` says why it cannot be reached, and `advice` brings it back.
+    Only the answers of managers have that as a `command`.
 
-    `owner_id` is the current copy whose data it has, if that is known. `is_removed`: the user has removed or replaced
+    `owner_id` is the volume whose data it has, if that is known. `is_removed`: the user has removed or replaced
     that data. `is_doubtful`: it may lack writes from before its moment. `is_pinned`: it does not expire in its trash.
-    `also_takes`: the other volumes that the command takes from that node too.
+    `also_takes`: the other volumes that the advice takes from that node too.
     """
 
     id: str = ""
@@ -66,6 +71,7 @@ class KnownCopy(Struct, frozen=True):
     is_doubtful: bool = False
     is_pinned: bool = False
     also_takes: tuple[str, ...] = ()
+    advice: Advice | None = None
 
     @property
     def latest_ns(self) -> int:
@@ -88,16 +94,6 @@ class KnownCopy(Struct, frozen=True):
         return self.is_at_hand and self.outranks(other)
 
 
-def files_of(copy: VolumeLocation) -> str:
-    """Return a text that changes when the files of a copy are replaced or given up. It begins with the copy's id."""
-    return f"{copy.id} {copy.created_ns} {copy.restored_ns} {copy.emptied_ns} {copy.gone_back:d}"
-
-
-def pinned_copy_id(spare: SpareCopy) -> str:
-    """Return the id of the copy whose `files_of` an entry is pinned for; empty if it is not pinned."""
-    return spare.pinned_for.partition(" ")[0]
-
-
 def down_at_ns(node: Node | None) -> int:
     """Return when a node was marked as down; 0 if it is not down."""
     if node is None or node.status.state is not NodeState.DOWN:
@@ -105,42 +101,40 @@ def down_at_ns(node: Node | None) -> int:
     return node.troubles_began_ns.get(DOWN, node.meta.updated_at_ns)
 
 
-def is_out_of_reach(view: StoredObjects, copy: VolumeLocation) -> bool:
-    """Tell whether the newest files of a copy are lost, or on a node that is not up."""
-    node = view.get(Node, copy.node_id)
-    return (
-        copy.lost
-        or copy.gone_back
-        or is_gone(copy)
-        or node is None
-        or node.status.state is not NodeState.READY
-    )
+def is_out_of_reach(view: StoredObjects, volume: Volume) -> bool:
+    """Tell whether the newest files of a volume are lost, or on a node that is not up."""
+    return bool(volume.fault) or not is_up(view, volume.home)
 
 
-def returned_copy(view: StoredObjects, spare: SpareCopy) -> VolumeLocation | None:
-    """Return the copy that an entry is pinned for, if it can be reached again and has the same files."""
-    copy = view.get(VolumeLocation, pinned_copy_id(spare))
-    is_back = copy is not None and files_of(copy) == spare.pinned_for and not is_out_of_reach(view, copy)
-    return copy if is_back else None
+def is_up(view: StoredObjects, node_id: str) -> bool:
+    """Tell whether a node is ready."""
+    node = view.get(Node, node_id)
+    return node is not None and node.status.state is NodeState.READY
 
 
-def has_replaced_files(view: StoredObjects, row: VolumeLocation, equal_at_ns: int = 0) -> bool:
+def current_volumes(view: StoredObjects, name: str) -> Sequence[Volume]:
+    """Return what `KnownCopies.current` does."""
+    return KnownCopies(view).current(name)
+
+
+def is_back(view: StoredObjects, spare: SpareCopy) -> bool:
+    """Tell whether the volume that an entry is pinned for is in use, and can be reached again."""
+    volume = view.get(Volume, spare.pinned_for)
+    return volume is not None and volume.state is VolumeState.READY and not is_out_of_reach(view, volume)
+
+
+def has_replaced_files(view: StoredObjects, volume: Volume, equal_at_ns: int = 0) -> bool:
     """Tell whether a standby still has the files that a user has replaced by a backup. That one is better then."""
-    if row.standby is None or (equal_at_ns or row.standby.equal_at_ns) >= row.standby.replaced_ns:
+    if volume.standby is None or (equal_at_ns or volume.standby.equal_at_ns) >= volume.standby.replaced_ns:
         return False
-    source = view.get(VolumeLocation, location_id(row.standby.source_node_id, row.name))
-    if (
-        source is None or row.standby.sent_ns > source.restored_ns
-    ):  # it was sent before the node's report came
-        return False
-    return any(each.chosen_id for each in series_with(view.all(BackupSeries), source.lineage))
+    return any(each.chosen_id for each in series_with(view.all(BackupSeries), volume.id))
 
 
 class KnownCopies:
-    """The list, for one state of the cluster. It reads only the store, and each kind of object once.
+    """The list, for one state of the cluster. It reads only the store.
 
     The store has the time of a standby only as of its last transition or pause. `equal_at` may have later ones, by the
-    ids of standbys.
+    ids of their volumes.
     """
 
     def __init__(self, view: StoredObjects, equal_at: Mapping[str, int] | None = None) -> None:
@@ -148,176 +142,136 @@ class KnownCopies:
 
     def of_volume(self, name: str) -> list[KnownCopy]:
         """List all copies of the volumes with this name, the best first."""
-        locations = self._locations.get(name, ())
-        volumes = [each for each in locations if each.standby is None and _has_files(each)]
-        current = copies_to_follow(volumes)
+        volumes, current = self._volumes.get(name, ()), self.current(name)
+        written = [each for each in volumes if each.is_written or each.fault is VolumeFault.GONE_BACK]
         found = [
-            *(self._volume(each, current) for each in volumes),
-            *(self._standby(each) for each in locations if is_complete(each)),
+            *(self._current(each) for each in written if each in current),
+            *(self._old(each, current) for each in written if each not in current and has_directory(each)),
+            *(self._standby(each) for each in volumes if is_complete(each)),
             *(self._spare(each, current) for each in self._spares.get(name, ())),
             *(self._backup(name, each, current) for each in self._series.get(name, ())),
         ]
         return _best_first(found)
 
-    def beside(self, copy: VolumeLocation) -> list[KnownCopy]:
-        """List the other copies of one copy's data, the best first. That is all of them, if no other one is current."""
-        found = self.of_volume(copy.name)
-        others = {each.id for each in found if each.kind == CopyKind.CURRENT} - {copy.id}
-        return _best_first(
-            each for each in found if each.id != copy.id and (each.owner_id == copy.id or not others)
-        )
+    def beside(self, volume: Volume) -> list[KnownCopy]:
+        """List the other copies of a volume's data, the best first.
 
-    def claimed_by(self, service: str, slot: int) -> Sequence[VolumeLocation]:
-        """List the volumes that a slot claims."""
-        return self._by_slot.get((service, slot), ())
+        For the only current volume of a name, that is all of them. Others have their own, and those of the volumes
+        whose place they have taken.
+        """
+        own = {volume.id, *(each.replaced_id for each in self._bindings.get(volume.id, ()))} - {""}
+        is_only = all(each.id == volume.id for each in self.current(volume.name))
+        found = (each for each in self.of_volume(volume.name) if each.id != volume.id)
+        return _best_first(each for each in found if is_only or each.owner_id in own)
+
+    def current(self, name: str) -> Sequence[Volume]:
+        """List the volumes that a name means. If it is not bound, those with data that are not old."""
+        volumes = [each for each in self._volumes.get(name, ()) if each.state is not VolumeState.OLD]
+        return [e for e in volumes if e.id in self._bindings] or [e for e in volumes if e.is_written]
 
     def names(self) -> list[str]:
         """Name the volumes of which anything is stored."""
-        return sorted({*self._locations, *self._spares, *self._series})
+        return sorted({*self._volumes, *self._spares, *self._series})
+
+    def writer_of(self, volume: Volume) -> str:
+        """Name a service that is bound to a volume, if possible one that exists and writes; empty if there is none."""
+        present = (service.name for service, _ in writing_slots(self.view, volume))
+        return next(present, "") or min(self._users(volume), default="")
 
     # --- the kinds of copies ---
 
-    def _volume(self, copy: VolumeLocation, current: Sequence[VolumeLocation]) -> KnownCopy:
-        found = self._on_node(copy.id, copy.name, CopyKind.OLD, copy.node_id)
-        if copy.lost or is_gone(copy):
+    def _directory(self, volume: Volume, kind: CopyKind) -> KnownCopy:
+        found = self._on_node(volume.id, volume.name, kind, volume.home)
+        if volume.fault is VolumeFault.NODE_REMOVED:
+            found = replace(found, place=volume.home_name or volume.home, obstacle="its node was removed")
+        elif not has_directory(volume):
             found = replace(found, obstacle="its files have vanished")
-        use = f"covey volume use {copy.name} --node {self._names.typed(copy.node_id)}"
-        if copy in current:
-            is_whole = not (copy.lost or copy.gone_back or is_gone(copy))
-            return replace(
-                found,
-                kind=CopyKind.CURRENT,
-                at_ns=down_at_ns(self.view.get(Node, copy.node_id)) if is_whole else 0,
-                command=use if copy.gone_back else "",
-                owner_id=copy.id,
-                is_live=is_whole and not found.obstacle,
-                is_doubtful=not is_whole,
-            )
-        left = {(each.service, each.slot) for each in copy.former_claims}
-        owners = (each.id for each in current if any((e.service, e.slot) in left for e in each.claims))
-        if copy.retirement is not None:
-            found, use = replace(found, obstacle=found.obstacle or UNDER_WAY), self._restore_by_name(copy)
-        elif joining := self._joining(copy.node_id, current):
-            use = joining
-        else:
-            found = replace(found, also_takes=self._companions(copy.node_id, current))
+        return replace(found, advice=Advice(AdviceKind.USE, volume=volume.name, node_id=volume.home))
+
+    def _current(self, volume: Volume) -> KnownCopy:
+        found, work = self._directory(volume, CopyKind.CURRENT), volume.operation
+        is_torn = work is not None and work.kind is OperationKind.RESTORE and work.to_node_id == volume.home
+        is_whole = not (volume.fault or is_torn)
         return replace(
             found,
-            at_ns=copy.left_ns,
-            before_ns=copy.meta.updated_at_ns,
-            command=use,
-            owner_id=next(owners, ""),
-            is_doubtful=copy.borrowed
-            or copy.gone_back
-            or copy.lost
-            or copy.unfinished_restore is not None
-            or not copy.left_ns,  # it was turned down, or has turned up, as on an old disk
+            at_ns=down_at_ns(self.view.get(Node, volume.home)) if is_whole else 0,
+            advice=found.advice if volume.fault is VolumeFault.GONE_BACK else None,
+            owner_id=volume.id,
+            is_live=is_whole and not found.obstacle,
+            is_doubtful=not is_whole,
         )
 
-    def _companions(self, node_id: str, current: Sequence[VolumeLocation]) -> tuple[str, ...]:
-        """Name the other volumes that the slots of a volume would leave behind, if they went to its copy on a node."""
-        claimed = (self._by_slot[claim.service, claim.slot] for each in current for claim in each.claims)
-        others = {e.name for some in claimed for e in some if node_id not in (e.node_id, e.restored_on)}
-        return tuple(sorted(others - {each.name for each in current}))
-
-    def _joining(self, node_id: str, current: Sequence[VolumeLocation], first: str = "") -> str:
-        """Return what copies a volume from a node to its slots' other volumes, after the command `first`.
-
-        Empty if those are lost too, or if the slots can go back to that node with all their volumes.
-        """
-        if len(current) != 1:
-            return ""
-        (copy,) = current
-        claimed = (each for claim in copy.claims for each in self._by_slot[claim.service, claim.slot])
-        others, is_lost = [e for e in claimed if e.name != copy.name], is_out_of_reach(self.view, copy)
-        if not is_lost and all(self.view.get(VolumeLocation, location_id(node_id, e.name)) for e in others):
-            return ""
-        nodes = {e.restored_on if is_out_of_reach(self.view, e) else e.node_id for e in others}
-        if len(nodes) != 1 or (to := nodes.pop()) in ("", node_id) or self._node_obstacle(to):
-            return ""
-        send = f"covey volume backup --node {self._names.typed(node_id)} {copy.name}"
-        command = f"{first}{send} | covey volume restore --node {self._names.typed(to)} {copy.name}"
-        return self._while_stopped(command, [copy] if copy.node_id == to else [])
-
-    def _standby(self, row: VolumeLocation) -> KnownCopy:
-        assert row.standby is not None, "it is a standby"
-        source_id = location_id(row.standby.source_node_id, row.name)
-        source = self.view.get(VolumeLocation, source_id)
-        if source is not None and not is_out_of_reach(self.view, source):
-            command = f"covey volume move {row.name} --to {self._names.typed(row.node_id)}"
-        elif source is not None and source.claims and not self._node_obstacle(source.node_id):
-            command = f"covey service recover {self.writer_of(source)}"
+    def _old(self, volume: Volume, current: Sequence[Volume]) -> KnownCopy:
+        found, retirement = self._directory(volume, CopyKind.OLD), volume.retirement
+        if retirement is None and (to := self._joined_at(volume.home, current)):
+            advice = Advice(AdviceKind.RESTORE_ARCHIVE, volume=volume.name, node_id=to, source=volume.home)
+            found = replace(found, advice=replace(advice, stop=self._running(current, to)))
         else:
-            command = f"covey node recover {self._names.typed(row.standby.source_node_id)}"
-        is_replaced = has_replaced_files(self.view, row, self._equal_at.get(row.id, 0))
-        if is_replaced and source is not None and is_out_of_reach(self.view, source):
-            command += f" && {self._restore_by_name(row)}"  # the recovery takes the backup, and sets it aside
-        elif is_replaced and source is not None:
-            command = self._while_stopped(f"covey volume revert {row.name}", [source])
+            found = replace(found, also_takes=self._left_behind(volume.home, current))
         return replace(
-            self._on_node(row.id, row.name, CopyKind.STANDBY, row.node_id),
-            at_ns=self._equal_at.get(row.id) or row.standby.equal_at_ns,
-            command=command,
-            owner_id=source_id,
-            is_removed=is_replaced,
+            found,
+            at_ns=volume.left_ns,
+            before_ns=volume.meta.updated_at_ns,
+            owner_id=self._owner(volume.id),
+            is_pinned=retirement is not None and (retirement.is_permanent or bool(retirement.pinned_for)),
+            # Without a moment, it was turned down, or has turned up, as on an old disk.
+            is_doubtful=bool(volume.fault) or not volume.left_ns,
         )
 
-    def _restore_by_name(self, copy: VolumeLocation) -> str:
-        """Return what restores a copy once it is in the trash. Its entry has no id until then."""
-        return f"covey trash restore --node {self._names.typed(copy.node_id)} {copy.name}"
+    def _standby(self, volume: Volume) -> KnownCopy:
+        assert volume.standby is not None, "it is complete"
+        name, node_id = volume.name, volume.standby.node_id
+        found = self._on_node(f"{volume.id}:standby", name, CopyKind.STANDBY, node_id)
+        at_ns = self._equal_at.get(volume.id) or volume.standby.equal_at_ns
+        is_lost, is_removed = is_out_of_reach(self.view, volume), has_replaced_files(self.view, volume, at_ns)
+        if is_lost and is_removed:
+            advice = Advice(AdviceKind.RESTORE_TRASH, volume=name, node_id=node_id)
+            found = replace(found, obstacle=found.obstacle or "a recovery puts it into the trash first")
+        elif is_lost:
+            advice = recover_advice(self.view, volume, self.writer_of(volume))
+        elif is_removed:
+            stop = self._running([volume], volume.home)
+            advice = Advice(AdviceKind.REVERT, volume=name, node_id=volume.home, stop=stop)
+        else:
+            advice = Advice(AdviceKind.MOVE, volume=name, node_id=node_id)
+        return replace(found, at_ns=at_ns, advice=advice, owner_id=volume.id, is_removed=is_removed)
 
-    def _spare(self, spare: SpareCopy, current: Sequence[VolumeLocation]) -> KnownCopy:
-        there = [each for each in current if each.node_id == spare.node_id]
-        entries = " ".join(sorted(e.entry_id for e in (spare, *self._entries_with(spare, current))))
-        command = self._while_stopped(f"covey trash restore {entries}", there)
-        # Tasks that wait for their data go to a restored copy by themselves.
-        used = [
-            e
-            for e in current
-            if e.node_id != spare.node_id and not (e.lost or self._node_obstacle(e.node_id))
-        ]
-        alone = f"covey trash restore {spare.entry_id} && "
-        is_lost = all(is_out_of_reach(self.view, each) for each in current)
-        if (is_lost or entries == spare.entry_id) and (
-            joining := self._joining(spare.node_id, current, alone)
-        ):
-            command, used = joining, []
-        elif used:
-            command += f" && covey volume use {spare.name} --node {self._names.typed(spare.node_id)}"
-        found, node = (
-            self._on_node(spare.id, spare.name, CopyKind.TRASH, spare.node_id),
-            self.view.get(Node, spare.node_id),
+    def _spare(self, spare: SpareCopy, current: Sequence[Volume]) -> KnownCopy:
+        node_id, owner = spare.node_id, self._owner(spare.volume_id or spare.source_id or spare.pinned_for)
+        found = self._on_node(spare.id, spare.name, CopyKind.TRASH, node_id)
+        current = [each for each in current if each.id == owner] or current
+        entries = sorted(each.entry_id for each in (spare, *self._entries_with(spare, current)))
+        advice = Advice(
+            AdviceKind.RESTORE_TRASH, volume=spare.name, node_id=node_id, source=" ".join(entries)
         )
-        if spare.is_standby and node is not None and not found.obstacle:
-            found = replace(found, obstacle=UNDER_WAY)
+        in_use = [each for each in current if not is_out_of_reach(self.view, each)]
+        if (len(entries) == 1 or not in_use) and (to := self._joined_at(node_id, current)):
+            advice = replace(advice, source=spare.entry_id, to_node_id=to)
+        elif in_use and all(each.home != node_id for each in current):  # else the restore itself chooses it
+            advice = replace(advice, to_node_id=node_id)
+            found = replace(found, also_takes=self._left_behind(node_id, in_use))
+        stop = () if advice.to_node_id == node_id else self._running(current, advice.to_node_id or node_id)
         return replace(
             found,
             at_ns=spare.files_ns,
             before_ns=spare.removed_ns,
-            command=command,
-            also_takes=self._companions(spare.node_id, used),
-            owner_id=spare.source_id or pinned_copy_id(spare),
+            obstacle=found.obstacle or (UNDER_WAY if spare.is_standby else ""),
+            advice=replace(advice, stop=stop),
+            owner_id=owner,
             is_removed=spare.is_removed,
             is_pinned=spare.is_permanent or bool(spare.pinned_for),
         )
 
-    def _entries_with(self, spare: SpareCopy, current: Sequence[VolumeLocation]) -> Iterator[SpareCopy]:
-        """Yield the entries of the other volumes of its slots that are in that trash, and of the same moment."""
-        for name in self._companions(spare.node_id, current) if spare.files_ns else ():
-            for each in self._spares.get(name, ()):
-                is_alike = abs(each.files_ns - spare.files_ns) <= limits.copy_moments_apart_ns
-                if is_alike and each.node_id == spare.node_id and not each.is_removed:
-                    yield each
-                    break
-
-    def _backup(self, name: str, series: BackupSeries, current: Sequence[VolumeLocation]) -> KnownCopy:
-        lineages = series.source.lineages
-        owners = [each for each in current if each.lineage and each.lineage in lineages]
+    def _backup(self, name: str, series: BackupSeries, current: Sequence[Volume]) -> KnownCopy:
+        owner = next((e.id for e in self._volumes.get(name, ()) if e.id in series.source.lineages), "")
         replaced = [
-            e for e in owners or current[:1] if e.claims and not (e.lost or self._node_obstacle(e.node_id))
+            each
+            for each in [each for each in current if each.id == owner] or current[:1]
+            if each.id in self._bindings and has_directory(each) and is_up(self.view, each.home)
         ]
         addresses = ("", *(each.backups.address for each in self.view.all(Cluster)))
         meant = f"{series.id}:{series.chosen_id}" if is_replaced(series) and series.chosen_id else series.id
+        stop = self._running(replaced, replaced[0].home) if replaced else ()
         return KnownCopy(
             series.id,
             name,
@@ -325,64 +279,97 @@ class KnownCopies:
             series.id,
             at_ns=best_backup_ns(series) or series.good_at_ns,
             obstacle="" if series.address in addresses else "it is at an earlier destination",
-            command=self._while_stopped(
-                f"covey backup restore {'--force ' if replaced else ''}{meant}", replaced
-            ),
-            owner_id=next((each.id for each in owners), ""),
+            advice=Advice(AdviceKind.RESTORE_BACKUP, source=meant, force=bool(replaced), stop=stop),
+            owner_id=owner,
             is_removed=series.is_removed or not best_backup_ns(series),
             is_doubtful=series.is_doubtful,
         )
 
-    def _while_stopped(self, command: str, replaced: Sequence[VolumeLocation]) -> str:
-        """Have the services whose copies a command replaces stop before it, and start after it."""
-        names = {claim.service for each in replaced if not each.lost for claim in each.claims}
-        if not (
-            running := " ".join(sorted(e.name for e in self._services if e.name in names and not e.stopped))
-        ):
-            return command
-        return f"covey service stop {running} && {command} && covey service start {running}"
-
     def _on_node(self, id: str, name: str, kind: CopyKind, node_id: str) -> KnownCopy:
-        return KnownCopy(
-            id, name, kind, self._names.shown(node_id), node_id, obstacle=self._node_obstacle(node_id)
-        )
+        place = self.node_names.shown(node_id)
+        obstacle = "" if is_up(self.view, node_id) else f"node {place} is down"
+        return KnownCopy(id, name, kind, place, node_id, obstacle=obstacle)
 
-    def _node_obstacle(self, node_id: str) -> str:
-        node = self.view.get(Node, node_id)
-        if node is not None and node.status.state is NodeState.READY:
+    def _owner(self, volume_id: str) -> str:
+        """A directory that a move has left behind has the data of the volume whose id it had."""
+        volume = self.view.get(Volume, volume_id)
+        origin = volume and self.view.get(Volume, volume.origin)
+        is_left = volume and origin and volume.state is VolumeState.OLD and origin.name == volume.name
+        return origin.id if origin and is_left and volume_id not in self._replaced else volume_id
+
+    # --- a task takes all its volumes from one node ---
+
+    def _companions(self, current: Sequence[Volume]) -> list[Volume]:
+        """List the other volumes of the slots that write to these."""
+        slots = (slot for each in current for slot in writing_slots(self.view, each))
+        found = {each.id: each for slot in slots for each in volumes_of_slot(self.view, *slot)}
+        return [each for each in found.values() if each.name != current[0].name and not is_folder(each.name)]
+
+    def _left_behind(self, node_id: str, current: Sequence[Volume]) -> tuple[str, ...]:
+        """Name the other volumes that the slots of a volume would leave behind, if they went to its copy on a node."""
+        return tuple(sorted({each.name for each in self._companions(current) if each.home != node_id}))
+
+    def _joined_at(self, node_id: str, current: Sequence[Volume]) -> str:
+        """Return the node to which a copy has to be sent from this one, since its slots' other volumes are there.
+
+        Empty if those are lost too, or if the slots can go back to this node with all their volumes.
+        """
+        others = self._companions(current) if len(current) == 1 else []
+        homes = {each.home for each in others if not is_out_of_reach(self.view, each)}
+        if len(homes) != 1 or node_id in homes:
             return ""
-        return f"node {self._names.shown(node_id)} is down"
+        there = {e.name for other in others for e in self._volumes.get(other.name, ()) if e.home == node_id}
+        may_return = not is_out_of_reach(self.view, current[0]) and all(e.name in there for e in others)
+        return "" if may_return else homes.pop()
 
-    def writer_of(self, copy: VolumeLocation) -> str:
-        """Name a service that claims a copy: one that exists, if there is any."""
-        present = {each.name for each in self._services}
-        return min((each.service for each in copy.claims), key=lambda name: name not in present)
+    def _entries_with(self, spare: SpareCopy, current: Sequence[Volume]) -> Iterator[SpareCopy]:
+        """Yield the entries of the other volumes of its slots that are in that trash, and of the same moment."""
+        for name in self._left_behind(spare.node_id, current) if spare.files_ns else ():
+            for each in self._spares.get(name, ()):
+                is_alike = abs(each.files_ns - spare.files_ns) <= limits.copy_moments_apart_ns
+                if is_alike and each.node_id == spare.node_id and not each.is_removed:
+                    yield each
+                    break
+
+    def _running(self, volumes: Iterable[Volume], node_id: str) -> tuple[str, ...]:
+        """Name the services that have to stop while those of these volumes that are on a node get other files."""
+        names = {name for e in volumes if e.home == node_id and not e.fault for name in self._users(e)}
+        return tuple(sorted(names.intersection(self._started))) if names else ()
+
+    def _users(self, volume: Volume) -> set[str]:
+        return {name for each in self._bindings.get(volume.id, ()) for name in services_of(each)}
 
     # --- what is read once ---
 
     @cached_property
-    def _names(self) -> NodeNames:
+    def node_names(self) -> NodeNames:
+        """The names of the nodes, for texts about the copies."""
         return NodeNames(self.view.all(Node))
 
     @cached_property
-    def _services(self) -> Sequence[Service]:
-        return [each for each in self.view.all(Service) if not each.pending_delete]
+    def _started(self) -> set[str]:
+        return {each.name for each in self.view.all(Service) if not (each.pending_delete or each.stopped)}
 
     @cached_property
-    def _locations(self) -> Mapping[str, Sequence[VolumeLocation]]:
-        found = defaultdict[str, list[VolumeLocation]](list)
-        for each in self.view.all(VolumeLocation):
-            if not is_folder(each.name):
+    def _volumes(self) -> Mapping[str, Sequence[Volume]]:
+        """By name. The files of a file server are no node's."""
+        found = defaultdict[str, list[Volume]](list)
+        for each in self.view.all(Volume):
+            if not (is_folder(each.name) or each.is_remote):
                 found[each.name].append(each)
         return found
 
     @cached_property
-    def _by_slot(self) -> Mapping[tuple[str, int], Sequence[VolumeLocation]]:
-        found = defaultdict[tuple[str, int], list[VolumeLocation]](list)
-        for each in (each for some in self._locations.values() for each in some):
-            for claim in each.claims:
-                found[claim.service, claim.slot].append(each)
+    def _bindings(self) -> Mapping[str, Sequence[Binding]]:
+        """By the id of their volume."""
+        found = defaultdict[str, list[Binding]](list)
+        for each in self.view.all(Binding):
+            found[each.volume_id].append(each)
         return found
+
+    @cached_property
+    def _replaced(self) -> set[str]:
+        return {each.replaced_id for some in self._bindings.values() for each in some}
 
     @cached_property
     def _spares(self) -> Mapping[str, Sequence[SpareCopy]]:
@@ -401,22 +388,11 @@ class KnownCopies:
                     found[name].append(each)
         return found
 
-    def _volumes_in(self, series: BackupSeries) -> Iterator[str]:
-        if series.source.volume:
-            yield series.source.volume
-        elif series.volumes:
-            yield from series.volumes
-        else:  # managers below feature level 8 have stored these dumps
-            yield from filter(None, map(self._by_lineage.get, series.source.lineages))
-
-    @cached_property
-    def _by_lineage(self) -> Mapping[str, str]:
-        return {e.lineage: name for name, some in self._locations.items() for e in some if e.lineage}
-
-
-def _has_files(copy: VolumeLocation) -> bool:
-    """The target of a move has only some of them, and those of a file server are no node's."""
-    return (copy.used or copy.gone_back) and not (copy.shared or copy.leftover)
+    def _volumes_in(self, series: BackupSeries) -> Sequence[str]:
+        if series.source.volume or series.volumes:
+            return [series.source.volume] if series.source.volume else series.volumes
+        # Managers below feature level 8 have stored these dumps.
+        return [each.name for id in series.source.lineages if (each := self.view.get(Volume, id))]
 
 
 def _best_first(copies: Iterable[KnownCopy]) -> list[KnownCopy]:

@@ -1,19 +1,31 @@
-"""Which standbys and backups there are of the data on a node that is down or removed, and how people get them back."""
+"""Which slots have or had data on a node that is down or removed, and which standbys and backups there are of it."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
-from covey.model.backups import moment_text
+from covey.model.binding_owners import is_of_node, owning_slot, services_of
 from covey.model.chosen_backups import best_backup_ns
-from covey.model.names import node_name
-from covey.model.node_names import NodeNames
-from covey.model.objects import BackupSeries, Cluster, LostData, Node, Service, VolumeLocation, location_id
+from covey.model.objects import Advice, BackupSeries, Binding, Cluster, Node, Service, Task, Volume
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import is_complete
-from covey.model.states import NodeState
+from covey.model.states import AdviceKind, NodeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.updates.stable_revision import stable_revision
-from covey.model.volumes import has_members, is_folder
+from covey.model.volumes import has_members
+
+from .bindings import bound_mounts, counts_as_written, slots_of, written_mounts
+
+
+class VolumeBackups(NamedTuple):
+    """The `series` of some volumes, and the names of those that have one.
+
+    Of their newest backups, the oldest is from `at_ns`; 0 if none is known.
+    """
+
+    volumes: tuple[str, ...] = ()
+    series: tuple[str, ...] = ()
+    at_ns: int = 0
 
 
 def is_member(spec: ServiceSpec) -> bool:
@@ -27,111 +39,101 @@ def is_scaled_away(view: StoredObjects, service: Service, slot: int) -> bool:
     return not mode.kind.job and slot > max(mode.replicas, 1)
 
 
-def data_on(view: StoredObjects, node_id: str) -> Iterator[tuple[Service, int, list[VolumeLocation]]]:
-    """Yield each slot that claims data on a node, with those copies. Slots that were scaled away are left out."""
-    slots = defaultdict[tuple[str, int], list[VolumeLocation]](list)
-    for copy in view.all(VolumeLocation):
-        if copy.node_id == node_id and (copy.used or is_folder(copy.name)):
-            for claim in copy.claims:
-                slots[claim.service, claim.slot].append(copy)
-    services = {each.name: each for each in view.all(Service) if not each.pending_delete} if slots else {}
-    for (name, slot), copies in sorted(slots.items(), key=lambda each: each[0]):
-        if (service := services.get(name)) is not None and not is_scaled_away(view, service, slot):
-            yield service, slot, sorted(copies, key=lambda each: each.name)
+def writing_slots(view: StoredObjects, volume: Volume) -> list[tuple[Service, int]]:
+    """List the slots that are bound to a volume and write to it; if none does, those that read it.
 
-
-def is_restored(view: StoredObjects, service: Service, slot: int, copy: VolumeLocation) -> bool:
-    """Tell whether a backup of a slot's copy is on another node, by a restore that is complete.
-
-    It does not count if that node has failed too, before any slot claimed the restored copy.
+    A global service has none, since its tasks need only their own node's data.
     """
-    there = view.get(VolumeLocation, location_id(copy.restored_on, copy.name))
-    if there is None or (_is_down(view, there.node_id) and not there.claims):
-        return False
-    return there.unfinished_restore is None and str(slot) not in service.unloaded
+    node = view.get(Node, volume.home) or Node()
+    slots, writers = list[tuple[Service, int]](), list[tuple[Service, int]]()
+    for service, slot in sorted(slots_of(view, volume), key=lambda each: (each[0].name, each[1])):
+        spec = stable_revision(view, service).spec
+        if not (spec.mode.kind.everywhere or service.pending_delete):
+            slots.append((service, slot))
+            if written_mounts(spec, Task(service_id=service.id, slot=slot), node, volume.name):
+                writers.append((service, slot))
+    return writers or slots
 
 
-def _is_down(view: StoredObjects, node_id: str) -> bool:
+def volumes_of_slot(view: StoredObjects, service: Service, slot: int) -> list[Volume]:
+    """List the volumes and folders that a slot is bound to."""
+    mounts = bound_mounts(view, stable_revision(view, service).spec, Task(service_id=service.id, slot=slot))
+    return list({each.volume.id: each.volume for each in mounts}.values())
+
+
+def services_needing(view: StoredObjects, volume: Volume) -> list[str]:
+    """Name the services of the `writing_slots` of a volume."""
+    return list(dict.fromkeys(service.name for service, _ in writing_slots(view, volume)))
+
+
+def data_on(view: StoredObjects, node_id: str) -> Iterator[tuple[Service, int, list[Volume]]]:
+    """Yield each slot that has data on a node, or may have some, with those volumes and folders."""
+    found, services = defaultdict[tuple[str, int], list[Volume]](list), dict[str, Service]()
+    there = [each for each in view.all(Volume) if each.home == node_id and not each.is_remote]
+    for volume in sorted(there, key=lambda each: each.name):
+        for service, slot in writing_slots(view, volume) if _may_have_data(view, volume) else ():
+            found[service.name, slot].append(volume)
+            services[service.name] = service
+    for (name, slot), volumes in sorted(found.items(), key=lambda each: each[0]):
+        yield services[name], slot, volumes
+
+
+def _may_have_data(view: StoredObjects, volume: Volume) -> bool:
+    return counts_as_written(view, volume, (each for each in view.all(Task) if each.node_id == volume.home))
+
+
+def left_by(view: StoredObjects, service: Service) -> list[tuple[int, Volume]]:
+    """List the volumes that the slots of a service have left by an empty start, each after the number of its slot."""
+    found = list[tuple[int, Volume]]()
+    for binding in view.all(Binding):
+        if binding.replaced_id and service.name in services_of(binding) and not is_of_node(binding):
+            left, now = view.get(Volume, binding.replaced_id), view.get(Volume, binding.volume_id)
+            slots = [
+                slot for each, slot in (writing_slots(view, now) if now else ()) if each.id == service.id
+            ]
+            own = (slot for slot in slots if owning_slot(binding) in (None, slot))
+            found += [(slot, left) for slot in own if left is not None]
+    return sorted(found, key=lambda each: (each[0], each[1].name))
+
+
+def last_standbys_on(view: StoredObjects, node_id: str) -> list[Volume]:
+    """List the volumes that services need and cannot reach, and whose standby is on this node."""
+    kept = (e for e in view.all(Volume) if e.standby and e.standby.node_id == node_id and is_complete(e))
+    lost = (each for each in kept if each.fault or is_lost_node(view, each.home))
+    return sorted((each for each in lost if services_needing(view, each)), key=lambda each: each.name)
+
+
+def is_lost_node(view: StoredObjects, node_id: str) -> bool:
+    """Tell whether a node is down or removed."""
     node = view.get(Node, node_id)
-    return node is not None and node.status.state is NodeState.DOWN
+    return node is None or node.status.state is NodeState.DOWN
 
 
-def last_standbys_on(view: StoredObjects, node_id: str) -> list[VolumeLocation]:
-    """List the copies that services need and cannot reach, and whose standby is on this node."""
-    rows = (e for e in view.all(VolumeLocation) if e.node_id == node_id and is_complete(e))
-    ids = sorted(location_id(e.standby.source_node_id, e.name) for e in rows if e.standby)
-    sources = filter(None, (view.get(VolumeLocation, id) for id in ids))
-    return [
-        e
-        for e in sources
-        if (e.lost or e.gone_back or _is_down(view, e.node_id)) and services_needing(view, e)
-    ]
-
-
-def services_needing(view: StoredObjects, copy: VolumeLocation) -> list[str]:
-    """Name the services that claim a copy, and have no restored backup in its place."""
-    services = {each.name: each for each in view.all(Service) if not each.pending_delete}
-    claims = (
-        e
-        for e in copy.claims
-        if e.service in services and not is_scaled_away(view, services[e.service], e.slot)
-    )
-    return [e.service for e in claims if not is_restored(view, services[e.service], e.slot, copy)]
-
-
-def loss_of(view: StoredObjects, node: Node, slot: int, copies: Sequence[VolumeLocation]) -> LostData:
-    """Describe those of a slot's copies on a node that have backups. Any service that mounts one may make them."""
-    lineages = {each.lineage for each in copies} - {""}
+def backups_of(view: StoredObjects, volumes: Sequence[Volume]) -> VolumeBackups:
+    """Describe the backups of some volumes. Any service that mounts one may make them."""
+    ids = {each.id for each in volumes}
     addresses = ("", *(each.backups.address for each in view.all(Cluster)))
     series = [
         each
-        for each in (view.all(BackupSeries) if lineages else ())
-        if not lineages.isdisjoint(each.source.lineages) and (each.address in addresses or not each.has_ended)
+        for each in view.all(BackupSeries)
+        if not ids.isdisjoint(each.source.lineages) and (each.address in addresses or not each.has_ended)
     ]
-    newest = dict[str, int]()  # by lineage
+    newest = dict[str, int]()  # by volume
     for each in series:
-        for lineage in lineages.intersection(each.source.lineages):
-            newest[lineage] = max(newest.get(lineage, 0), 0 if each.is_partial else best_backup_ns(each))
-    return LostData(
-        slot,
-        node.id,
-        node_name(node),
-        tuple(each.name for each in copies if each.lineage in newest),
+        for id in ids.intersection(each.source.lineages):
+            newest[id] = max(newest.get(id, 0), 0 if each.is_partial else best_backup_ns(each))
+    return VolumeBackups(
+        tuple(each.name for each in volumes if each.id in newest),
         tuple(sorted(each.id for each in series)),
         min(filter(None, newest.values()), default=0),
     )
 
 
-def recover_command(view: StoredObjects, node_id: str) -> str:
-    """Return the command that brings back a node's data."""
-    return f"covey node recover {NodeNames(view.all(Node)).typed(node_id)}"
-
-
-def shard_advice(service: str, loss: LostData) -> str:
-    """Begin the advice for a member that has a backup. Covey cannot tell whether the others have its data."""
-    if not loss.backup_at_ns:
-        return ""
-    return (
-        f"restore the backup of {moment_text(loss.backup_at_ns)} only if no other replica has its data "
-        f"(covey backup restore {service}.{loss.slot}); otherwise "
+def recover_advice(view: StoredObjects, volume: Volume, service: str = "") -> Advice:
+    """Return the recovery of a volume: that of its node or, while that is up, of a `service` that needs it."""
+    if service and not is_lost_node(view, volume.home):
+        return Advice(AdviceKind.RECOVER, service)
+    is_removed = view.get(Node, volume.home) is None
+    return Advice(
+        AdviceKind.RECOVER, node_id=volume.home_name if is_removed and volume.home_name else volume.home
     )
-
-
-def open_losses(view: StoredObjects, service: Service) -> list[LostData]:
-    """List the losses of a service that have a good backup, that nobody has accepted, and that no restore is at."""
-    slots = (each for each in service.lost_data if not is_scaled_away(view, service, each.slot))
-    losses = (each for each in slots if str(each.slot) not in service.unloaded)
-    return [each for each in losses if each.volumes and each.backup_at_ns and not each.is_accepted]
-
-
-def is_given_up(view: StoredObjects, service: Service, slot: int, node_id: str) -> bool:
-    """Tell whether somebody has accepted that a slot goes on without its data on a node, and that node is gone."""
-    own = (each for each in service.lost_data if (each.slot, each.node_id) == (slot, node_id))
-    return any(each.is_accepted for each in own) and view.get(Node, node_id) is None
-
-
-def replace_command(view: StoredObjects, service: Service, loss: LostData) -> str:
-    """Return the command that restores the backup of a loss, in place of what the service has written since."""
-    is_there = view.get(Node, loss.node_id) is not None
-    node = NodeNames(view.all(Node)).typed(loss.node_id) if is_there else loss.node_name
-    return f"covey node recover --replace {service.name} {node}"

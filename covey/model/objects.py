@@ -1105,6 +1105,9 @@ class Advice(Part, frozen=True):
     volume: str = ""
     node_id: str = ""
     source: str = ""
+    to_node_id: str = ""
+    force: bool = False
+    stop: tuple[str, ...] = ()
 
 
 class VolumeOperation(Part, frozen=True):

@@ -3,56 +3,52 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
-from covey.derived.copy_advice import copy_name, gone_back_words, way_back
-from covey.derived.known_copies import files_of, returned_copy
+from covey.derived.known_copies import is_back
+from covey.derived.lost_data import services_needing
 from covey.model.names import listed, node_name
 from covey.model.nodes.conditions import DISK_FULL, DISK_LOW
-from covey.model.objects import Service, SpareCopy, VolumeLocation
+from covey.model.objects import SpareCopy, Volume
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
+from covey.model.states import VolumeFault, VolumeState
+from covey.wording.ways_back import copy_name, gone_back_words, way_back
 
 from .facts import ProblemFacts
 
 
 def gone_back(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the volumes that have older files than they had."""
-    for copy in facts.view.all(VolumeLocation):
-        if copy.gone_back and not copy.superseded:
+    for volume in facts.view.all(Volume):
+        if volume.fault is VolumeFault.GONE_BACK and volume.state is not VolumeState.OLD:
             yield ClusterProblem(
-                f"gone-back:{copy.id}",
+                f"gone-back:{volume.id}",
                 ProblemKind.VOLUME_GONE_BACK,
                 ProblemSeverity.CRITICAL,
-                f"Volume {copy.name} has gone back in time",
-                *gone_back_words(facts.copies, copy),
-                service=facts.copies.writer_of(copy) if copy.claims else "",
-                node_id=copy.node_id,
+                f"Volume {volume.name} has gone back in time",
+                *gone_back_words(facts.copies, volume),
+                service=facts.copies.writer_of(volume),
+                node_id=volume.home,
             )
 
 
 def left_pins(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the services that went on with older or no files, although a better copy has survived."""
-    spares = facts.view.all(SpareCopy)
-    pinned = {each.id: each for each in spares if each.pinned_for and not returned_copy(facts.view, each)}
-    names = {each.name for each in pinned.values()}
-    present = (
-        {each.name for each in facts.view.all(Service) if not each.pending_delete} if names else set[str]()
-    )
-    for copy in facts.view.all(VolumeLocation) if names else ():
-        services = [each.service for each in copy.claims if each.service in present]
-        if copy.name not in names or not (services and copy.used):
-            continue
-        for other in facts.copies.beside(copy):
-            if (spare := pinned.get(other.id)) is not None and spare.pinned_for != files_of(copy):
-                yield ClusterProblem(
-                    f"pinned:{spare.id}",
-                    ProblemKind.DATA_LEFT,
-                    ProblemSeverity.WARNING,
-                    f"{services[0]}: another copy may have writes that it lacks",
-                    f"volume {copy.name} has gone on from other files than {copy_name(other)}",
-                    f"{way_back(other)}, or give it up: `covey trash rm {spare.entry_id}`",
-                    caused_by=facts.outage_of([spare.node_id]),
-                    service=services[0],
-                    node_id=spare.node_id,
-                )
+    pinned = {e.id: e for e in facts.view.all(SpareCopy) if e.pinned_for and not is_back(facts.view, e)}
+    for name in sorted({each.name for each in pinned.values()}):
+        for volume in facts.copies.current(name):
+            services = services_needing(facts.view, volume)
+            for other in facts.copies.beside(volume) if services else ():
+                if (spare := pinned.get(other.id)) is not None and spare.pinned_for != volume.id:
+                    yield ClusterProblem(
+                        f"pinned:{spare.id}",
+                        ProblemKind.DATA_LEFT,
+                        ProblemSeverity.WARNING,
+                        f"{services[0]}: another copy may have writes that it lacks",
+                        f"volume {name} has gone on from other files than {copy_name(other)}",
+                        f"{way_back(facts.copies, other)}, or give it up: `covey trash rm {spare.entry_id}`",
+                        caused_by=facts.outage_of([spare.node_id]),
+                        service=services[0],
+                        node_id=spare.node_id,
+                    )
 
 
 def pins_on_full_disks(facts: ProblemFacts) -> Iterator[ClusterProblem]:

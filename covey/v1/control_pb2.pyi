@@ -499,7 +499,7 @@ class ListKnownCopiesResponse(_message.Message):
     def __init__(self, copies: _Optional[_Iterable[_Union[KnownCopy, _Mapping]]] = ...) -> None: ...
 
 class KnownCopy(_message.Message):
-    __slots__ = ("id", "volume", "kind", "place", "node_id", "at_ns", "before_ns", "obstacle", "command", "owner_id", "is_live", "is_removed", "is_doubtful", "is_pinned", "also_takes")
+    __slots__ = ("id", "volume", "kind", "place", "node_id", "at_ns", "before_ns", "obstacle", "command", "owner_id", "is_live", "is_removed", "is_doubtful", "is_pinned", "also_takes", "advice")
     ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -515,6 +515,7 @@ class KnownCopy(_message.Message):
     IS_DOUBTFUL_FIELD_NUMBER: _ClassVar[int]
     IS_PINNED_FIELD_NUMBER: _ClassVar[int]
     ALSO_TAKES_FIELD_NUMBER: _ClassVar[int]
+    ADVICE_FIELD_NUMBER: _ClassVar[int]
     id: str
     volume: str
     kind: str
@@ -530,7 +531,8 @@ class KnownCopy(_message.Message):
     is_doubtful: bool
     is_pinned: bool
     also_takes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., volume: _Optional[str] = ..., kind: _Optional[str] = ..., place: _Optional[str] = ..., node_id: _Optional[str] = ..., at_ns: _Optional[int] = ..., before_ns: _Optional[int] = ..., obstacle: _Optional[str] = ..., command: _Optional[str] = ..., owner_id: _Optional[str] = ..., is_live: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., is_pinned: _Optional[bool] = ..., also_takes: _Optional[_Iterable[str]] = ...) -> None: ...
+    advice: _objects_pb2.Advice
+    def __init__(self, id: _Optional[str] = ..., volume: _Optional[str] = ..., kind: _Optional[str] = ..., place: _Optional[str] = ..., node_id: _Optional[str] = ..., at_ns: _Optional[int] = ..., before_ns: _Optional[int] = ..., obstacle: _Optional[str] = ..., command: _Optional[str] = ..., owner_id: _Optional[str] = ..., is_live: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., is_pinned: _Optional[bool] = ..., also_takes: _Optional[_Iterable[str]] = ..., advice: _Optional[_Union[_objects_pb2.Advice, _Mapping]] = ...) -> None: ...
 
 class PlannedMove(_message.Message):
     __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids", "standby_volumes", "leaves_node", "equal_at_ns", "marks")

@@ -1264,20 +1264,26 @@ class Retirement(_message.Message):
     def __init__(self, unsent_since_ns: _Optional[int] = ..., pinned_for: _Optional[str] = ..., is_permanent: _Optional[bool] = ...) -> None: ...
 
 class Advice(_message.Message):
-    __slots__ = ("kind", "service", "slot", "volume", "node_id", "source")
+    __slots__ = ("kind", "service", "slot", "volume", "node_id", "source", "to_node_id", "force", "stop")
     KIND_FIELD_NUMBER: _ClassVar[int]
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     SLOT_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
+    TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    STOP_FIELD_NUMBER: _ClassVar[int]
     kind: _types_pb2.AdviceKind
     service: str
     slot: str
     volume: str
     node_id: str
     source: str
-    def __init__(self, kind: _Optional[_Union[_types_pb2.AdviceKind, str]] = ..., service: _Optional[str] = ..., slot: _Optional[str] = ..., volume: _Optional[str] = ..., node_id: _Optional[str] = ..., source: _Optional[str] = ...) -> None: ...
+    to_node_id: str
+    force: bool
+    stop: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, kind: _Optional[_Union[_types_pb2.AdviceKind, str]] = ..., service: _Optional[str] = ..., slot: _Optional[str] = ..., volume: _Optional[str] = ..., node_id: _Optional[str] = ..., source: _Optional[str] = ..., to_node_id: _Optional[str] = ..., force: _Optional[bool] = ..., stop: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class VolumeOperation(_message.Message):
     __slots__ = ("id", "kind", "to_node_id", "renewals", "before", "finish", "undo")

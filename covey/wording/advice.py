@@ -4,17 +4,20 @@
 |---|---|
 | `START_NODE`, `ACTIVATE_NODE` | `node_id` |
 | `MOVE`, `USE` | `volume`, the `node_id` that it is to be on, and as `source` the node that it leaves, if needed |
-| `RECOVER` | `service`, or else `node_id` |
-| `RESTORE_BACKUP` | as `source` the name of a backup or series, or else `service` and `slot`; `node_id` if it matters |
-| `RESTORE_ARCHIVE`, `REVERT`, `REMOVE` | `volume`, `node_id` |
-| `RESTORE_TRASH` | `node_id`, and as `source` the id of the entry |
-| `START_EMPTY`, `DECLARE_SEPARATE` | `service` |
+| `RECOVER` | `service`, or else `node_id`; with `force` both, and it replaces what the service has written since |
+| `RESTORE_BACKUP` | as `source` the name of a backup or series, or else `service` and `slot`; `node_id`, `force` if needed |
+| `RESTORE_ARCHIVE` | `volume`, `node_id`, and as `source` the node whose copy is the archive, if there is one |
+| `REVERT`, `REMOVE` | `volume`, `node_id` |
+| `RESTORE_TRASH` | as `source` the ids of entries, or else `node_id` and `volume`. Then `volume` goes on at `to_node_id` |
+| `START_EMPTY`, `DECLARE_SEPARATE` | `service`; the first may have a `slot` |
 | `STORED_COMMAND` | as `source` a command that an earlier release has stored |
 
-Without a `node_id`, the command has the placeholder NODE.
+Without a `node_id`, the command has the placeholder NODE. The services `stop` are stopped meanwhile.
 """
 
 from collections.abc import Iterable
+
+from msgspec.structs import replace
 
 from covey.model.node_names import NodeNames
 from covey.model.objects import Advice
@@ -26,11 +29,14 @@ _WORDS = {
     AdviceKind.MOVE: ("move the volume", "covey volume move {volume} --to {node}{from_node}"),
     AdviceKind.USE: ("use the files on node {shown}", "covey volume use {volume} --node {node}{from_node}"),
     AdviceKind.RECOVER: ("recover it from its standby or backups", "covey {recovered}"),
-    AdviceKind.RESTORE_BACKUP: ("restore a backup", "covey backup restore {backup}{on_node}"),
-    AdviceKind.RESTORE_ARCHIVE: ("restore an archive", "covey volume restore --node {node} {volume} FILE"),
-    AdviceKind.RESTORE_TRASH: ("restore it from the trash", "covey trash restore --node {node} {source}"),
+    AdviceKind.RESTORE_BACKUP: ("restore a backup", "covey backup restore {force}{backup}{on_node}"),
+    AdviceKind.RESTORE_ARCHIVE: (
+        "restore an archive",
+        "{pipe}covey volume restore --node {node} {volume}{file}",
+    ),
+    AdviceKind.RESTORE_TRASH: ("restore it from the trash", "covey trash restore {entries}"),
     AdviceKind.REVERT: ("bring back the earlier files", "covey volume revert --node {node} {volume}"),
-    AdviceKind.START_EMPTY: ("start empty", "covey service start --empty {service}"),
+    AdviceKind.START_EMPTY: ("start empty", "covey service start --empty {slot}"),
     AdviceKind.REMOVE: ("remove the copy on node {shown}", "covey volume rm --node {node} {volume}"),
     AdviceKind.DECLARE_SEPARATE: (
         "let each replica have files of its own",
@@ -42,7 +48,20 @@ _WORDS = {
 
 def advice_command(advice: Advice, names: NodeNames) -> str:
     """Return the command that follows an advice; empty if Covey has none for it."""
-    return _WORDS[advice.kind][1].format_map(_words(advice, names))
+    command = " && ".join(_WORDS[e.kind][1].format_map(_words(e, names)) for e in advice_steps(advice))
+    if services := " ".join(advice.stop):
+        return f"covey service stop {services} && {command} && covey service start {services}"
+    return command
+
+
+def advice_steps(advice: Advice) -> list[Advice]:
+    """Split an advice into its commands. Restored files have to be chosen, or copied to another node."""
+    if not advice.to_node_id:
+        return [advice]
+    then = Advice(AdviceKind.USE, volume=advice.volume, node_id=advice.to_node_id)
+    if advice.to_node_id != advice.node_id:
+        then = replace(then, kind=AdviceKind.RESTORE_ARCHIVE, source=advice.node_id)
+    return [advice, then]
 
 
 def advice_text(advice: Advice, names: NodeNames) -> str:
@@ -57,15 +76,22 @@ def hint_text(choices: Iterable[Advice], names: NodeNames) -> str:
 
 
 def _words(advice: Advice, names: NodeNames) -> dict[str, str]:
-    node = names.typed(advice.node_id) if advice.node_id else "NODE"
+    node, source = names.typed(advice.node_id) if advice.node_id else "NODE", names.typed(advice.source)
+    slot = ".".join(filter(None, (advice.service, advice.slot)))
+    recovered = f"service recover {advice.service}" if advice.service else f"node recover {node}"
     return {
         "service": advice.service,
+        "slot": slot,
         "volume": advice.volume,
         "source": advice.source,
         "node": node,
         "shown": names.shown(advice.node_id),
+        "force": "--force " if advice.force else "",
         "on_node": f" --node {node}" if advice.node_id else "",
-        "from_node": f" --from {names.typed(advice.source)}" if advice.source else "",
-        "recovered": f"service recover {advice.service}" if advice.service else f"node recover {node}",
-        "backup": advice.source or ".".join(filter(None, (advice.service, advice.slot))),
+        "from_node": f" --from {source}" if source else "",
+        "pipe": f"covey volume backup --node {source} {advice.volume} | " if source else "",
+        "file": "" if source else " FILE",
+        "entries": advice.source or f"--node {node} {advice.volume}",
+        "recovered": f"node recover --replace {advice.service} {node}" if advice.force else recovered,
+        "backup": advice.source or slot,
     }

@@ -2,10 +2,18 @@
 
 from collections.abc import Iterator, Sequence
 
-from covey.derived.known_copies import CopyKind, KnownCopy
+from msgspec.structs import replace
+
+from covey.derived.known_copies import CopyKind, KnownCopies, KnownCopy
 from covey.model import backups
 
 from . import text
+from .advice import advice_command
+
+
+def with_command(known: KnownCopies, copy: KnownCopy) -> KnownCopy:
+    """Return a copy as managers answer it, with the command of its advice."""
+    return replace(copy, command=advice_command(copy.advice, known.node_names)) if copy.advice else copy
 
 
 def data_owners(copies: Sequence[KnownCopy]) -> dict[str, str]:
