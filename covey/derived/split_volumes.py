@@ -110,8 +110,8 @@ def split_words(split: Split, names: NodeNames) -> tuple[str, str]:
         fix = "use a volume on a file server"
     else:
         fix = (
-            f"merge their files, run `covey service update --volume-sharing shared {services[0]}`, and choose one "
-            f"copy with `covey volume use {split.storage.volume} --node KEPT --from OTHER`"
+            "merge their files, and choose one copy with "
+            f"`covey volume use {split.storage.volume} --node KEPT --from OTHER`"
         )
     accept = f"`covey service update --volume-sharing separate {services[0]}`"
     return cause, f"{fix}. If separate copies are intended: {accept}"

@@ -1,4 +1,4 @@
-"""Reads and words `Task.missing_data`, by which the leader tells readers what a task lacks. Nothing decides by it. Pure."""
+"""Reads and words `Task.missing_data`, which tells readers what a task lacks. Nothing decides by it. Pure."""
 
 from .objects import MissingData, Task
 from .states import DataState

@@ -85,3 +85,8 @@ def check_change(before: Volume | None, event: VolumeEvent | None, after: Volume
 def has_directory(volume: Volume) -> bool:
     """Tell whether the home of a volume still has its directory, as far as the managers know. It may have gone back."""
     return volume.fault in (VolumeFault.NONE, VolumeFault.GONE_BACK)
+
+
+def is_told(volume: Volume) -> bool:
+    """Tell whether its home has to know of a volume. It need not know of an old one that has left it."""
+    return volume.state is not OLD or volume.retirement is not None or has_directory(volume)

@@ -50,10 +50,8 @@ FINDERS: tuple[Finder, ...] = (
     encryption.unprotected_nodes,
     nodes.reboots,
     nodes.audits,
-    service_data.left_copies,  # before the services, whose problem with the same key names the task
     services.of_services,
-    service_data.left_backups,  # after them, since it replaces that problem
-    service_data.left_mounts,
+    service_data.left_data,
     copies.gone_back,
     copies.left_pins,
     copies.pins_on_full_disks,
@@ -64,7 +62,7 @@ FINDERS: tuple[Finder, ...] = (
     routes.blocked_networks,
     backups.of_series,
     backups.findings,
-    stored_data.emptied_volumes,
+    stored_data.vanished_volumes,
     backups.without_series,
     backups.unloaded_dumps,
     standbys.of_standbys,

@@ -4,27 +4,27 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from covey import limits
-from covey.derived.copy_advice import survivors, way_back
+from covey.derived.copy_advice import survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind
 from covey.derived.lost_data import (
     data_on,
     is_member,
-    is_restored,
     last_standbys_on,
-    recover_command,
 )
 from covey.model.names import listed, node_name
 from covey.model.nodes.conditions import LEADER_UNREACHABLE, excluding, in_effect
 from covey.model.nodes.node_troubles import DOWN, trouble_name
 from covey.model.nodes.refused_nodes import CLONE_REMEDY, LOSS_REMEDIES, clone_cause, nodes_ahead
-from covey.model.objects import AuditSummary, Node, VolumeLocation
+from covey.model.objects import Advice, AuditSummary, Node, Volume
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age, duration_text
 from covey.model.reasons import NodeReason
 from covey.model.released_texts import node_reason
-from covey.model.states import Availability, NodeState
+from covey.model.states import AdviceKind, Availability, NodeState
 from covey.model.updates.stable_revision import stable_revision
+from covey.wording.advice import advice_command
 from covey.wording.nodes import JOIN_AGAIN, end_reboot_command, expired_causes
+from covey.wording.ways_back import way_back
 
 from .facts import ProblemFacts, down_key
 from .service_data import leavers
@@ -66,11 +66,9 @@ def _if_lost(facts: ProblemFacts, node: Node, word: str) -> str:
     """Say what to do if a node never returns: name the standbys or backups of its data, before its removal."""
     backups = dict[str, str]()
     for service, slot, copies in data_on(facts.view, node.id):
-        if not (copies := [each for each in copies if not is_restored(facts.view, service, slot, each)]):
-            continue
         is_replaceable = is_member(stable_revision(facts.view, service).spec)
         backups[service.name] = _best_copy(facts, copies, is_replaceable=is_replaceable)
-    names = sorted({service.name for service, copy in leavers(facts) if copy.node_id == node.id})
+    names = sorted({service.name for service, left in leavers(facts) if left.home == node.id})
     left = (
         f"It still has the data that {listed(names)} started without, which its removal gives up. "
         if names
@@ -78,13 +76,14 @@ def _if_lost(facts: ProblemFacts, node: Node, word: str) -> str:
     )
     if not backups:
         return f"{left}If it is lost for good, `covey node rm {word}` removes it"
+    recover = advice_command(Advice(AdviceKind.RECOVER, node_id=node.id), facts.copies.node_names)
     return (
         f"{left}It has the data of {listed([f'{name} ({text})' for name, text in backups.items()])}. "
-        f"If it is lost for good, run `{recover_command(facts.view, node.id)}`, and only then `covey node rm {word}`"
+        f"If it is lost for good, run `{recover}`, and only then `covey node rm {word}`"
     )
 
 
-def _best_copy(facts: ProblemFacts, copies: Sequence[VolumeLocation], *, is_replaceable: bool) -> str:
+def _best_copy(facts: ProblemFacts, copies: Sequence[Volume], *, is_replaceable: bool) -> str:
     """Say in a few words what else there is of the data of one slot. Of several volumes, it is the oldest best copy."""
     others = filter(None, (survivors(facts.copies, each) for each in copies))
     best = [min(found, key=lambda each: bool(each.obstacle)) for found in others]
@@ -98,7 +97,7 @@ def _best_copy(facts: ProblemFacts, copies: Sequence[VolumeLocation], *, is_repl
         return f"{part}standby on {copy.place}"
     if copy.kind in BACKUP_KINDS and copy.owner_id:
         return f"{part}backup from {age((facts.now_ns - copy.at_ns) / 1e9)} ago"
-    return f"its best copy needs a step of its own: {way_back(copy)}"
+    return f"its best copy needs a step of its own: {way_back(facts.copies, copy)}"
 
 
 def mass_silence(facts: ProblemFacts) -> Iterator[ClusterProblem]:

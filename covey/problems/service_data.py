@@ -1,184 +1,146 @@
 """The problems of services that run, but not on the files that their users expect."""
 
+import shlex
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
-from covey.derived.copy_advice import better_left, newer_than_backup, unused_restore
 from covey.derived.database_servers import database_server
-from covey.derived.lost_data import open_losses, replace_command
-from covey.derived.replica_copies import ReplicaCopies, common_mounts, left_words, replica_copies
+from covey.derived.lost_data import is_member, is_scaled_away
 from covey.derived.split_volumes import MountingService, Split, find_splits, may_split, split_words
+from covey.model.binding_owners import is_of_node, owning_service, owning_slot, services_of
 from covey.model.names import listed
-from covey.model.node_names import NodeNames
-from covey.model.objects import MountedStorage, Node, Service, Storage, Task, VolumeLocation
+from covey.model.objects import Advice, Binding, Service, Storage, Volume
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
-from covey.model.quantity import age
-from covey.model.storage import storage_at, storage_of, storage_text
+from covey.model.states import AdviceKind, VolumeFault
+from covey.model.storage import storage_of, storage_text
 from covey.model.updates.stable_revision import current_revision, stable_revision
-from covey.model.volume_sharing import SEPARATE, SHARED
-from covey.model.volumes import volume_name
+from covey.model.volume_sharing import SEPARATE
+from covey.model.volume_states import has_directory
+from covey.model.volumes import ANONYMOUS_LABEL, is_folder, local_mounts
+from covey.wording.advice import advice_command
+from covey.wording.ways_back import ways_text
 
 from .facts import ProblemFacts
 
 
 def split_files(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find split databases, split shared files, and the copies that scaling down has left.
+    """Find split databases, split shared files, and the volumes that scaling a split service down has left.
 
-    All of one volume have one key, so that the problem lasts while replicas stop, start or go.
+    All of one name have one key, so that the problem lasts while replicas stop, start or go.
     """
     specs = ((each, stable_revision(facts.view, each).spec) for each in facts.view.all(Service))
-    with_mounts = [(s, spec) for s, spec in specs if spec.task.container.mounts and not s.pending_delete]
-    if not with_mounts:
-        return
-    volumes = defaultdict[str, list[VolumeLocation]](list)
-    for copy in facts.view.all(VolumeLocation):
-        volumes[copy.name].append(copy)
-    users = [MountingService(s, spec, facts.view.tasks_of(s.id)) for s, spec in with_mounts]
-    shared = {name for name, copies in volumes.items() if any(each.shared for each in copies)}
-    splits = {e.storage: e for e in find_splits((u for u in users if may_split(u.service, u.spec)), shared)}
-    left = dict[Storage, tuple[str, Sequence[VolumeLocation]]]()
-    for user in users:
-        for mount, claimed, idle in _claimed_copies(facts, user, volumes):
-            storage = storage_of(mount, mount.source) or Storage(volume=mount.source)
-            is_shared = user.spec.task.placement.volume_sharing == SHARED
-            # A replica that still waits for a lost node is about to follow the others.
-            in_use = [e for e in claimed if not (e.node_id in facts.down and (is_shared or e.restored_on))]
-            if len(in_use) > 1 and not mount.read_only:
-                server = database_server(user.spec, user.tasks)
-                nodes = frozenset(each.node_id for each in in_use)
-                splits.setdefault(
-                    storage, Split(storage, (user,), nodes, bool(server and mount in server.mounts))
-                )
-            if idle:
-                left[storage] = user.service.name, idle
-    yield from (
-        _scaled_down(facts, storage, *each) for storage, each in left.items() if storage not in splits
-    )
+    users = [
+        MountingService(service, spec, facts.view.tasks_of(service.id))
+        for service, spec in specs
+        if spec.task.container.mounts and not service.pending_delete
+    ]
+    remote = {each.name for each in facts.view.all(Volume) if each.is_remote} if users else set[str]()
+    splits = {e.storage: e for e in find_splits((u for u in users if may_split(u.service, u.spec)), remote)}
+    left = dict[Storage, ClusterProblem]()
+    for split, idle in _split_slots(facts, users):
+        if len(split.node_ids) > 1:
+            splits.setdefault(split.storage, split)
+        if idle:
+            left[split.storage] = _scaled_down(facts, split, idle)
+    yield from (problem for storage, problem in left.items() if storage not in splits)
     for storage, split in splits.items():
-        name, names = split.users[0].service.name, NodeNames(facts.nodes)
-        cause, remedy = split_words(split, names)
-        if storage in left:
-            cause += f"; no task mounts what is on {left_words(*left[storage], names)[0]}"
+        name = split.users[0].service.name
+        cause, remedy = split_words(split, facts.copies.node_names)
         yield ClusterProblem(
             f"split:{storage_text(storage)}",
             ProblemKind.DATA_SPLIT,
             ProblemSeverity.CRITICAL if split.is_database else ProblemSeverity.WARNING,
             f"{name}: its database is split" if split.is_database else f"{name}: its shared files are split",
-            cause,
+            f"{cause}; {left[storage].cause}" if storage in left else cause,
             remedy,
             service=name,
         )
 
 
-def _claimed_copies(
-    facts: ProblemFacts, user: MountingService, volumes: Mapping[str, Sequence[VolumeLocation]]
-) -> Iterator[ReplicaCopies]:
-    """Sort the copies of a service. Without replicas it only pauses, so all of its slots still count."""
-    spec, first = user.spec, Task(service_id=user.service.id)
-    own = {e.source: volumes.get(volume_name(e, spec, first, Node()), ()) for e in common_mounts(spec)}
-    if spec.one_off is not None or all(len(each) < 2 for each in own.values()):
-        return iter(())
-    slots = {*range(1, spec.mode.replicas + 1), *(t.slot for t in user.tasks if t.desired_state.wants_up)}
-    every = {claim.slot for copies in own.values() for each in copies for claim in each.claims}
-    return replica_copies(facts.view, spec, own, slots if spec.mode.replicas else every)
+def _split_slots(
+    facts: ProblemFacts, users: Sequence[MountingService]
+) -> Iterator[tuple[Split, list[Volume]]]:
+    """Yield the volumes that the slots of a service have of one name, and those that only slots beyond its scale have."""
+    bound, by_name = defaultdict[tuple[str, str], list[Binding]](list), {e.service.name: e for e in users}
+    for each in facts.view.all(Binding) if users else ():
+        if owning_slot(each) is not None and owning_service(each) in by_name:
+            bound[owning_service(each), each.name].append(each)
+    for (service, name), bindings in bound.items():
+        user, present, idle = by_name[service], dict[str, Volume](), dict[str, Volume]()
+        mount = next((e for e in local_mounts(user.spec) if e.source == name and not e.read_only), None)
+        if (
+            mount is None
+            or ANONYMOUS_LABEL in mount.labels
+            or user.spec.task.placement.volume_sharing == SEPARATE
+        ):
+            continue
+        for each in bindings:
+            if (
+                (volume := facts.view.get(Volume, each.volume_id))
+                and volume.is_written
+                and has_directory(volume)
+            ):
+                is_paused = not user.spec.mode.replicas  # then all of its slots still count
+                is_idle = not is_paused and is_scaled_away(facts.view, user.service, owning_slot(each) or 0)
+                (idle if is_idle else present)[volume.home] = volume
+        server, storage = database_server(user.spec, user.tasks), storage_of(mount, name) or Storage(name)
+        split = Split(storage, (user,), frozenset(present), bool(server and mount in server.mounts))
+        yield split, [volume for home, volume in sorted(idle.items()) if home not in present]
 
 
-def _scaled_down(
-    facts: ProblemFacts, storage: Storage, service: str, left: Sequence[VolumeLocation]
-) -> ClusterProblem:
-    nodes, remedy = left_words(service, left, NodeNames(facts.nodes))
+def _scaled_down(facts: ProblemFacts, split: Split, left: Sequence[Volume]) -> ClusterProblem:
+    names, service, name = facts.copies.node_names, split.users[0].service.name, left[0].name
+    node_id = left[0].home if len(left) == 1 else ""
+    node = names.typed(node_id) if node_id else "NODE"
+    remove = advice_command(Advice(AdviceKind.REMOVE, volume=name, node_id=node_id), names)
     return ClusterProblem(
-        f"split:{storage_text(storage)}",
+        f"split:{storage_text(split.storage)}",
         ProblemKind.DATA_LEFT,
         ProblemSeverity.WARNING,
         f"{service}: scaling down has left files behind",
-        f"no task mounts what replicas of {service} wrote to volume {left[0].name} on {nodes}",
-        remedy,
+        f"no task mounts what replicas of {service} wrote to volume {name} on node "
+        + listed(sorted(names.shown(each.home) for each in left)),
+        f"save those files (`covey volume backup --node {node} {name} > {shlex.quote(f'{name}-{node}.tar')}`), put back "
+        f"what you need (`covey cp -a`), and then remove the copy (`{remove}`). If separate copies are intended: "
+        f"`{advice_command(Advice(AdviceKind.DECLARE_SEPARATE, service), names)}`",
         service=service,
     )
 
 
-def leavers(facts: ProblemFacts) -> Iterator[tuple[Service, VolumeLocation]]:
-    """Yield each service that went on without a copy that still exists, other than by a restore, with that copy."""
-    left = [each for each in facts.view.all(VolumeLocation) if each.left_by]
-    left = [each for each in left if not each.restored_on or unused_restore(facts.view, each)]
-    services = (
-        {each.name: each for each in facts.view.all(Service) if not each.pending_delete} if left else {}
-    )
-    for copy in left:
-        for service in filter(None, map(services.get, copy.left_by)):
-            if current_revision(facts.view, service).spec.task.placement.volume_sharing != SEPARATE:
-                yield service, copy
+def leavers(facts: ProblemFacts) -> Iterator[tuple[Service, Volume]]:
+    """Yield each service that was started empty, with the volume that it has left.
+
+    A replica with files of its own is meant to, and a member gets its data from the others.
+    """
+    left = [each for each in facts.view.all(Binding) if each.replaced_id and not is_of_node(each)]
+    services = {e.name: e for e in facts.view.all(Service) if not e.pending_delete} if left else {}
+    for binding in left:
+        volume = facts.view.get(Volume, binding.replaced_id)
+        for service in filter(None, map(services.get, sorted(services_of(binding)))):
+            spec = current_revision(facts.view, service).spec
+            if volume is not None and spec.task.placement.volume_sharing != SEPARATE and not is_member(spec):
+                yield service, volume
 
 
-def left_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Report the `leavers`."""
-    left = list(leavers(facts))
-    for service, copy in left:
-        names = NodeNames(facts.nodes)
-        node = names.typed(copy.node_id)
-        volumes = sorted(e.name for s, e in left if (s.id, e.node_id) == (service.id, copy.node_id))
+def left_data(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Report the `leavers`, until they have their data again or somebody accepts the loss."""
+    by_service = defaultdict[str, dict[str, Volume]](dict)
+    for service, volume in leavers(facts):
+        by_service[service.name][volume.name] = volume
+    for name, left in by_service.items():
+        first = min(left.values(), key=lambda each: (is_folder(each.name), each.name))
+        back = ways_text(facts.copies, first)
+        if is_folder(first.name) and first.fault is not VolumeFault.NODE_REMOVED:
+            back = f"give it the constraint node.hostname=={first.home_name}"
         yield ClusterProblem(
-            f"data-left:{service.name}",
+            f"data-left:{name}",
             ProblemKind.DATA_LEFT,
             ProblemSeverity.WARNING,
-            f"{service.name}: started without its data",
-            f"{service.name} has left its earlier data in volume {listed(volumes)} on node "
-            + names.shown(copy.node_id)
-            + better_left(facts.copies, copy.name, copy.node_id),
-            f"to switch back: `covey volume use {copy.name} --node {node}`; to give it up: `covey volume rm "
-            f"--force --node {node} {' '.join(volumes)}`",
-            caused_by=facts.outage_of([copy.node_id]),
-            service=service.name,
+            f"{name}: started without its data",
+            f"{name} lacks the data that it had in {'folder' if is_folder(first.name) else 'volume'} "
+            f"{listed(sorted(left))} on node {first.home_name}",
+            (back and f"to get it back: {back}; ")
+            + f"to go on without it: `covey service update --accept-risk {name}`",
+            caused_by=facts.outage_of([first.home]),
+            service=name,
         )
-
-
-def left_backups(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the services that went on without their data on a lost node, although it has a backup."""
-    for service in facts.view.all(Service):
-        if service.lost_data and not service.pending_delete and (losses := open_losses(facts.view, service)):
-            name, loss = service.name, losses[0]
-            back = (
-                f"if you can start {loss.node_name} again, its copy is newer; else "
-                if loss.node_id in facts.down
-                else ""
-            )
-            yield ClusterProblem(
-                f"data-left:{name}",
-                ProblemKind.DATA_LEFT,
-                ProblemSeverity.WARNING,
-                f"{name}: started without its data",
-                f"{name}.{loss.slot} lacks the data that it had on node {loss.node_name}; its backup is from "
-                f"{age((facts.now_ns - loss.backup_at_ns) / 1e9)} ago{newer_than_backup(facts.copies, loss)}",
-                f"{back}`{replace_command(facts.view, service, loss)}` restores it in place of the present data; to go "
-                f"on without it: `covey service update --accept-risk {name}`",
-                caused_by=facts.outage_of([loss.node_id]),
-                service=name,
-            )
-
-
-def left_mounts(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the services that a change of mounts has taken off their data, until somebody undoes or accepts that."""
-    for service in facts.view.all(Service):
-        left = [each for each in service.left_files if _is_left(facts, service, each)]
-        if left and not service.pending_delete:
-            name = service.name
-            places = "; ".join(f"{storage_text(each.storage)}, which was at {each.path}" for each in left)
-            yield ClusterProblem(
-                f"mounts-left:{name}",
-                ProblemKind.DATA_LEFT,
-                ProblemSeverity.WARNING,
-                f"{name}: no longer mounts its data",
-                f"{name} has left its earlier data in {places}",
-                f"to go back, deploy or update it with the earlier mounts (`covey service history {name}`) and "
-                f"--accept-risk; to stay as it is: `covey service update --accept-risk {name}`",
-                service=name,
-            )
-
-
-def _is_left(facts: ProblemFacts, service: Service, left: MountedStorage) -> bool:
-    """Tell whether the files still exist, and the service has not returned to them."""
-    volume = left.storage.volume
-    if storage_at(current_revision(facts.view, service).spec, left.path) == left.storage:
-        return False
-    return not volume or "{{" in volume or any(each.name == volume for each in facts.view.all(VolumeLocation))

@@ -7,14 +7,11 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.copy_advice import better_left
-from covey.derived.lost_data import is_given_up
 from covey.model.containers.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
+from covey.model.data_reports import awaited_data, waiting_summary
 from covey.model.data_waits import counted_state
-from covey.model.missing_data import awaited_data, left_data, left_text, waiting_summary
 from covey.model.names import container_name, listed, node_name
-from covey.model.node_names import NodeNames
-from covey.model.objects import MissingData, Node, Revision, Service, Task, VolumeLocation, location_id
+from covey.model.objects import Node, Revision, Service, Task
 from covey.model.placement.sidecars import left_network_text
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import counted, duration_text
@@ -35,7 +32,6 @@ from covey.model.updates.paused_releases import (
     without_remedies,
 )
 from covey.model.updates.stable_revision import stable_revision
-from covey.model.volumes import is_folder
 
 from .facts import ProblemFacts
 from .failures import FAILED_STATES, current_failures, in_order, is_stable, is_still_wanted
@@ -69,7 +65,7 @@ def of_services(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             rollbacks, of_tasks = (check.rolled_back(), check.skipped_rollback()), check.of_tasks()
             if of_tasks and check.failures and is_job_of_undone_release(facts, service):
                 of_tasks = None
-            yield from filter(None, (of_tasks, *rollbacks, check.left_data(), check.out_of_memory()))
+            yield from filter(None, (of_tasks, *rollbacks, check.out_of_memory()))
 
 
 class ServiceCheck:
@@ -149,45 +145,6 @@ class ServiceCheck:
             began_at_ns=skipped.at_ns,
             service=name,
         )
-
-    def left_data(self) -> ClusterProblem | None:
-        """Say for a while that a task has started without the data of its slot."""
-        for task in self._tasks:
-            missing = task.missing_data and left_data(task)
-            is_news = task.desired_state.wants_up and self._is_recent(task.status.at_ns)
-            is_meant = missing and (
-                missing.is_restored
-                or missing.is_new_member
-                or is_given_up(self._facts.view, self._service, task.slot, missing.node_id)
-            )
-            if missing and is_news and not (is_meant or missing.is_lost):  # see `emptied_volumes`
-                node_exists = self._facts.view.get(Node, missing.node_id) is not None
-                is_kept = node_exists and not is_folder(missing.volume)
-                if is_kept and not self._facts.view.get(
-                    VolumeLocation, location_id(missing.node_id, missing.volume)
-                ):
-                    continue  # the user has given that copy up
-                node = NodeNames(self._facts.nodes).typed(missing.node_id)
-                give_up = f"to give it up: `covey volume rm --force --node {node} {missing.volume}`"
-                return ClusterProblem(
-                    f"data-left:{self._name}",
-                    ProblemKind.DATA_LEFT,
-                    ProblemSeverity.WARNING,
-                    f"{self._name}: started without its data",
-                    f"task {self._name}.{task.slot} {left_text(missing, node_exists=node_exists)}"
-                    + self._also_left(missing)
-                    + better_left(self._facts.copies, missing.volume, missing.node_id),
-                    give_up if is_kept else "",
-                    began_at_ns=task.status.at_ns,
-                    caused_by=self._facts.outage_of([missing.node_id]),
-                    service=self._name,
-                )
-        return None
-
-    def _also_left(self, missing: MissingData) -> str:
-        there = (each for each in self._facts.view.all(VolumeLocation) if each.node_id == missing.node_id)
-        names = sorted(e.name for e in there if self._name in e.left_by and e.name != missing.volume)
-        return f"; it has left volume {listed(names)} there too" if names else ""
 
     def shared_files(self) -> ClusterProblem | None:
         """Say that a task runs a server on the files of another one. Nodes prevent that, but stop no task for it."""

@@ -1,18 +1,21 @@
 """The problems of the cluster's images and volumes."""
 
-from collections import defaultdict
 from collections.abc import Iterator
 
-from covey import limits
-from covey.derived.copy_advice import ways_back
-from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
+from covey.derived.doubts import rivals
 from covey.model.images.image_copies import available_holders, copies_needed, shortage_words
-from covey.model.names import node_name
-from covey.model.objects import Node, VolumeLocation
+from covey.model.names import listed
+from covey.model.objects import Advice, Binding, Volume
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
-from covey.model.volume_doubts import awaited_nodes, doubt_texts, unheard_text
+from covey.model.states import AdviceKind, NodeRole, VolumeFault
+from covey.model.volume_states import IN_DOUBT, MISSING
+from covey.wording.advice import advice_command, advice_text, hint_text
+from covey.wording.ways_back import ways_text
 
 from .facts import ProblemFacts
+
+_VANISHED = (VolumeFault.VANISHED, VolumeFault.REPLACED)
+_CHOICES = (AdviceKind.USE, AdviceKind.REMOVE)
 
 
 def images_without_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
@@ -33,58 +36,58 @@ def images_without_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         )
 
 
-def emptied_volumes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Say that the files of a volume have vanished: until they are back, or for a while after they were given up."""
-    since_ns = facts.now_ns - limits.problem_event_shown_s * 10**9
-    for copy in facts.view.all(VolumeLocation):
-        if (copy.lost or copy.emptied_ns > max(since_ns, copy.restored_ns)) and copy_state(copy) not in OLD:
-            node = node_name(facts.view.get(Node, copy.node_id) or Node(id=copy.node_id))
-            service = copy.claims[0].service if copy.claims else ""
-            cause = f"the files of volume {copy.name} have vanished from node {node}"
-            others = ways_back(facts.copies, copy) or "restore a backup: `covey backup ls` lists them"
-            remedy = f"check that the node's disk is mounted, or {others}"
-            if copy.lost:
-                title = f"Volume {copy.name} is missing or was replaced"
-                cause += ", or their directory was replaced, so new tasks wait for them"
-                remedy = (
-                    f"if you have copied them there, accept them: `covey volume use {copy.name} --node {node}`; "
-                    f"otherwise {remedy}; to delete it all: `covey volume rm --force --node {node} {copy.name}`"
-                )
-            else:
-                title = (
-                    f"{service}: started without its data"
-                    if service
-                    else f"Volume {copy.name} has lost its data"
-                )
-                cause += ", so its tasks start empty"
+def vanished_volumes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Say that the home of a written volume lacks its files, until they are back or given up."""
+    for volume in facts.view.all(Volume):
+        if volume.state is MISSING and volume.is_written and volume.fault in _VANISHED:
+            names = facts.copies.node_names
+            use, remove = (Advice(kind, volume=volume.name, node_id=volume.home) for kind in _CHOICES)
+            others = ways_text(facts.copies, volume) or "restore a backup: `covey backup ls` lists them"
             yield ClusterProblem(
-                f"data-left:{copy.id}",
+                f"data-left:{volume.id}",
                 ProblemKind.DATA_LEFT,
                 ProblemSeverity.WARNING,
-                title,
-                cause,
-                remedy,
-                began_at_ns=copy.meta.updated_at_ns if copy.lost else copy.emptied_ns,
-                service=service,
-                node_id=copy.node_id,
+                f"Volume {volume.name} is missing or was replaced",
+                f"the files of volume {volume.name} have vanished from node {names.shown(volume.home)}, or their "
+                "directory was replaced, so new tasks wait for them",
+                f"if you have copied them there, accept them: `{advice_command(use, names)}`; otherwise check that "
+                f"the node's disk is mounted, or {others}; to delete it all: `{advice_command(remove, names)}`",
+                service=facts.copies.writer_of(volume),
+                node_id=volume.home,
             )
 
 
 def volumes_in_doubt(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Say what has to be decided after a restore of the cluster, before tasks start on their volumes."""
-    if facts.cluster.epoch == 1:
-        return
-    if unheard := awaited_nodes(facts.view):
-        text = f"new tasks with volumes wait: {unheard_text(unheard, facts.nodes)}"
+    doubted = [each for each in facts.view.all(Volume) if each.state is IN_DOUBT]
+    if doubted and facts.cluster.unheard_nodes:
+        text = f"new tasks with volumes wait: {_unheard_text(facts)}"
         yield _doubt("volumes-unheard", "Tasks with volumes are waiting for nodes to report", text)
-    doubted = {each.name for each in facts.view.all(VolumeLocation) if copy_state(each) in IN_DOUBT}
-    copies = defaultdict[str, list[VolumeLocation]](list)
-    for each in facts.view.all(VolumeLocation) if doubted else ():
-        if each.name in doubted:
-            copies[each.name].append(each)
-    for name in sorted(copies):
-        for text in doubt_texts([copies[name]], facts.nodes):
+    for name in sorted({each.name for each in doubted}):
+        bindings = (each for each in facts.view.all(Binding) if each.name == name)
+        if choices := rivals((each for each in doubted if each.name == name), bindings):
+            names = facts.copies.node_names
+            uses = (
+                Advice(AdviceKind.USE, volume=name, node_id=e.home) for e in reversed(choices) if not e.fault
+            )
+            text = (
+                f"volume {name} may be out of date since the cluster was restored: the backup has it on node "
+                f"{choices[0].home_name}, and files that may be newer are on node {names.shown(choices[-1].home)}; "
+                f"hint: {hint_text(uses, names)}"
+            )
             yield _doubt(f"volume:{name}", f"Volume {name} may be out of date", text)
+
+
+def _unheard_text(facts: ProblemFacts) -> str:
+    names, unheard = facts.copies.node_names, facts.cluster.unheard_nodes
+    managers = {e.id for e in facts.nodes if e.role is NodeRole.MANAGER and e.id not in facts.down}
+    if not (absent := [each for each in unheard if each not in managers]):
+        return f"manager {listed(sorted(map(names.shown, unheard)))} is about to report its volumes"
+    recover = advice_text(Advice(AdviceKind.RECOVER, node_id=absent[0]), names)
+    return (
+        f"node {listed(sorted(map(names.shown, absent)))} may have newer data for volumes than the restored backup "
+        f"records; hint: start it, or if it is lost, {recover} and remove it (covey node rm {names.typed(absent[0])})"
+    )
 
 
 def _doubt(key: str, title: str, text: str) -> ClusterProblem:

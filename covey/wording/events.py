@@ -57,7 +57,6 @@ class EventReader:
     def __init__(self, services: Mapping[str, str], nodes: Mapping[str, str]) -> None:
         self._services = dict(services)
         self._nodes = dict(nodes)
-        self._present_nodes = set(nodes)
 
     def read(self, change: StateChange) -> list[ClusterEvent]:
         """Return the events of a change, in the order in which its objects changed."""
@@ -74,7 +73,6 @@ class EventReader:
                     yield ClusterEvent(at_ns, "service", "run", present.id, present.name, told)
             case Node():
                 self._nodes[present.id] = node_name(present)
-                (self._present_nodes.discard if after is None else self._present_nodes.add)(present.id)
                 yield from _repairs(at_ns, before, present)
             case Task():
                 yield from self._task_events(at_ns, before, after) if after is not None else ()

@@ -34,7 +34,7 @@ from covey.model.states import EndpointState, PublishMode, SilenceState, TaskSta
 from covey.model.updates.canaries import settings_revision_id
 from covey.model.updates.lingering import desired_on_node
 from covey.model.updates.stable_revision import current_revision
-from covey.model.volume_states import OLD, has_directory
+from covey.model.volume_states import is_told
 from manager.allocator.ports import with_numbers
 from manager.store.revisions import access_in_force
 from manager.store.view import BY_NODE, BY_SERVICE, BY_TASK, View
@@ -109,9 +109,13 @@ def told_volumes(view: View, node_id: str) -> tuple[Volume, ...]:
         return ()
     is_heard = node_id not in unheard_nodes(view)
     return tuple(
-        replace(each, meta=_NO_META, standby=None, retirement=each.retirement if is_heard else None)
-        for each in volumes
-        if each.state is not OLD or each.retirement is not None or has_directory(each)
+        replace(
+            each,
+            meta=Meta(created_at_ns=each.meta.created_at_ns),
+            standby=None,
+            retirement=each.retirement if is_heard else None,
+        )
+        for each in filter(is_told, volumes)
     )
 
 

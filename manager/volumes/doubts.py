@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from covey.derived.doubts import rivals
 from covey.model.names import node_name
-from covey.model.objects import Binding, Cluster, Node, Object, Task, Volume
+from covey.model.objects import BackupSeries, Binding, Cluster, Node, Object, Task, Volume
 from covey.model.states import TaskState
 from covey.model.volume_states import IN_DOUBT
 from covey.model.volumes import is_folder
@@ -46,6 +46,10 @@ def doubt_all(draft: Draft) -> None:
     bound = {each.volume_id for each in draft.all(Binding)}
     doubted = {each.id: each for each in draft.all(Volume) if _is_doubted(each, bound)}
     homes = {records.doubt(draft, each).home for each in doubted.values()}
+    for series in list(
+        draft.all(BackupSeries)
+    ):  # the volumes' own stamps stand in for them, once they are ready
+        draft.put(replace(series, stamps=()))
     for task in list(draft.all(Task)):
         if _is_about_to_start(task, doubted.keys(), homes):
             draft.put(replace(task, desired_state=TaskState.SHUTDOWN))

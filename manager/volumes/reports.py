@@ -21,8 +21,8 @@ from covey.model.names import node_name
 from covey.model.objects import Binding, MountInspection, Node, Revision, Task, Volume, VolumeMark
 from covey.model.services.timeline import may_have_run
 from covey.model.states import VolumeFault
-from covey.model.volume_marks import fault_of, is_directory_of, mark_of
-from covey.model.volume_states import BUSY, IN_DOUBT, MISSING, NEW, OLD, READY, has_directory
+from covey.model.volume_marks import fault_of, mark_of, owner_of
+from covey.model.volume_states import BUSY, IN_DOUBT, MISSING, NEW, OLD, READY, has_directory, is_told
 from covey.model.volumes import is_folder, volume_name
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
@@ -79,6 +79,7 @@ class _Report:
             directory = self._directories.get(name)
             if directory is not None or not self._report.truncated:
                 yield from self._write_name(known.get(name, ()), directory, is_target=name in targets)
+        spares.note_ended_entries(draft, self._node.id)
         yield from _forget_unneeded(draft, self._node.id)
         if self._node.awaits_volumes:
             draft.put(replace(self._node, awaits_volumes=False))
@@ -89,11 +90,10 @@ class _Report:
     def _write_name(
         self, volumes: Sequence[Volume], directory: ReportedVolume | None, *, is_target: bool
     ) -> Iterator[int]:
-        matching = [each for each in volumes if directory and is_directory_of(directory, each)]
-        id = directory.mark.id if directory and directory.mark else ""
-        owner = max(matching, key=lambda each: (each.id == id, each.state is not OLD), default=None)
-        if is_target and owner is not None and owner.state is OLD and owner.id != id:
-            owner = None  # it has the id of the volume that is coming back
+        told = [
+            e for e in volumes if is_told(e) or (directory and directory.mark and directory.mark.id == e.id)
+        ]
+        owner = directory and owner_of(told, directory)
         for volume in volumes:
             self._update(volume, directory, is_owner=volume is owner)
             yield self._draft.get(Volume, volume.id) != volume
@@ -131,9 +131,14 @@ class _Report:
         """Store what the directory of a volume says. A higher generation means that a person has restored other files."""
         draft, after = self._draft, _described(volume, directory)
         if after.generation > volume.generation and volume.state not in (BUSY, OLD) and not self._is_unheard:
-            _note_restore(draft, volume, self._now_ns)
-            after = replace(after, standby=(draft.get(Volume, volume.id) or volume).standby)
-            after = replace(after, is_written=True, awaits_dump=False)
+            after = replace(
+                after, standby=spares.note_new_files(draft, volume, self._now_ns).standby, is_written=True
+            )
+            if volume.is_written:
+                note_rewound(draft, volume)
+        if after.generation > volume.generation:
+            operation = after.operation and replace(after.operation, undo=None)
+            after = replace(after, awaits_dump=False, operation=operation)
         if after.operation is not None and after.operation.before in (NEW, MISSING):
             after = replace(after, operation=replace(after.operation, before=READY))
         if volume.state in (NEW, MISSING):
@@ -178,16 +183,6 @@ def _described(volume: Volume, directory: ReportedVolume) -> Volume:
     )
 
 
-def _note_restore(draft: Draft, volume: Volume, now_ns: int) -> None:
-    if volume.fault:
-        spares.keep_survivors(draft, volume)
-    spares.note_new_files(draft, draft.get(Volume, volume.id) or volume, now_ns)
-    for binding in draft.find(Binding, BY_BOUND, volume.id):
-        draft.put(replace(binding, replaced_id=""))
-    if volume.is_written:
-        note_rewound(draft, volume)
-
-
 def _remove(draft: Draft, volume: Volume) -> None:
     """A user has removed a volume. If its files were lost before, what survives of them is still kept."""
     if volume.state is not OLD and volume.is_written:
@@ -203,9 +198,7 @@ def _is_bound(draft: Draft, volume: Volume) -> bool:
 def _forget_unneeded(draft: Draft, node_id: str) -> Iterator[int]:
     """Delete the old volumes without a directory that nothing names any more: those of a node, and of removed nodes."""
     for volume in draft.find(Volume, BY_STATE, OLD):
-        is_gone = volume.fault is VolumeFault.NODE_REMOVED or (
-            volume.home == node_id and not has_directory(volume) and volume.retirement is None
-        )
+        is_gone = volume.fault is VolumeFault.NODE_REMOVED or (volume.home == node_id and not is_told(volume))
         if is_gone and not (draft.find(Binding, BY_REPLACED, volume.id) or spares.is_named(draft, volume)):
             records.remove(draft, volume)
             yield 1
