@@ -15,7 +15,7 @@ _WAYS_MAX = 3
 
 
 def survivors(known: KnownCopies, volume: Volume) -> list[KnownCopy]:
-    """List the copies that can bring back the data of a volume which is out of reach or left behind, the best first."""
+    """List the copies that can bring back the data of a volume which is lost or left behind, the best first."""
     if volume.state is VolumeState.OLD:
         found = [each for each in known.of_volume(volume.name) if volume.id in (each.id, each.owner_id)]
     else:  # what is on a node that is down returns only together with the volume

@@ -5,10 +5,10 @@
 | `START_NODE`, `ACTIVATE_NODE` | `node_id` |
 | `MOVE`, `USE` | `volume`, the `node_id` that it is to be on, and as `source` the node that it leaves, if needed |
 | `RECOVER` | `service`, or else `node_id`; with `force` both, and it replaces what the service has written since |
-| `RESTORE_BACKUP` | as `source` the name of a backup or series, or else `service` and `slot`; `node_id`, `force` if needed |
+| `RESTORE_BACKUP` | as `source` the name of a backup or series, or else `service` and `slot`; maybe `node_id`, `force` |
 | `RESTORE_ARCHIVE` | `volume`, `node_id`, and as `source` the node whose copy is the archive, if there is one |
 | `REVERT`, `REMOVE` | `volume`, `node_id` |
-| `RESTORE_TRASH` | as `source` the ids of entries, or else `node_id` and `volume`. Then `volume` goes on at `to_node_id` |
+| `RESTORE_TRASH` | as `source` the ids of entries, else `volume`; `node_id`; maybe the `to_node_id` where it goes on |
 | `START_EMPTY`, `DECLARE_SEPARATE` | `service`; the first may have a `slot` |
 | `STORED_COMMAND` | as `source` a command that an earlier release has stored |
 

@@ -1,47 +1,47 @@
 """Finds what a recovery is for: the lost node that people mean, and the slots that had data on it."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from covey.derived.known_copies import down_at_ns
-from covey.derived.lost_data import data_on, is_restored, loss_of, services_needing
+from covey.derived.lost_data import (
+    VolumeBackups,
+    backups_of,
+    data_on,
+    is_lost_node,
+    is_member,
+    left_by,
+    services_needing,
+    volumes_of_slot,
+    writing_slots,
+)
 from covey.errors import FailedPrecondition, NotFound
-from covey.model.missing_data import awaited_data
+from covey.model.binding_owners import is_of_node, slot_owner
 from covey.model.names import listed
 from covey.model.node_names import NodeNames
-from covey.model.objects import LostData, Node, Service, Task, VolumeLocation
+from covey.model.objects import Advice, Binding, Node, Service, Volume, binding_id
 from covey.model.specs import ServiceSpec
-from covey.model.states import NodeState
+from covey.model.states import AdviceKind, NodeState, VolumeFault, VolumeState
 from covey.model.updates.stable_revision import stable_revision
-from covey.model.volume_sharing import SHARED
+from covey.wording.advice import advice_command
 from manager.store.lookup import find_node, find_service
-from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
-from manager.volumes import copies
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_STATE, View
 
 
 class LostSlot(NamedTuple):
-    """A slot that lacks data. `waiting` are the copies that it claims on the lost node; none if it has gone on."""
+    """A slot that lacks the data of some `volumes`. It `waits` for them, or has gone on with others."""
 
     service: Service
     spec: ServiceSpec
-    loss: LostData
-    waiting: Sequence[VolumeLocation] = ()
+    number: int
+    volumes: Sequence[Volume]
+    backups: VolumeBackups
+    waits: bool
 
     @property
     def name(self) -> str:
         """The name of the slot."""
-        return f"{self.service.name}.{self.loss.slot}"
-
-    @property
-    def volumes(self) -> set[str]:
-        """The names of the volumes that it lacks."""
-        return {*self.loss.volumes, *(each.name for each in self.waiting)}
-
-    @property
-    def start_empty(self) -> str:
-        """The command that lets it go on without its data."""
-        is_shared = self.spec.task.placement.volume_sharing == SHARED  # its replicas go together
-        return f"covey service start --empty {self.service.name if is_shared else self.name}"
+        return f"{self.service.name}.{self.number}"
 
 
 class LostNode(NamedTuple):
@@ -64,22 +64,27 @@ class LostNode(NamedTuple):
 def find_lost_node(view: View, text: str) -> LostNode:
     """Find the node that people mean, or refuse one that is up. Its replacement may have the same name."""
     down = [each for each in view.find(Node, BY_NAME, text) if each.status.state is NodeState.DOWN]
-    losses = (each for service in view.all(Service) for each in service.lost_data)
-    meant = (each for each in losses if text.casefold() in (each.node_id, each.node_name.casefold()))
-    if not down and (removed := {each.node_id for each in meant if view.get(Node, each.node_id) is None}):
-        return LostNode(text, removed)
+    gone = (each for each in view.all(Volume) if each.fault is VolumeFault.NODE_REMOVED)
+    removed = {
+        each.home: each.home_name
+        for each in gone
+        if text.casefold() in (each.home, each.home_name.casefold())
+    }
+    if removed and not down:
+        return LostNode(removed.get(text) or text, set(removed))
     try:
         node = down[0] if len(down) == 1 else find_node(view, text)
     except NotFound:
         raise NotFound(
-            f"there is no node {text!r}, and no backups are known of data on a removed node of that name; "
+            f"there is no node {text!r}, and no data is missing from a removed node of that name; "
             "`covey node ls` lists the nodes, and `covey backup ls` all backups"
         ) from None
     name = NodeNames(view.all(Node)).typed(node.id)
     if node.status.state is not NodeState.DOWN:
-        lacking = (e for e in view.find(VolumeLocation, BY_NODE, node.id) if e.lost or e.gone_back)
-        if services := sorted({claim.service for each in lacking for claim in each.claims}):
-            commands = "; ".join(f"covey service recover {each}" for each in services)
+        lacking = (each for each in view.find(Volume, BY_NODE, node.id) if each.fault)
+        if services := sorted({name for each in lacking for name in services_needing(view, each)}):
+            recoveries = (Advice(AdviceKind.RECOVER, each) for each in services)
+            commands = "; ".join(advice_command(each, NodeNames(())) for each in recoveries)
             raise FailedPrecondition(f"node {name} is not down, but lacks data; to get that back: {commands}")
         raise FailedPrecondition(
             f"node {name} is not down, and its data is newer than any copy; if it has just failed, wait until "
@@ -95,68 +100,84 @@ def find_lost_node(view: View, text: str) -> LostNode:
 
 def find_lost_service(view: View, text: str) -> LostNode:
     """Find the node that has lost the data of a service, or refuse a service that has it. It may have been removed."""
-    is_removed = view.find(VolumeLocation, BY_SERVICE, text) and not view.find(Service, BY_NAME, text)
-    service = Service(name=text) if is_removed else _writer_for(view, find_service(view, text))
-    names = NodeNames(view.all(Node))
-    claimed = {
-        each.node_id: each
-        for each in sorted(
-            view.find(VolumeLocation, BY_SERVICE, service.name), key=lambda e: e.lost or e.gone_back
-        )
-    }
-    nodes = [find_node(view, id) for id in claimed]
-    lacking = {
-        e.id
-        for e in nodes
-        if e.status.state is NodeState.DOWN or claimed[e.id].lost or claimed[e.id].gone_back
-    }
-    ids = sorted(lacking or {each.node_id for each in service.lost_data if each.volumes})
+    is_removed = view.find(Binding, BY_SERVICE, text) and not view.find(Service, BY_NAME, text)
+    service = Service(name=text) if is_removed else find_service(view, text)
+    volumes, names = _volumes_of(view, service), NodeNames(view.all(Node))
+    lacking = [each for each in volumes if each.fault or is_lost_node(view, each.home)]
+    if not lacking:
+        left = (each for _, each in left_by(view, service) if is_lost_node(view, each.home))
+        lacking = [*left, *(each for slot, each in _unloaded(view) if slot[0].id == service.id)]
+    ids = sorted({each.home for each in lacking})
     if len(ids) > 1:
         raise FailedPrecondition(
             f"service {service.name} had data on {len(ids)} lost nodes; for each, run `covey node recover NODE`"
         )
-    if not nodes and not ids:
+    if not volumes and not ids:
         raise FailedPrecondition(
             f"service {service.name} has written to no volume; `covey volume ls` shows whose they are"
         )
     if not ids:
         raise FailedPrecondition(
-            f"the data of service {service.name} is on node {listed([names.shown(e.id) for e in nodes])}, which is not "
-            "down; if it has just failed, wait until `covey node ls` says Down. To leave it without a loss: "
-            "covey volume move VOLUME --to NODE"
+            f"the data of service {service.name} is on node {listed(sorted({names.shown(e.home) for e in volumes}))}, "
+            "which is not down; if it has just failed, wait until `covey node ls` says Down. To leave it without a "
+            "loss: covey volume move VOLUME --to NODE"
         )
+    writers = [name for each in lacking for name in services_needing(view, each)]
+    name = writers[0] if writers and service.name not in writers else service.name  # it may only read them
     node = view.get(Node, ids[0])
-    if node is not None and node.status.state is NodeState.READY and lacking:
-        return LostNode(names.typed(node.id), ids, node, service.name)
-    lost = find_lost_node(view, ids[0])
-    removed = (each.node_name for each in service.lost_data if node is None and each.node_id == ids[0])
-    return lost._replace(name=next(removed, lost.name), service=service.name)
+    if node is not None and node.status.state is NodeState.READY:
+        return LostNode(names.typed(node.id), ids, node, name)
+    return find_lost_node(view, ids[0])._replace(service=name)
 
 
-def _writer_for(view: View, service: Service) -> Service:
-    """Return the service whose volume a mere reader waits for; any other service stands for itself."""
-    if not view.find(VolumeLocation, BY_SERVICE, service.name):
-        for missing in filter(None, map(awaited_data, view.find(Task, BY_SERVICE, service.id))):
-            copy = copies.get_or_new(view, missing.node_id, missing.volume)
-            if writers := services_needing(view, copy):
-                return find_service(view, writers[0])
-    return service
+def _volumes_of(view: View, service: Service) -> list[Volume]:
+    """List the volumes that the slots of a service are bound to, or were before its removal."""
+    if not service.id:
+        bindings = (each for each in view.find(Binding, BY_SERVICE, service.name) if not is_of_node(each))
+        return list(filter(None, (view.get(Volume, each.volume_id) for each in bindings)))
+    mode = stable_revision(view, service).spec.mode
+    slots = () if mode.kind.everywhere else range(1, max(mode.replicas, 1) + 1)
+    return [each for slot in slots for each in volumes_of_slot(view, service, slot)]
+
+
+def _unloaded(view: View) -> Iterator[tuple[tuple[Service, int], Volume]]:
+    """Yield the slots whose recovery has not loaded its dump, each with what its volume has left on the lost node."""
+    for left in view.find(Volume, BY_STATE, VolumeState.OLD):
+        volume = view.get(Volume, left.origin)
+        if volume is not None and volume.awaits_dump and is_lost_node(view, left.home):
+            slots = (each for each in writing_slots(view, volume) if str(each[1]) in each[0].unloaded)
+            yield from ((each, left) for each in slots)
 
 
 def lost_slots(view: View, lost: LostNode) -> list[LostSlot]:
-    """List the slots that wait for a node, and those that have left data with backups there."""
+    """List the slots that wait for a node, and those that have left data there."""
     found = dict[tuple[str, int], LostSlot]()
-    for service in (each for each in view.all(Service) if each.lost_data and not each.pending_delete):
-        for loss in (each for each in service.lost_data if each.node_id in lost.ids and each.volumes):
-            found[service.name, loss.slot] = LostSlot(service, stable_revision(view, service).spec, loss)
-    if (node := lost.node) is not None:
-        for service, slot, claimed in data_on(view, node.id):
-            if not all(is_restored(view, service, slot, each) for each in claimed):
-                loss, earlier = loss_of(view, node, slot, claimed), found.get((service.name, slot))
-                loss = loss if loss.series or earlier is None else earlier.loss
-                found[service.name, slot] = LostSlot(
-                    service, stable_revision(view, service).spec, loss, claimed
-                )
+
+    def add(service: Service, number: int, volumes: Sequence[Volume], *, waits: bool) -> None:
+        spec, known = stable_revision(view, service).spec, found.get((service.name, number))
+        if known is None or not known.waits:
+            volumes = [*(known.volumes if known else ()), *volumes]
+            found[service.name, number] = LostSlot(
+                service, spec, number, volumes, backups_of(view, volumes), waits
+            )
+
+    for id in sorted(lost.ids):
+        for service, number, volumes in data_on(view, id):
+            add(service, number, volumes, waits=True)
+    for (service, number), left in _unloaded(view):
+        if left.home in lost.ids and (volume := view.get(Volume, left.origin)) is not None:
+            add(service, number, [volume], waits=False)
+    for service in (each for each in view.all(Service) if not each.pending_delete):
+        for number, left in left_by(view, service):
+            if left.home in lost.ids and not is_member(stable_revision(view, service).spec):
+                add(service, number, [left], waits=False)
     slots = [found[key] for key in sorted(found)]
-    own = {name for each in slots if each.service.name == lost.service for name in each.volumes}
-    return [each for each in slots if not lost.service or not own.isdisjoint(each.volumes)]
+    own = {volume.id for each in slots if each.service.name == lost.service for volume in each.volumes}
+    return [each for each in slots if not lost.service or any(e.id in own for e in each.volumes)]
+
+
+def start_empty_advice(view: View, slot: LostSlot) -> Advice:
+    """Return what lets a slot go on without its data. Replicas that share a volume go together."""
+    owner = slot_owner(slot.service.name, slot.number)
+    is_own = all(view.get(Binding, binding_id(owner, each.name)) for each in slot.volumes)
+    return Advice(AdviceKind.START_EMPTY, slot.service.name, str(slot.number) if is_own else "")

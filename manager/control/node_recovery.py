@@ -1,8 +1,8 @@
 """Plans `covey node recover`: for each slot that had data on a lost node, a switch to its standby, a restore, or what
 people have to do instead. `covey service recover` has the same plan, for fewer slots.
 
-Nothing about a run is stored. The plan follows from the claims on the node and from `Service.lost_data`, so a second
-run finds what the first has left.
+Nothing about a run is stored. The plan follows from the node's volumes and the bindings that name them, so a
+second run finds what the first has left.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -10,38 +10,42 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup, choose_backups
-from covey.derived.copy_advice import joining_move, newer_than_backup, ways_among
-from covey.derived.known_copies import KnownCopies, is_out_of_reach
-from covey.derived.lost_data import is_member, is_restored, loss_of, shard_advice
+from covey.derived.bindings import slots_of
+from covey.derived.copy_advice import newer_copies, survivors
+from covey.derived.known_copies import BACKUP_KINDS, KnownCopies, KnownCopy, is_out_of_reach, is_up
+from covey.derived.lost_data import backups_of, is_member, volumes_of_slot, writing_slots
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
 from covey.errors import InvalidArgument, Refused
 from covey.model.backups import SeriesEntry, moment_text
-from covey.model.missing_data import REPLACE_MEMBER, awaited_data, left_data
+from covey.model.data_waits import awaits_data
+from covey.model.missing_data import REPLACE_MEMBER
 from covey.model.names import listed
-from covey.model.node_names import NodeNames
-from covey.model.objects import BackupSeries, MissingData, Node, Service, Task, VolumeLocation
-from covey.model.states import DataState, NodeRole, NodeState
+from covey.model.objects import Advice, BackupSeries, Node, Service, Task, Volume
+from covey.model.states import AdviceKind, NodeRole, VolumeFault
 from covey.model.volumes import is_folder
+from covey.wording.advice import advice_command
+from covey.wording.ways_back import shard_text, ways_among
 from manager.backups.restore_plan import NodeHasData, RestorePlan, plan_restore
+from manager.backups.restore_progress import foresee_restore
 from manager.backups.restore_target import NoEmptyNode, own_target
 from manager.backups.sources import has_data, mounts_on
 from manager.orchestrator.dependency_graph import dependencies_first
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_service
-from manager.store.view import BY_NAME, BY_SERVICE, BY_SLOT, BY_VOLUME, View
-from manager.volumes import copies
-from manager.volumes.inventory import mounted_volumes
-from manager.volumes.rejoined_hosts import rejoined_text
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
+from manager.volumes.mounts import mounted_volumes
+from manager.volumes.restores import is_restoring
+from manager.volumes.upgrade import require_migrated
 
-from .lost_nodes import LostNode, LostSlot, lost_slots
+from .lost_nodes import LostNode, LostSlot, lost_slots, start_empty_advice
 from .recovery_choice import (
     PlannedRestore,
     newest_series,
-    others_of,
     parent_advice,
     restore_warnings,
     standby_moments,
     switch_warnings,
+    switched_volumes,
     volumes_from_backups,
     without_replaced,
 )
@@ -51,7 +55,7 @@ from .volumes.switch_plan import plan_switches
 
 def lost_switches(view: View, lost: LostNode, equal_at: Mapping[str, int]) -> list[RecoverySwitch]:
     """Plan the switches to standbys, whatever backups there are. `equal_at` is as for `plan_switches`."""
-    found = plan_switches(view, lost.node.id, equal_at) if lost.node else []
+    found = [each for id in sorted(lost.ids) for each in plan_switches(view, id, equal_at)]
     return [
         e for e in found if not lost.service or lost.service in {slot.rpartition(".")[0] for slot in e.slots}
     ]
@@ -63,13 +67,9 @@ def wanted_series(view: View, lost: LostNode, switches: Sequence[RecoverySwitch]
     slots = (
         slot
         for slot in lost_slots(view, lost)
-        if not slot.waiting
-        or any(
-            equal_at.get(each.name, 0) <= loss_of(view, Node(), 0, [each]).backup_at_ns
-            for each in slot.waiting
-        )
+        if not slot.waits or any(equal_at.get(e.name, 0) <= backups_of(view, [e]).at_ns for e in slot.volumes)
     )
-    return sorted({name for each in slots for name in each.loss.series})
+    return sorted({name for each in slots for name in each.backups.series})
 
 
 def plan_recovery(
@@ -88,6 +88,7 @@ def plan_recovery(
         raise InvalidArgument(
             f"--replace: there is no service {listed(unknown)}; `covey service ls` lists them"
         )
+    require_migrated(view, "a recovery")
     all_series = without_replaced(view, all_series)
     restores = _plan_restores(view, lost, all_series, replaced)
     switches = _without_newer_backups(view, lost, switches, [each for _, each in restores])
@@ -104,22 +105,17 @@ def plan_recovery(
         replace(each, warnings=(*each.warnings, *switch_warnings(view, known, each))) for each in switches
     ]
     for slot, restore in restores:
-        step = replace(restore.step, warnings=tuple(restore_warnings(known, slot.loss.node_id, restore)))
-        if unreadable and slot.loss.series:
+        step = replace(restore.step, warnings=tuple(restore_warnings(known, restore)))
+        if unreadable and slot.backups.series:
             step = replace(step, skipped=f"cannot read its backups: {unreadable}", is_note=False, warnings=())
         steps.append(step)
     named = {*(each.slot for each in steps), *(slot for each in switches for slot in each.slots)}
-    providers = {
-        name: e.step.slot for slot, e in restores if not e.step.skipped for name in slot.loss.volumes
-    }
-    notes = [
-        e
-        for e in (*_unplaced(view, lost, providers), *_notes(view, lost, known))
-        if e.slot not in named and lost.service in ("", e.service)
-    ]
+    providers = {volume.id: e.step.slot for _, e in restores if not e.step.skipped for volume in e.volumes}
+    notes = {e.slot: e for e in (*_readers(view, lost, providers), *_global_backups(view, lost))}
+    steps += (e for e in notes.values() if e.slot not in named and lost.service in ("", e.service))
     is_manager = lost.node is not None and NodeRole.MANAGER in (lost.node.role, lost.node.spec.role)
     return RecoveryPlan(
-        lost.name, lost.node is None, is_manager, (*steps, *notes), tuple(switches), lost.down_at_ns
+        lost.name, lost.node is None, is_manager, tuple(steps), tuple(switches), lost.down_at_ns
     )
 
 
@@ -128,16 +124,13 @@ def _without_newer_backups(
 ) -> Sequence[RecoverySwitch]:
     """Plan the switches again without the volumes that get their backups. Their tasks wait for those, too."""
     restored = {name for each in switches for name in volumes_from_backups(view, each, restores)}
-    if lost.node is None or not restored:
+    if not restored:
         return switches
     equal_at = {name: each.move.equal_at_ns for each in switches for name in each.move.volumes}
-    sources = (copies.get_or_new(view, lost.node.id, name) for name in equal_at.keys() - restored)
+    sources = (volume for each in switches for volume in switched_volumes(view, each))
     needed = {each.name for each in sources if is_out_of_reach(view, each)}
-    found = plan_switches(view, lost.node.id, equal_at, restored)
-    found = [each for each in found if not needed.isdisjoint(each.move.volumes)]
-    # Tasks still run on an old disk, and would not follow a backup to the standby's node. The plan names it instead.
-    is_old_disk = any(copies.get_or_new(view, lost.node.id, name).gone_back for name in restored)
-    return switches if found and is_old_disk else found
+    found = (each for id in sorted(lost.ids) for each in plan_switches(view, id, equal_at, restored))
+    return [each for each in found if not needed.isdisjoint(each.move.volumes)]
 
 
 def _plan_restores(
@@ -161,22 +154,16 @@ def _plan_restores(
     ]
 
 
-def _unplaced(view: View, lost: LostNode, providers: Mapping[str, str]) -> Iterator[RecoveryStep]:
-    """Name the slots whose tasks still wait for the node. After a restore, the new node may lack room for them.
-
-    `providers` are the slots that get restores, by their volumes.
-    """
-    for task in view.all(Task):
-        if task.missing_data and (missing := awaited_data(task)) and missing.node_id in lost.ids:
-            name = name_of_service(view, task.service_id)
-            text = f"there is nothing to restore, but it still waits; `covey service why {name}` shows why"
-            if provider := providers.get(missing.volume):  # it only reads the volume
-                text = f"its data comes back with that of {provider}"
-            yield RecoveryStep(name, str(task.slot), skipped=text, is_note=bool(provider))
+def _readers(view: View, lost: LostNode, providers: Mapping[str, str]) -> Iterator[RecoveryStep]:
+    """Name the slots that are bound to a volume which a restore brings back. `providers` are its slots, by volume."""
+    for volume in (each for id in sorted(lost.ids) for each in view.find(Volume, BY_NODE, id)):
+        for service, slot in slots_of(view, volume) if volume.id in providers else ():
+            text = f"its data comes back with that of {providers[volume.id]}"
+            yield RecoveryStep(service.name, str(slot), skipped=text, is_note=True)
 
 
-def _notes(view: View, lost: LostNode, known: KnownCopies) -> Iterator[RecoveryStep]:
-    """Name what had data on the node, but does not wait for it, and that no restore brings back by itself."""
+def _global_backups(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
+    """Name the backups of global services, which do not wait for the node, and which no restore brings back by itself."""
     for series in sorted(view.all(BackupSeries), key=lambda each: each.id):
         if series.source.place in lost.ids and series.good_id and not series.has_ended:
             text = (
@@ -185,25 +172,6 @@ def _notes(view: View, lost: LostNode, known: KnownCopies) -> Iterator[RecoveryS
             )
             step = RecoveryStep(series.source.service, series.source.place, backup_at_ns=series.good_at_ns)
             yield replace(step, skipped=text, is_note=True)
-    for task in view.all(Task):
-        left = task.missing_data and left_data(task)
-        if (
-            left
-            and left.node_id in lost.ids
-            and left.state is DataState.EMPTY
-            and not left.is_new_member
-            and task.desired_state.wants_up
-        ):
-            service = view.get(Service, task.service_id)
-            if service and not any(each.slot == task.slot for each in service.lost_data):
-                others = ways_among(others_of(known, left.node_id, left.volume))
-                way = (
-                    f"; to get that back, stop it and {others}"
-                    if others
-                    else ", and has no backup to restore"
-                )
-                text = f"it has started without its data in {left.volume}{way}"
-                yield RecoveryStep(service.name, str(task.slot), skipped=text, is_note=True)
 
 
 class _Planner:
@@ -213,27 +181,30 @@ class _Planner:
         self, draft: Draft, lost: LostNode, series: dict[str, SeriesEntry], replaced: Collection[str]
     ) -> None:
         self._draft, self._lost, self._series, self._replaced = draft, lost, series, replaced
-        self._names = NodeNames(draft.all(Node))
-        self._providers = dict[str, RecoveryStep]()  # by volume: the step that has its backup
+        self._providers = dict[str, RecoveryStep]()  # by the id of a volume: the step that has its backup
         self._known = KnownCopies(draft.base)
+        self._names = self._known.node_names
         self._own = dict[str, list[SeriesEntry]]()
-        self.volumes = dict[str, Sequence[str]]()  # by slot: those that its step brings back
+        self.volumes = dict[str, Sequence[Volume]]()  # by slot: those that its step brings back
 
     def own_series(self, slot: LostSlot) -> list[SeriesEntry]:
         """List the newest series of a slot's lost data that have or had backups: its own, or its predecessor's."""
         if slot.name not in self._own:
-            found = filter(None, map(self._series.get, slot.loss.series))
+            found = filter(None, map(self._series.get, slot.backups.series))
             own = [each for each in found if (each.backups or each.unreadable) and self._is_for(slot, each)]
             self._own[slot.name] = newest_series(self._draft.base, own)
         return self._own[slot.name]
 
     def _is_for(self, slot: LostSlot, series: SeriesEntry) -> bool:
-        """A slot still claims the volumes that it no longer mounts, and their series have ended."""
-        view, source, place = self._draft.base, series.source, str(slot.loss.slot)
-        node = view.get(Node, slot.loss.node_id) or Node(id=slot.loss.node_id)
+        """A dump that has ended may stand for a volume that the slot no longer mounts."""
+        view, source, place = self._draft.base, series.source, str(slot.number)
+        node = view.get(Node, slot.volumes[0].home) or Node(id=slot.volumes[0].home)
         known = view.get(BackupSeries, series.name) or BackupSeries()
-        saved = set(known.volumes or [source.volume]) if known.has_ended and slot.waiting else set[str]()
-        if not saved.issubset(mounts_on(slot.spec, place, node)):
+        if (
+            known.has_ended
+            and slot.waits
+            and not set(known.volumes).issubset(mounts_on(slot.spec, place, node))
+        ):
             return False
         target = own_target(view, source)
         return (target.name, target.slot.place) == (slot.service.name, place)
@@ -245,22 +216,23 @@ class _Planner:
     def is_outdated(self, slot: LostSlot) -> bool:
         """Tell whether another slot has made a newer backup of a volume that they share."""
         own = {each.source.volume: _newest_ns(each) for each in self.own_series(slot) if each.source.volume}
-        found = filter(None, map(self._series.get, slot.loss.series))
+        found = filter(None, map(self._series.get, slot.backups.series))
         return any(_newest_ns(each) > own[each.source.volume] for each in found if each.source.volume in own)
 
     def step(self, slot: LostSlot) -> RecoveryStep:
         """Plan the step of a slot."""
-        step = RecoveryStep(slot.service.name, str(slot.loss.slot))
-        if why := self._obstacle(slot):
-            return replace(step, skipped=why, backup_at_ns=slot.loss.backup_at_ns)
-        if slot.waiting and not any(is_out_of_reach(self._draft.base, each) for each in slot.waiting):
+        step = RecoveryStep(slot.service.name, str(slot.number))
+        if slot.waits and (why := self._obstacle(slot)):
+            return replace(step, skipped=why, backup_at_ns=slot.backups.at_ns)
+        intact = {e.id for e in slot.volumes if slot.waits and not is_out_of_reach(self._draft.base, e)}
+        if len(intact) == len(slot.volumes):
             return self._intact(slot, step)
-        back = self._restored_before(slot)
         series = self.own_series(slot)
         if not self.has_dump(slot):
-            series = [each for each in series if each.source.volume not in {*back, *self._providers}]
+            series = [each for each in series if each.source.lineage not in {*intact, *self._providers}]
         if not series:
-            return self._without_backup(slot, step, back)
+            return self._without_backup(slot, step, [e for e in slot.volumes if e.id not in intact])
+        saved = [e for e in slot.volumes if any(e.id in each.source.lineages for each in series)]
         try:
             chosen = choose_backups(list(self._series.values()), [each.name for each in series])
             step = replace(
@@ -268,102 +240,92 @@ class _Planner:
                 backups=tuple(f"{each.series.name}:{each.backup.id}" for each in chosen),
                 backup_at_ns=min(each.backup.at_ns for each in chosen),
             )
-            step = self._restore(slot, step, chosen)
+            step = self._restore(slot, step, chosen, saved)
         except Refused as error:
             step = replace(step, skipped=f"`covey backup restore {slot.name}` is refused: {error}")
-        saved = slot.loss.volumes if self.has_dump(slot) else [each.source.volume for each in series]
         self.volumes[slot.name] = saved
-        self._providers = dict.fromkeys(saved, step) | self._providers
-        return replace(step, is_note=bool(step.skipped) and self._is_unwanted(slot))
+        self._providers = dict.fromkeys((each.id for each in saved), step) | self._providers
+        return step
 
-    def _is_unwanted(self, slot: LostSlot) -> bool:
-        """Tell whether the user has accepted the loss of a slot's data, and does not ask for it now."""
-        return slot.loss.is_accepted and not slot.waiting and slot.service.name not in self._replaced
+    def _command(self, advice: Advice) -> str:
+        return advice_command(advice, self._names)
+
+    def _start_empty(self, slot: LostSlot) -> str:
+        return self._command(start_empty_advice(self._draft.base, slot))
 
     def _obstacle(self, slot: LostSlot) -> str:
         """Say why a backup is not the way for a slot that waits, and what is; empty if it is."""
-        for copy in slot.waiting:
-            missing = MissingData(copy.name, copy.node_id, slot.loss.node_name)
-            if text := rejoined_text(self._draft, slot.service.name, missing):
-                return text
         if is_member(slot.spec):
-            host = (
-                "add a host if no node is free for it, "
-                if slot.spec.task.placement.max_replicas_per_node
-                else ""
-            )
+            is_spread = slot.spec.task.placement.max_replicas_per_node
+            host = "add a host if no node is free for it, " if is_spread else ""
+            shard = shard_text(self._known, slot.service.name, slot.number, slot.backups.at_ns)
             return (
-                f"it is a member of clustered software; {shard_advice(slot.service.name, slot.loss)}"
-                f"{host}{REPLACE_MEMBER}, then run: {slot.start_empty}"
+                f"it is a member of clustered software; {shard}{host}{REPLACE_MEMBER}, then run: "
+                f"{self._start_empty(slot)}"
             )
-        if folders := [each.name for each in slot.waiting if is_folder(each.name)]:
-            then = (
-                f"; `covey backup ls {slot.service.name}` lists what can be restored then"
-                if slot.spec.backup
-                else ""
-            )
+        lost = (each for each in slot.volumes if is_out_of_reach(self._draft.base, each))
+        if folders := [each.name for each in lost if is_folder(each.name)]:
+            then = f"; `covey backup ls {slot.service.name}` lists what can be restored then"
             return (
                 f"folder {listed(folders)} has no backup; put its files on another node, then run: "
-                f"{slot.start_empty}{then}"
+                f"{self._start_empty(slot)}{then if slot.spec.backup else ''}"
             )
         return ""
 
     def _intact(self, slot: LostSlot, step: RecoveryStep) -> RecoveryStep:
         """Return the step of a slot whose remaining volumes on the node are sound. No backup may take their place."""
-        view, names = self._draft.base, listed([each.name for each in slot.waiting])
-        text = f"volume {names} is intact on node {self._lost.name}"
-        claimed = view.find(VolumeLocation, BY_SLOT, (slot.service.name, slot.loss.slot))
-        if others := [each for each in claimed if each.node_id not in self._lost.ids]:
-            move = joining_move(view, slot.waiting[0], others[0])
-            return replace(step, skipped=f"{text}; after the switch, bring its volumes together: {move}")
+        text = f"volume {listed([each.name for each in slot.volumes])} is intact on node {self._lost.name}"
+        bound, first = volumes_of_slot(self._draft.base, slot.service, slot.number), slot.volumes[0]
+        if others := [each for each in bound if each.home not in self._lost.ids]:
+            move = Advice(AdviceKind.MOVE, volume=first.name, node_id=others[0].home, source=first.home)
+            return replace(step, skipped=f"{text}; bring its volumes together: {self._command(move)}")
         return replace(step, skipped=text, is_note=True)
 
-    def _restored_before(self, slot: LostSlot) -> set[str]:
-        """Name the volumes of a slot that are on another node already."""
-        return {
-            e.name for e in slot.waiting if is_restored(self._draft.base, slot.service, slot.loss.slot, e)
-        }
-
-    def _without_backup(self, slot: LostSlot, step: RecoveryStep, back: Collection[str]) -> RecoveryStep:
+    def _without_backup(self, slot: LostSlot, step: RecoveryStep, lost: Sequence[Volume]) -> RecoveryStep:
         """Return the step of a slot that has no backup of its own to restore."""
-        names = [each.name for each in slot.waiting] or slot.loss.volumes
-        if not (lacking := [each for each in names if each not in back and each not in self._providers]):
-            others = sorted({self._providers[each].slot for each in names if each in self._providers})
+        if not (lacking := [each for each in lost if each.id not in self._providers]):
+            others = sorted({self._providers[each.id].slot for each in lost})
             return replace(step, skipped=f"its data comes back with that of {listed(others)}", is_note=True)
-        text = f"volume {listed(lacking)} has no backup{parent_advice(slot.spec, lacking, slot.loss.volumes)}"
-        if slot.waiting and (ways := self._other_copies(slot, lacking)):
-            text = f"it has no standby or backup that this command can take; {ways}; else: {slot.start_empty}"
+        names, ways = [each.name for each in lacking], self._other_copies(lacking)
+        if not slot.waits:
+            return self._gone_on(slot, step, ways)
+        if ways:
+            text = f"it has no standby or backup that this command can take; {ways}; else: {self._start_empty(slot)}"
             return replace(step, skipped=text, is_note=self._is_idle(slot))
-        is_listed = any(each.backups for each in filter(None, map(self._series.get, slot.loss.series)))
-        if is_listed and not slot.waiting and (ways := self._other_copies(slot, lacking)):
-            text = f"its backup belongs to another service; {ways}"
-            return replace(step, skipped=text, is_note=self._is_unwanted(slot))
-        if slot.loss.backup_at_ns and not slot.waiting:
-            text = (
-                f"the destination lacks its backup of {moment_text(slot.loss.backup_at_ns)}; check `covey backup "
-                f"destination`, or go on without it: covey service update --accept-risk {slot.service.name}"
-            )
-            return replace(step, skipped=text, is_note=self._is_unwanted(slot))
-        if not slot.waiting:
-            ways = (
-                self._other_copies(slot, lacking)
-                or f"no other copy of what it had in {listed(lacking)} is known"
-            )
-            text = f"it has gone on without its data on node {self._lost.name}; {ways}"
-            return replace(step, skipped=text, is_note=True)
-        archive = f"covey volume restore --node NODE {lacking[0]} FILE"
+        text = f"volume {listed(names)} has no backup{parent_advice(slot.spec, names, slot.backups.volumes)}"
+        archive = self._command(Advice(AdviceKind.RESTORE_ARCHIVE, volume=names[0]))
         if self._is_idle(slot):
             text += f", and no task needs it now; if you have an archive of it: {archive}"
             return replace(step, skipped=text, is_note=True)
-        return replace(
-            step, skipped=f"{text}; if you have an archive of it: {archive}; else: {slot.start_empty}"
-        )
+        text += f"; if you have an archive of it: {archive}; else: {self._start_empty(slot)}"
+        return replace(step, skipped=text)
 
-    def _other_copies(self, slot: LostSlot, names: Sequence[str]) -> str:
+    def _gone_on(self, slot: LostSlot, step: RecoveryStep, ways: str) -> RecoveryStep:
+        """Return the step of a slot that has started empty, and has no backup to restore."""
+        if ways and any(each.backups for each in filter(None, map(self._series.get, slot.backups.series))):
+            return replace(step, skipped=f"its backup belongs to another service; {ways}")
+        if slot.backups.at_ns:
+            text = (
+                f"the destination lacks its backup of {moment_text(slot.backups.at_ns)}; check `covey backup "
+                f"destination`, or go on without it: covey service update --accept-risk {slot.service.name}"
+            )
+            return replace(step, skipped=text)
+        ways = (
+            ways or f"no other copy of what it had in {listed([each.name for each in slot.volumes])} is known"
+        )
+        text = f"it has gone on without its data on node {self._lost.name}; {ways}"
+        return replace(step, skipped=text, is_note=True)
+
+    def _others(self, volume: Volume) -> list[KnownCopy]:
+        """List what there is of a volume beside the lost node. Its backups are named by their own commands."""
+        listed = {each.id: each for each in self._known.of_volume(volume.name)}
+        return [listed[e.id] for e in survivors(self._known, volume) if e.id != volume.id]
+
+    def _other_copies(self, volumes: Sequence[Volume]) -> str:
         """Say how to bring back each of these volumes by hand; empty if none has another copy."""
         ways = dict[str, list[str]]()  # one command may bring back several
-        for name in names:
-            ways.setdefault(ways_among(others_of(self._known, slot.loss.node_id, name)), []).append(name)
+        for volume in volumes:
+            ways.setdefault(ways_among(self._known, self._others(volume)), []).append(volume.name)
         texts = (
             f"for volume {listed(some)}, {way}" if way else f"volume {listed(some)} has no copy"
             for way, some in ways.items()
@@ -372,11 +334,13 @@ class _Planner:
 
     def _is_idle(self, slot: LostSlot) -> bool:
         is_idle = slot.spec.mode.kind.job or not slot.spec.mode.replicas
-        return is_idle and not any(map(awaited_data, self._draft.find(Task, BY_SERVICE, slot.service.id)))
+        return is_idle and not any(map(awaits_data, self._draft.find(Task, BY_SERVICE, slot.service.id)))
 
-    def _restore(self, slot: LostSlot, step: RecoveryStep, chosen: Sequence[ChosenBackup]) -> RecoveryStep:
+    def _restore(
+        self, slot: LostSlot, step: RecoveryStep, chosen: Sequence[ChosenBackup], saved: Sequence[Volume]
+    ) -> RecoveryStep:
         """Give a step its node, and decide whether it may replace the files there."""
-        draft, first = self._draft, chosen[0]
+        draft, first, names = self._draft, chosen[0], {each.name for each in saved}
         command = "COMMAND" if not (first.series.source.volume or first.backup.database) else ""
         plan: RestorePlan | None = None
         try:
@@ -384,60 +348,52 @@ class _Planner:
             node = plan.node
         except (NodeHasData, NoEmptyNode) as refusal:
             node = refusal.node
-        volumes = slot.loss.volumes if self.has_dump(slot) else [e.series.source.volume for e in chosen]
         step = replace(step, node_id=node.id, node_name=self._names.typed(node.id), force=plan is None)
         if step.force:
-            users = (task for name, task in mounted_volumes(draft, node) if name in volumes)
-            running = {
-                name_of_service(draft, task.service_id) for task in users if task.desired_state.wants_up
-            }
+            users = (task for name, task in mounted_volumes(draft, node) if name in names)
+            running = {name_of_service(draft, e.service_id) for e in users if e.desired_state.wants_up}
             step = replace(step, stop=tuple(sorted(running)))
         if command:
             return replace(step, skipped=_by_command(step))
-        if slot.service.name not in self._replaced and (risk := self._risk(slot, step, volumes)):
-            if newer := newer_than_backup(self._known, slot.loss):
-                risk = f"it has a backup{newer}; {risk}"
-            keep = f"; to keep it: covey service update --accept-risk {slot.service.name}"
-            return replace(
-                step,
-                skipped=f"{risk}; to replace that with the backup: covey node recover --replace {slot.service.name} "
-                f"{self._lost.name}{keep if not slot.waiting and not slot.loss.is_accepted else ''}",
+        if slot.service.name not in self._replaced and (risk := self._risk(slot, step, names)):
+            others = [e for each in saved for e in self._others(each) if e.kind not in BACKUP_KINDS]
+            if newer := ways_among(self._known, newer_copies(others, step.backup_at_ns)):
+                risk = f"it has a backup, but another copy may be newer: {newer}; {risk}"
+            anyway = Advice(AdviceKind.RECOVER, slot.service.name, node_id=self._lost.name, force=True)
+            keep = (
+                "" if slot.waits else f"; to keep it: covey service update --accept-risk {slot.service.name}"
             )
-        for name in volumes:
-            draft.put(copies.written(copies.get_or_new(draft, node.id, name)))
-        for copy in slot.waiting:
-            draft.put(copies.with_restored_on(copy, node.id) if copy.name in volumes else copy)
+            return replace(
+                step, skipped=f"{risk}; to replace that with the backup: {self._command(anyway)}{keep}"
+            )
+        if plan is not None:
+            foresee_restore(draft, plan)
         return step
 
     def _node_with_its_volumes(self, slot: LostSlot) -> str:
-        """Return the ready node that has, or will get, one of a slot's volumes; empty if there is none."""
-        planned = (self._providers.get(each.name) for each in slot.waiting)
-        ids = (*(e.node_id for e in planned if e and not e.skipped), *(e.restored_on for e in slot.waiting))
-        sharing = ((claim.service, claim.slot) for each in slot.waiting for claim in each.claims)
-        keys = dict.fromkeys(((slot.service.name, slot.loss.slot), *sharing))
-        claimed = [each for key in keys for each in self._draft.find(VolumeLocation, BY_SLOT, key)]
-        ids += tuple(each.node_id for each in claimed if slot.waiting and each.node_id not in self._lost.ids)
-        nodes = filter(None, (self._draft.get(Node, id) for id in ids))
-        return next((each.id for each in nodes if each.status.state is NodeState.READY), "")
+        """Return the ready node that has, or will get, a volume of a slot that waits or of one that shares its data."""
+        planned = filter(None, (self._providers.get(each.id) for each in slot.volumes))
+        sharing = (other for each in slot.volumes for other in writing_slots(self._draft, each))
+        slots = ((slot.service, slot.number), *sharing) if slot.waits else ()
+        homes = (each.home for other in slots for each in volumes_of_slot(self._draft, *other))
+        ids = (*(e.node_id for e in planned if not e.skipped), *(e for e in homes if e not in self._lost.ids))
+        return next((id for id in ids if is_up(self._draft, id)), "")
 
-    def _risk(self, slot: LostSlot, step: RecoveryStep, volumes: Collection[str]) -> str:
+    def _risk(self, slot: LostSlot, step: RecoveryStep, names: Collection[str]) -> str:
         """Say which data a step would take from services; empty if none, or only a failed restore's or an old disk's."""
         view, name = self._draft.base, slot.service.name
-        found = (each for volume in volumes for each in view.find(VolumeLocation, BY_VOLUME, volume))
-        there = [each for each in found if each.node_id == step.node_id and has_data(each)]
-        others = {*step.stop, *(claim.service for each in there for claim in each.claims)} - {name}
-        if any(each.unfinished_restore or each.gone_back for each in there) or (
-            step.place in slot.service.unloaded and not others
-        ):
+        found = (each for volume in sorted(names) for each in view.find(Volume, BY_VOLUME, volume))
+        there = [each for each in found if each.home == step.node_id and has_data(each)]
+        others = {*step.stop, *(user.name for each in there for user, _ in slots_of(view, each))} - {name}
+        is_spoilt = any(is_restoring(each) or each.fault is VolumeFault.GONE_BACK for each in there)
+        if is_spoilt or (step.place in slot.service.unloaded and not others):
             return ""
-        claimed = view.find(VolumeLocation, BY_SLOT, (name, slot.loss.slot))
-        if slot.waiting:  # its other volumes may have come from their standbys
-            claimed = [each for each in claimed if each.name in volumes]
-        if used := [each for each in claimed if has_data(each) and each.node_id not in self._lost.ids]:
-            return f"it has started on node {self._names.shown(used[0].node_id)} since, and may have written data there"
+        present = () if slot.waits else volumes_of_slot(view, slot.service, slot.number)
+        if used := [each for each in present if has_data(each) and each.home not in self._lost.ids]:
+            return f"it has started on node {self._names.shown(used[0].home)} since, and may have written data there"
         if not step.force:
             return ""
-        return f"node {step.node_name} has other data in volume {listed([each.name for each in there] or [*volumes])}"
+        return f"node {step.node_name} has other data in volume {listed(sorted({e.name for e in there} or names))}"
 
 
 def _newest_ns(series: SeriesEntry) -> int:

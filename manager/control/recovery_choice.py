@@ -8,23 +8,24 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey.backups.dumped_files import saved_mounts
-from covey.derived.copy_advice import newer_warnings, survivors
-from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy, has_replaced_files
+from covey.derived.copy_advice import survivors
+from covey.derived.known_copies import CopyKind, KnownCopies, KnownCopy, has_replaced_files
+from covey.derived.lost_data import writing_slots
 from covey.derived.recovery_plan import RecoveryStep, RecoverySwitch
 from covey.model.backups import SeriesEntry
-from covey.model.objects import BackupSeries, Service, VolumeLocation, location_id
+from covey.model.objects import BackupSeries, Volume
 from covey.model.specs import ServiceSpec
-from covey.model.standbys import standby_id
+from covey.wording.ways_back import newer_warnings
 from manager.backups.sources import database_volumes
-from manager.store.view import BY_NAME, View
-from manager.volumes import copies
+from manager.store.view import View
+from manager.volumes.records import at_place
 
 
 class PlannedRestore(NamedTuple):
     """A step, and the volumes that get their data by it."""
 
     step: RecoveryStep
-    volumes: Collection[str]
+    volumes: Sequence[Volume]
 
 
 def without_replaced(view: View, all_series: Iterable[SeriesEntry]) -> list[SeriesEntry]:
@@ -39,11 +40,19 @@ def without_replaced(view: View, all_series: Iterable[SeriesEntry]) -> list[Seri
     ]
 
 
+def switched_volumes(view: View, switch: RecoverySwitch) -> list[Volume]:
+    """List the volumes of a switch."""
+    return list(
+        filter(None, (at_place(view, switch.move.from_node_id, name) for name in switch.move.volumes))
+    )
+
+
 def standby_moments(view: View, switch: RecoverySwitch) -> dict[str, int]:
     """Return, by volume, the moment that a backup has to beat. Any beats a standby that has replaced files."""
-    move = switch.move
-    rows = (copies.get_or_new_standby(view, move.from_node_id, name) for name in move.volumes)
-    return {e.name: 0 if has_replaced_files(view, e, move.equal_at_ns) else move.equal_at_ns for e in rows}
+    at_ns = switch.move.equal_at_ns
+    return {
+        e.name: 0 if has_replaced_files(view, e, at_ns) else at_ns for e in switched_volumes(view, switch)
+    }
 
 
 def newest_series(view: View, series: Sequence[SeriesEntry]) -> list[SeriesEntry]:
@@ -78,11 +87,11 @@ def volumes_from_backups(view: View, switch: RecoverySwitch, restores: Iterable[
     move = switch.move
     standby = KnownCopy(kind=CopyKind.STANDBY, at_ns=move.equal_at_ns)
     replaced = {name for name, at_ns in standby_moments(view, switch).items() if not at_ns}
-    databases = [
-        volumes.intersection(move.volumes) for volumes in _databases(view, move.from_node_id, move.volumes)
-    ]
+    slots = (slot for each in switched_volumes(view, switch) for slot in writing_slots(view, each))
+    databases = [database_volumes(view, *each, all_written=True).intersection(move.volumes) for each in slots]
     found = set[str]()
-    for step, volumes in restores if move.equal_at_ns else ():
+    for step, restored in restores if move.equal_at_ns else ():
+        volumes = {each.name for each in restored}
         series = (view.get(BackupSeries, each.partition(":")[0]) for each in step.backups)
         backup = KnownCopy(
             at_ns=step.backup_at_ns, is_doubtful=any(each and each.is_doubtful for each in series)
@@ -94,35 +103,6 @@ def volumes_from_backups(view: View, switch: RecoverySwitch, restores: Iterable[
         if not step.skipped and is_better and not splits_database:
             found.update(volumes)
     return found.intersection(move.volumes)
-
-
-def _databases(view: View, node_id: str, names: Iterable[str]) -> list[set[str]]:
-    """List the volumes of each database server that claims one of these on a node."""
-    copies = filter(None, (view.get(VolumeLocation, location_id(node_id, name)) for name in names))
-    slots = {(claim.service, claim.slot) for copy in copies for claim in copy.claims}
-    return [
-        database_volumes(view, each, slot, all_written=True)
-        for name, slot in slots
-        for each in view.find(Service, BY_NAME, name)
-    ]
-
-
-def others_of(known: KnownCopies, node_id: str, name: str) -> list[KnownCopy]:
-    """List what else there is of the data that a volume had on a node, which may have been removed."""
-    if (copy := known.view.get(VolumeLocation, location_id(node_id, name))) is not None and copy.claims:
-        return survivors(known, copy)
-    listed = [each for each in known.of_volume(name) if each.node_id != node_id]
-    locations = (known.view.get(VolumeLocation, e.id) for e in listed if e.kind == CopyKind.CURRENT)
-    current = {each.id: each.meta.created_at_ns for each in locations if each is not None}
-
-    def is_of_successor(each: KnownCopy) -> bool:
-        """The slot may have gone on with other files, whose copies are later, but lack the lost data."""
-        if each.kind in BACKUP_KINDS:
-            return each.owner_id in current
-        is_kept = each.is_pinned and not each.is_removed
-        return not is_kept and any(each.latest_ns > begun_ns for begun_ns in current.values())
-
-    return [each for each in listed if each.id not in current and not is_of_successor(each)]
 
 
 def parent_advice(spec: ServiceSpec, lacking: Collection[str], saved: Collection[str]) -> str:
@@ -143,13 +123,10 @@ def parent_advice(spec: ServiceSpec, lacking: Collection[str], saved: Collection
 
 def switch_warnings(view: View, known: KnownCopies, switch: RecoverySwitch) -> list[str]:
     """Name the copies that are newer than the standbys of a switch."""
-    move, moments, found = switch.move, standby_moments(view, switch), list[str]()
-    for name in () if switch.skipped else move.volumes:
-        source = known.view.get(VolumeLocation, location_id(move.from_node_id, name))
-        others = (
-            e for e in (known.beside(source) if source else ()) if e.id != standby_id(move.from_node_id, name)
-        )
-        found += newer_warnings(others, "its standby", move.equal_at_ns)
+    moments, found = standby_moments(view, switch), list[str]()
+    for volume in () if switch.skipped else switched_volumes(view, switch):
+        name, others = volume.name, [each for each in known.beside(volume) if each.kind != CopyKind.STANDBY]
+        found += newer_warnings(known, others, "its standby", switch.move.equal_at_ns)
         if not moments[name]:
             found.append(
                 f"the standby of volume {name} still has the files that a restore has replaced; after the switch, "
@@ -158,11 +135,11 @@ def switch_warnings(view: View, known: KnownCopies, switch: RecoverySwitch) -> l
     return found
 
 
-def restore_warnings(known: KnownCopies, node_id: str, restore: PlannedRestore) -> list[str]:
+def restore_warnings(known: KnownCopies, restore: PlannedRestore) -> list[str]:
     """Name the copies that are newer than the backups of a step."""
     step, found = restore.step, list[str]()
     taken = {each.partition(":")[0] for each in step.backups}
-    for name in () if step.skipped else sorted(restore.volumes):
-        others = (each for each in others_of(known, node_id, name) if each.id not in taken)
-        found += newer_warnings(others, "its backup", step.backup_at_ns)
+    for volume in () if step.skipped else restore.volumes:
+        others = [each for each in survivors(known, volume) if each.id not in (*taken, volume.id)]
+        found += newer_warnings(known, others, "its backup", step.backup_at_ns)
     return found

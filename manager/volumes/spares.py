@@ -182,7 +182,7 @@ def record_trash(draft: Draft, node_id: str, report: TrashReport, now_ns: int) -
 def _first_seen(
     draft: Draft, node_id: str, entry: ReportedTrash, known: SpareCopy | None, now_ns: int
 ) -> SpareCopy:
-    """Describe a new entry. What the managers have put there is permanent or has a moment; the rest is the user's doing."""
+    """Describe a new entry. The managers pin or date what they put there; the rest is the user's doing."""
     if known is None:
         was = draft.base.get(Volume, entry.volume_id) or Volume()
         pin = was.retirement.pinned_for if was.retirement else ""
@@ -241,6 +241,8 @@ def note_new_files(draft: Draft, volume: Volume, now_ns: int) -> Volume:
         pin_survivors(draft, volume, is_final=True)
     elif now.standby is not None:
         now = records.amend(draft, replace(now, standby=replace(now.standby, replaced_ns=now_ns)))
+    for spare in (e for e in draft.find(SpareCopy, BY_VOLUME, volume.name) if e.pinned_for == volume.id):
+        draft.put(replace(spare, pinned_for=PINNED_FOR_GOOD))
     for series in series_with(draft.all(BackupSeries), volume.id):
         draft.put(replace(series, chosen_at_ns=0, chosen_id=""))
     for binding in draft.find(Binding, BY_BOUND, volume.id) if now.operation is None else ():

@@ -1,6 +1,7 @@
 """`covey node recover`: brings back the data of a lost node."""
 
 import time
+from collections.abc import Awaitable, Callable
 
 import click
 from click import echo
@@ -21,6 +22,7 @@ from covey.client.backups import BackupClient
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.derived.recovery_plan import RecoveryPlan
+from covey.errors import FailedPrecondition, NotFound
 from covey.wording.node_recovery import plan_text, question_text, switch_warnings, to_do_text
 
 cancel_option = click.option(
@@ -77,7 +79,7 @@ def recover(
     if not confirm_plan(plan, restarts, yes=yes, planned=planned):
         return
     failed = run(lambda: carry_out(host, plan))
-    left = run(ask) if _has_work(plan) else plan
+    left = run(lambda: _what_is_left(plan, ask)) if _has_work(plan) else plan
     is_done = not (failed or left.switches) and all(each.is_note for each in left.steps)
     try:
         with restarts.reporting():
@@ -87,6 +89,16 @@ def recover(
         echo(to_do_text(left, failed))
     if not is_done:
         raise SomeFailedError
+
+
+async def _what_is_left(plan: RecoveryPlan, ask: Callable[[], Awaitable[RecoveryPlan]]) -> RecoveryPlan:
+    """Plan again. The managers forget a removed node once nothing is missing from it; another may have its name."""
+    try:
+        return await ask()
+    except (NotFound, FailedPrecondition):
+        if not plan.is_removed:
+            raise
+        return RecoveryPlan(plan.node, is_removed=True)
 
 
 def cancel_recovery(host: Host, planned: bool, node: str = "", service: str = "") -> None:
