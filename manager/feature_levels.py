@@ -1,6 +1,6 @@
 """Raises the cluster's feature level once every manager has been upgraded. See `covey/feature_level.py`.
 
-It then closes the ingress network, unless somebody has chosen `--ingress`.
+It then closes the ingress network, unless somebody has chosen `--ingress`, and stores the migration of volumes.
 
 Stored data may have a level below `OLDEST_LEVEL`. The leader raises that before it writes anything else, and until then
 no manager takes a change. A manager that is too old could not read what follows, so the leader waits while one answers.
@@ -38,6 +38,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.store import Store
 from manager.store.view import BY_ROLE
+from manager.volumes import migration
 
 from .api.status.status_server import AskStatus
 
@@ -107,7 +108,10 @@ class FeatureLevels:
         return {Unary: change, ServerStream: streamed_change}[type(binding.method)]
 
     async def reach_oldest(self) -> None:
-        """Raise a level that is no longer supported, as soon as the managers allow it. For a leader, before it writes."""
+        """Raise a level that is no longer supported, as soon as the managers allow it. For a leader, before it writes.
+
+        It also ends the work of an earlier release that cannot go on.
+        """
         logged = ""
         while self._is_old():
             try:
@@ -118,15 +122,17 @@ class FeatureLevels:
                 await asyncio.sleep(FEATURE_LEVEL_CHECK_S)
             else:
                 await self._raise_to(OLDEST_LEVEL)
+        await self._store.migrate(migration.next_cancellation)
 
     async def run(self) -> None:
-        """Raise the level as soon as all managers have it, and close the ingress network. For the leader."""
+        """Raise the level as soon as all managers have it, and store what has waited for that. For the leader."""
         while get_cluster(self._store).feature_level < FEATURE_LEVEL:
             if all(level >= FEATURE_LEVEL for level in (await self._levels()).values()):
                 await self._raise_to(FEATURE_LEVEL)
             else:
                 await asyncio.sleep(FEATURE_LEVEL_CHECK_S)
         await self._store.update(_close_ingress)
+        await self._store.migrate(migration.next_step)
 
     async def _raise_to(self, level: int) -> None:
         await self._store.update(partial(_raise_level, level=level))

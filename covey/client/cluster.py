@@ -1,11 +1,12 @@
 """Calls a manager: the control API and logs."""
 
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 
 from covey import limits
 from covey.derived.known_copies import KnownCopy
+from covey.errors import Unsupported
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.diagnosis.audit import AuditReport
 from covey.model.diagnosis.host_files import HostFile
@@ -231,13 +232,20 @@ class ClusterClient:
             found += [from_message(node, Node) for node in page.nodes]
         return found
 
-    async def stored_volumes(self, name: str = "") -> list[Volume | Binding]:
-        """Return all volumes and bindings, or those with this name. See `covey.client.stored_volumes`."""
-        found = list[Volume | Binding]()
-        for page in await self._pages(ControlService.read_volumes, pb.ReadVolumesRequest(name=name)):
-            found += [from_message(each, Volume) for each in page.volumes]
-            found += [from_message(each, Binding) for each in page.bindings]
-        return found
+    async def stored_volumes(self, name: str = "") -> list[Volume | Binding] | None:
+        """Return all volumes and bindings, or those with this name; None if the manager is of the last release."""
+
+        async def read() -> list[Volume | Binding] | None:
+            found, request = list[Volume | Binding](), pb.ReadVolumesRequest(name=name)
+            with suppress(Unsupported):
+                async with aclosing(self._channel.stream(ControlService.read_volumes, request)) as pages:
+                    async for page in pages:
+                        found += [from_message(each, Volume) for each in page.volumes]
+                        found += [from_message(each, Binding) for each in page.bindings]
+                return found
+            return None
+
+        return await retry_unavailable(read)
 
     async def list_volume_locations(self, name: str = "", node_id: str = "") -> list[VolumeLocation]:
         """Return what the managers know of all volumes, or of those with this name, or on this node."""
@@ -287,19 +295,6 @@ class ClusterClient:
         """Keep a move from being called off. Returns what must happen before its files are copied."""
         request = pb.RenewVolumeMoveRequest(move=to_message(move, pb.PlannedMove))
         return (await self._read(ControlService.renew_volume_move, request)).waits_for
-
-    async def end_volume_move(self, move: PlannedMove, *, verified: bool) -> bool:
-        """Make verified copies count, or else call the move off. Returns whether it is complete."""
-        request = pb.EndVolumeMoveRequest(move=to_message(move, pb.PlannedMove), verified=verified)
-        return (await self._read(ControlService.end_volume_move, request)).complete
-
-    async def use_volume(
-        self, name: str, node_id: str, from_node_id: str = ""
-    ) -> tuple[list[str], list[VolumeLocation]]:
-        """Send slots to the copy of a volume on a node. Returns their services' ids, and the copies that they leave."""
-        request = pb.UseVolumeRequest(name=name, node_id=node_id, from_node_id=from_node_id)
-        answer = await self._change(ControlService.use_volume, request)
-        return list(answer.service_ids), [from_message(each, VolumeLocation) for each in answer.left]
 
     async def get_node(self, node: str) -> Node:
         """Return a node by id, unambiguous prefix of an id, or hostname."""

@@ -1,10 +1,7 @@
 """Reads what the managers store about volumes."""
 
-from collections.abc import Iterable
-
-from covey.errors import Unsupported
-from covey.model.objects import Object, Standby, VolumeLocation
-from covey.model.objects_by_id import ObjectsById
+from covey.model.objects import Binding, Object, Standby, Volume, VolumeLocation
+from covey.model.objects_by_id import ObjectsById, rows_of
 from covey.model.stored_objects import StoredObjects
 
 from .cluster import ClusterClient
@@ -13,18 +10,16 @@ from .cluster import ClusterClient
 async def read_volumes(cluster: ClusterClient, name: str = "") -> StoredObjects:
     """Return all nodes, and the volumes and bindings that have this name, or all. Those of folders are among them.
 
-    A manager of the last release has neither, so they are derived from its answers, without folders.
+    A manager of the last release has neither, so they are derived from its answers, which lack some folders.
     """
-    nodes = await cluster.nodes()
-    try:
-        return _by_id([*nodes, *await cluster.stored_volumes(name)])
-    except Unsupported:
+    nodes, found = await cluster.nodes(), await cluster.stored_volumes(name)
+    if found is None:
         from covey.derived.migration.records import migrate  # here, because few commands ever need it
 
-        result = migrate(_by_id([*nodes, *await _old_records(cluster, name)]))
-        return _by_id(
-            [*nodes, *(each for each in (*result.volumes, *result.bindings) if name in ("", each.name))]
-        )
+        result = migrate(ObjectsById(rows_of([*nodes, *await _old_records(cluster, name)])))
+        derived: list[Volume | Binding] = [*result.volumes, *result.bindings]
+        found = [each for each in derived if name in ("", each.name)]
+    return ObjectsById(rows_of([*nodes, *found]))
 
 
 async def _old_records(cluster: ClusterClient, name: str) -> list[Object]:
@@ -46,10 +41,3 @@ async def _old_records(cluster: ClusterClient, name: str) -> list[Object]:
             for each in await cluster.list_standbys()
         ),
     ]
-
-
-def _by_id(objects: Iterable[Object]) -> ObjectsById:
-    rows = dict[type, dict[str, Object]]()
-    for each in objects:
-        rows.setdefault(type(each), {})[each.id] = each
-    return ObjectsById(rows)

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from covey.model.objects import Object
 from covey.model.stored_objects import T
 
 
@@ -20,3 +21,11 @@ class ObjectsById:
     def all(self, kind: type[T]) -> Iterable[T]:
         """Give all objects of a kind."""
         return self._rows.get(kind, {}).values()
+
+
+def rows_of(objects: Iterable[Object]) -> dict[type[Object], dict[str, Object]]:
+    """Sort objects into such a mapping."""
+    rows = dict[type[Object], dict[str, Object]]()
+    for each in objects:
+        rows.setdefault(type(each), {})[each.id] = each
+    return rows

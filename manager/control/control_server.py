@@ -30,7 +30,7 @@ from manager.control.services.service_server import ServiceServer
 from manager.control.services.spec_checker import FindImageVolumes, ResolveImage, SpecChecker
 from manager.control.stacks.stack_server import StackServer
 from manager.control.volumes.volume_server import VolumeServer
-from manager.data_check.check import check_change
+from manager.data_check.check import check_change, judge
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
@@ -182,11 +182,12 @@ class ControlServer:
         change = self._node_change(request.update)
         rng, now_ns = Random(self._rng.getrandbits(64)), time.time_ns()  # noqa: S311  of ids that nobody keeps
         change(draft := Draft(self._store))
-        risks = check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code, plan=True)
+        risks, code = judge(draft, accepted=caller.accepts_risk, code=caller.risk_code, plan=True)
         plan = await self._copy_worker.run(
             lambda tables, is_cancelled: plan_node_update(tables, change, rng, now_ns, is_cancelled)
         )
         plan.warnings.extend(risks)
+        plan.risk_code = code
         return plan
 
     async def _update_node(self, request: pb.UpdateNodeRequest, caller: Caller) -> pb.UpdateNodeResponse:

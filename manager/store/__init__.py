@@ -37,6 +37,8 @@ Rules:
   `leader_status.ready_index`. Any manager answers reads; for a linearizable read call `Store.barrier()` first.
 * A manager that was away for long may get a whole snapshot. It replaces the tables, and watchers get `Lagged`.
 
+Until an upgraded cluster has stored its volumes and bindings, readers get derived ones (`shown_volumes`).
+
 `lookup` finds the object that an id or a name means. `log/` has the interface of the log, and its implementations. In
 this package only `store` waits; it decides nothing.
 """

@@ -8,13 +8,14 @@ import logging
 import secrets
 import time
 from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import TypeVar
 
 from covey import errors, limits
 from covey.io.own_thread import run_to_end
 from covey.io.waiting import Broadcast
 from covey.model.objects import Object, Task
+from covey.model.stored_objects import StoredObjects
 
 from . import entry, snapshot
 from .draft import Draft
@@ -216,6 +217,10 @@ class Store:
         """Give the present index, and all objects by kind and id. Later commits do not change the result."""
         return self._tables.index, self._tables.objects()
 
+    def stored_objects(self) -> tuple[int, dict[ObjectKind, dict[str, Object]]]:
+        """Do as `objects`, for a backup: see `Tables.stored`."""
+        return self._tables.index, self._tables.stored_objects()
+
     def watch(self, bound: int = WATCH_QUEUE_COMMITS_MAX) -> Watch:
         """Watch from now on. What is read before the next await and the commits of the watch leave no gap."""
         watch = Watch(bound, self._watches.discard)
@@ -255,6 +260,15 @@ class Store:
         manager leads. Nothing was applied then. After any other `Unavailable` (this manager lost the lead meanwhile,
         or `LogFailed`) that is unknown.
         """
+        return await self._commit(self._tables.storable(transaction))
+
+    async def migrate(self, next_step: Callable[[StoredObjects], Transaction]) -> None:
+        """Commit the transactions that `next_step` makes of `Tables.stored` as they are, until one is empty."""
+        while transaction := next_step(self._tables.stored):
+            with suppress(errors.Conflict):  # the next step is made of what has changed
+                await self._commit(transaction)
+
+    async def _commit(self, transaction: Transaction) -> int:
         if not transaction:
             return self.index
         self._refuse_if_stopped()
@@ -398,7 +412,7 @@ class Store:
 
     async def save_snapshot(self) -> None:
         """Write a snapshot of the present state while everything goes on, and compact the log."""
-        index, objects = self.index, self._tables.objects()
+        index, objects = self.index, self._tables.stored_objects()
         self._snapshot_index, self._bytes_since_snapshot = index, 0
         begun_s = time.monotonic()
         try:

@@ -6,9 +6,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from covey import errors
-from covey.model.objects import KINDS, Meta, Object
+from covey.model.objects import KINDS, Cluster, Meta, Object, Volume
+from covey.model.objects_by_id import ObjectsById
+from covey.model.stored_objects import StoredObjects
 
 from .kinds import ObjectKind, T, kind_name
+from .shown_volumes import SHOWN_KINDS, differences, in_old_form, may_change_result, shown_objects
 from .sorted_ids import SortedIds
 from .transaction import Change, Commit, Transaction
 from .view import BY_NAME, KEYS, Index, Keys, keys
@@ -133,8 +136,25 @@ class Table:
         return entries
 
 
+class _DerivedTables(dict[ObjectKind, Table]):
+    """The stored tables, and those of the `SHOWN_KINDS`, which are derived when they are first read."""
+
+    def __init__(self, tables: dict[ObjectKind, Table], stored: StoredObjects) -> None:
+        super().__init__((kind, table) for kind, table in tables.items() if kind not in SHOWN_KINDS)
+        self._stored = stored
+
+    def __missing__(self, kind: ObjectKind) -> Table:
+        self.update(
+            {each: Table(each, rows, lazy=True) for each, rows in shown_objects(self._stored).items()}
+        )
+        return self[kind]
+
+
 class Tables:
-    """The state of the cluster in memory: a `View` that only `apply` changes."""
+    """The state of the cluster in memory: a `View` that only `apply` changes.
+
+    Before the migration of volumes, it shows other objects than it has `stored`: see `shown_volumes`.
+    """
 
     def __init__(self, index: int = 0, objects: Iterable[Object] = ()) -> None:
         self._index = index
@@ -142,6 +162,21 @@ class Tables:
         for obj in objects:
             rows[type(obj)].append(obj)
         self._tables: dict[ObjectKind, Table] = {kind: Table(kind, rows[kind]) for kind in KINDS}
+        self._stored = ObjectsById({kind: table.rows for kind, table in self._tables.items()})
+        self._shown = self._tables_to_show()
+
+    def _unmigrated_cluster(self) -> Cluster | None:
+        return next((each for each in self._stored.all(Cluster) if not each.volumes_migrated), None)
+
+    def _tables_to_show(self) -> dict[ObjectKind, Table]:
+        return (
+            self._tables if self._unmigrated_cluster() is None else _DerivedTables(self._tables, self._stored)
+        )
+
+    @property
+    def stored(self) -> StoredObjects:
+        """The objects as the log has them, in no order. For the migration of volumes."""
+        return self._stored
 
     @property
     def index(self) -> int:
@@ -150,26 +185,31 @@ class Tables:
 
     def get(self, kind: type[T], id: str) -> T | None:
         """Find one object by id."""
-        found: T | None = self._tables[kind].rows.get(id)
+        found: T | None = self._shown[kind].rows.get(id)
         return found
 
     def all(self, kind: type[T]) -> Iterable[T]:
         """Give all objects of a kind, ordered by id."""
-        table = self._tables[kind]
+        table = self._shown[kind]
         return [table.rows[id] for id in table.ids]
 
     def count(self, kind: type[T]) -> int:
         """Count the objects of a kind."""
-        return len(self._tables[kind].rows)
+        return len(self._shown[kind].rows)
 
     def find(self, kind: type[T], by: Index, value: Hashable) -> Sequence[T]:
         """Find the objects that the index `by` has under `value`, ordered by id."""
-        table = self._tables[kind]
+        table = self._shown[kind]
         return [table.rows[id] for id in table.find(by, value)]
+
+    def storable(self, transaction: Transaction) -> Transaction:
+        """Return what the log is to have for a transaction on these tables; raises `Refused` if it cannot have it yet."""
+        cluster = None if self._shown is self._tables else self._unmigrated_cluster()
+        return transaction if cluster is None else in_old_form(self, cluster, transaction)
 
     def commit(self, transaction: Transaction, at_ns: int = 0) -> Commit:
         """Apply a transaction at the next index, without a log; raises the reason if it is refused."""
-        outcome = self.apply(transaction, self._index + 1, at_ns)
+        outcome = self.apply(self.storable(transaction), self._index + 1, at_ns)
         if isinstance(outcome, errors.Refused):
             raise outcome
         return outcome
@@ -189,7 +229,22 @@ class Tables:
             table = self._tables[key.kind]
             changes.append(Change(key.kind, table.rows[key.id], None))
             table.delete(key.id)
+        if self._shown is not self._tables or any(each.kind is Cluster for each in changes):
+            changes = self._as_shown(changes)
         return Commit(index, at_ns, tuple(changes))
+
+    def _as_shown(self, changes: list[Change]) -> list[Change]:
+        """Bring the shown tables up to date, and return the changes that their readers see."""
+        before = self._shown
+        if any(may_change_result(self._stored, each) for each in changes):
+            self._shown = self._tables_to_show()
+        if before is self._tables or (Volume not in before and self._shown is self._tables):
+            return changes
+        changes = [each for each in changes if each.kind not in SHOWN_KINDS]
+        if Volume in before and before is not self._shown:  # unless nobody has read them, as during a start
+            old, new = ({kind: each[kind].rows for kind in SHOWN_KINDS} for each in (before, self._shown))
+            changes += differences(old, new)
+        return changes
 
     def _put(self, objects: Sequence[Object], index: int, at_ns: int) -> list[Change]:
         changes: list[Change] = []
@@ -253,6 +308,10 @@ class Tables:
 
     def objects(self) -> dict[ObjectKind, dict[str, Object]]:
         """Copy the rows, but not the objects, which never change. Later commits do not change the copy."""
+        return {kind: dict(self._shown[kind].rows) for kind in KINDS}
+
+    def stored_objects(self) -> dict[ObjectKind, dict[str, Object]]:
+        """Do as `objects`, for a snapshot or a backup."""
         return {kind: dict(table.rows) for kind, table in self._tables.items()}
 
     def validate(self) -> None:

@@ -17,6 +17,7 @@ from covey.errors import Corrupt
 from covey.io import files, host_key
 from covey.model.objects import (
     BackupSeries,
+    Binding,
     Cluster,
     ClusterImage,
     Endpoint,
@@ -34,6 +35,7 @@ from covey.model.objects import (
     SpareCopy,
     StoredFile,
     Task,
+    Volume,
     VolumeLocation,
 )
 
@@ -66,7 +68,7 @@ class ClusterContent(Part, frozen=True):
     endpoints: tuple[Endpoint, ...] = ()
     files: tuple[StoredFile, ...] = ()
     contents: tuple[FileContent, ...] = ()
-    volumes: tuple[VolumeLocation, ...] = ()
+    volumes: tuple[VolumeLocation, ...] = ()  # only in a file that an earlier release has left
     images: tuple[ClusterImage, ...] = ()
     route_authorities: tuple[RouteAuthority, ...] = ()
     route_certificates: tuple[RouteCertificate, ...] = ()
@@ -74,6 +76,8 @@ class ClusterContent(Part, frozen=True):
     receivers: tuple[NotificationReceiver, ...] = ()
     releases: tuple[Release, ...] = ()
     spare_copies: tuple[SpareCopy, ...] = ()
+    stored_volumes: tuple[Volume, ...] = ()
+    bindings: tuple[Binding, ...] = ()
 
     def objects(self) -> Iterator[Object]:
         """Give all objects, the cluster last."""
@@ -93,6 +97,8 @@ class ClusterContent(Part, frozen=True):
         yield from self.receivers
         yield from self.releases
         yield from self.spare_copies
+        yield from self.stored_volumes
+        yield from self.bindings
         yield self.cluster
 
 
@@ -124,7 +130,8 @@ def content_of(cluster: Cluster, objects: Sequence[Object]) -> ClusterContent:
         endpoints=of(Endpoint),
         files=of(StoredFile),
         contents=of(FileContent),
-        volumes=of(VolumeLocation),
+        stored_volumes=of(Volume),
+        bindings=of(Binding),
         images=of(ClusterImage),
         route_authorities=of(RouteAuthority),
         route_certificates=of(RouteCertificate),

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.migration.records import migrated
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.cluster.bootstrap import ClusterContent, content_of
 from covey.model.cluster.recovery import FORMER_MANAGER
@@ -16,12 +17,12 @@ from covey.model.objects import Cluster, Meta, Node, NodeDescription, NodeStatus
 from covey.model.reasons import NodeReason
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
-from manager.backups.cluster_restore import data_to_await
+from manager.backups.cluster_restore import with_restored_backups
 from manager.store.draft import Draft
 from manager.store.entry import encode_object
 from manager.store.kinds import T
 from manager.store.lookup import get_cluster
-from manager.volumes.cluster_restore import mark_restored
+from manager.volumes.doubts import mark_restored
 
 from .epoch import next_epoch
 
@@ -53,9 +54,12 @@ def restored_content(
     """Give the content of a cluster restored on the host that is its node `node_id`, new or known from the backup.
 
     Objects keep the time they were created at. They lose their versions, which are indexes of the old log. The cluster
-    is paused (`covey.model.cluster.pause`), and has the feature level of its only manager.
+    is paused (`covey.model.cluster.pause`), and has the feature level of its only manager. So the records of
+    volumes of an earlier release are migrated first.
     """
-    kept = [item for item in objects if not isinstance(item, Cluster)]
+    upgraded = migrated([*(item for item in objects if not isinstance(item, Cluster)), cluster])
+    cluster = next(item for item in upgraded if isinstance(item, Cluster))
+    kept = with_restored_backups([item for item in upgraded if item is not cluster])
     nodes = [sole_manager(item, node_id) for item in kept if isinstance(item, Node)]
     if node_id not in {node.id for node in nodes}:
         nodes.append(
@@ -70,8 +74,7 @@ def restored_content(
     others = [item for item in kept if not isinstance(item, Node)]
     renewed = replace(cluster, epoch=next_epoch(cluster.epoch, now_ns))
     renewed, marked = mark_restored(renewed, [*nodes, *others], next(n for n in nodes if n.id == node_id))
-    awaited = data_to_await(cluster, kept)
-    renewed = replace(renewed, feature_level=FEATURE_LEVEL, is_paused=True, awaited_backups=awaited)
+    renewed = replace(renewed, feature_level=FEATURE_LEVEL, is_paused=True)
     return content_of(_without_version(renewed), [_without_version(item) for item in marked])
 
 
