@@ -65,7 +65,7 @@ def _last_standbys(facts: ProblemFacts, node: Node) -> str:
 def _if_lost(facts: ProblemFacts, node: Node, word: str) -> str:
     """Say what to do if a node never returns: name the standbys or backups of its data, before its removal."""
     backups = dict[str, str]()
-    for service, slot, copies in data_on(facts.view, node.id):
+    for service, _slot, copies in data_on(facts.view, node.id):
         is_replaceable = is_member(stable_revision(facts.view, service).spec)
         backups[service.name] = _best_copy(facts, copies, is_replaceable=is_replaceable)
     names = sorted({service.name for service, left in leavers(facts) if left.home == node.id})

@@ -27,7 +27,7 @@ from covey.model.objects import (
 )
 from covey.model.released_texts import firewall_problems
 from covey.model.specs import PortConfig, files_of
-from covey.model.states import FileKind
+from covey.model.states import FileKind, VolumeState
 
 from .kinds import ObjectKind, T
 
@@ -52,7 +52,7 @@ class Index:
         return f"BY_{self.name.upper()}"
 
 
-BY_NAME = Index("name", folded=True, unique=frozenset({Service, Network, StoredFile}))
+BY_NAME = Index("name", folded=True, unique=frozenset({Service, Network, StoredFile, Volume}))
 BY_SERVICE = Index("service")
 BY_BOUND = Index("bound")  # the bindings that name a volume, by its id
 BY_REPLACED = Index("replaced")  # the bindings whose empty start has left a volume, by its id
@@ -138,6 +138,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
     },
     VolumeLocation: {},
     Volume: {
+        BY_NAME: lambda volume: () if volume.state is VolumeState.OLD else ((volume.home, volume.name),),
         BY_VOLUME: lambda volume: (volume.name,),
         BY_NODE: lambda volume: (volume.home,),
         BY_STATE: lambda volume: (volume.state,),

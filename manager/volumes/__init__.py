@@ -1,7 +1,7 @@
-"""Keeps the records of volumes and bindings (ADR 79). The scheduler, the orchestrator and the dispatcher use this package.
+"""Keeps the records of volumes and bindings (ADR 79), for the planners and the dispatcher.
 
-A `Volume` is one directory of one node, its *home*. A `Binding` says which volume a name means. `covey.model.volume_states`
-has the states of a volume, and `covey.derived.bindings` reads which volumes a service has.
+A `Volume` is one directory of one node, its *home*. A `Binding` says which volume a name means.
+`covey.model.volume_states` has the states of a volume, and `covey.derived.bindings` reads which a service has.
 
 * `records`: every change of a volume or of what a binding names, checked against the table of states.
 * `reports`: what nodes say of their directories, and what becomes of these when a node is silent or removed.

@@ -16,7 +16,7 @@ from covey.model.states import VolumeFault, VolumeState
 from covey.model.volume_states import USABLE, VolumeEvent, check_change
 from covey.model.volumes import is_folder
 from manager.store.draft import Draft
-from manager.store.view import BY_BOUND, BY_REPLACED, BY_VOLUME, View
+from manager.store.view import BY_BOUND, BY_NAME, BY_REPLACED, View
 
 PINNED = Retirement(is_permanent=True)
 """The files go to the trash, and stay there until a user deletes them."""
@@ -43,8 +43,7 @@ def unused_id(view: View, node_id: str, name: str, now_ns: int) -> str:
 
 def at_place(view: View, node_id: str, name: str) -> Volume | None:
     """Return the volume of this name on a node, unless it is old. There is at most one."""
-    found = (each for each in view.find(Volume, BY_VOLUME, name) if each.home == node_id)
-    return next((each for each in found if each.state is not VolumeState.OLD), None)
+    return next(iter(view.find(Volume, BY_NAME, (node_id, name))), None)
 
 
 def place(draft: Draft, node: Node, name: str, now_ns: int, *, stack: str = "") -> Volume:
