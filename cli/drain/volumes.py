@@ -12,10 +12,13 @@ from cli.nodes import find_node
 from cli.wait_for import wait_for
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.derived.copy_state import OLD, CopyState, copy_state
+from covey.client.stored_volumes import read_volumes
 from covey.errors import CoveyError, FailedPrecondition
 from covey.model.names import listed
+from covey.model.objects import Volume
 from covey.model.specs import NodeSpec
+from covey.model.states import VolumeState
+from covey.model.volumes import is_folder
 
 from .members import wait_for_members
 
@@ -37,10 +40,11 @@ def move_volumes_off(
 
     async def name_the_rest() -> None:
         async with connect(host) as cluster:
-            found = await cluster.list_volume_locations(node_id=(await find_node(cluster, host, node)).id)
-        if rest := sorted(
-            each.name for each in found if each.used and copy_state(each) not in (*OLD, CopyState.SHARED)
-        ):
+            id, stored = (await find_node(cluster, host, node)).id, await read_volumes(cluster)
+        found = (
+            e for e in stored.all(Volume) if e.home == id and e.is_written and e.state is not VolumeState.OLD
+        )
+        if rest := sorted(each.name for each in found if not (each.is_remote or is_folder(each.name))):
             print_notes(
                 [
                     f"volume {listed(rest)} is not needed by any task and stays on {node}; `covey volume move` moves it"

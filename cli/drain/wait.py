@@ -7,12 +7,14 @@ from click import echo
 from cli.app import print_notes, print_warnings
 from cli.wait_for import stop_target
 from covey.client.cluster import ClusterClient
+from covey.client.stored_volumes import read_volumes
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition
 from covey.io.waiting import poll_until
-from covey.model.missing_data import awaited_data
+from covey.model.binding_owners import is_of_node, services_of
+from covey.model.data_reports import awaited_data
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Task
+from covey.model.objects import Binding, Node, Task, Volume
 from covey.model.states import Availability, NodeState
 from covey.wording.hints import split_shared_hints
 
@@ -21,10 +23,10 @@ DRAIN_POLL_MS = 250
 
 async def services_with_data(cluster: ClusterClient, node: Node) -> list[ServiceDetail]:
     """List the services whose tasks return to volumes of a node, or have left them there."""
-    locations = await cluster.list_volume_locations(node_id=node.id)
-    names = {
-        name for each in locations for name in (*(claim.service for claim in each.claims), *each.left_by)
-    }
+    stored = await read_volumes(cluster)
+    ids = {each.id for each in stored.all(Volume) if each.home == node.id and each.is_written}
+    bindings = (e for e in stored.all(Binding) if ids & {e.volume_id, e.replaced_id} and not is_of_node(e))
+    names = {name for each in bindings for name in services_of(each)}
     return [each for each in await cluster.services() if each.service.name in names] if names else []
 
 

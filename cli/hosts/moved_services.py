@@ -8,11 +8,10 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from covey.derived.copy_state import OLD, copy_state, has_local_data
 from covey.model.names import listed, node_name
 from covey.model.node_names import NodeNames
-from covey.model.objects import Node, RebootMove, Service, VolumeLocation
-from covey.model.states import Availability
+from covey.model.objects import Node, RebootMove, Service, Volume
+from covey.model.states import Availability, VolumeState
 from covey.model.volume_moves import PlannedMove
 
 from .reboot_rules import ClusterState
@@ -27,11 +26,11 @@ def with_move(moves: Sequence[RebootMove], move: PlannedMove) -> list[RebootMove
     return [*moves, RebootMove(first_id, move.to_node_id, move.volumes, move.service_ids)]
 
 
-def in_effect(
-    moves: Iterable[RebootMove], state: ClusterState, locations: Iterable[VolumeLocation]
-) -> list[RebootMove]:
+def in_effect(moves: Iterable[RebootMove], state: ClusterState, stored: Iterable[Volume]) -> list[RebootMove]:
     """Keep the moves whose volumes are on their target, and whose first node and services still exist."""
-    active = {(e.node_id, e.name) for e in locations if has_local_data(e) and copy_state(e) not in OLD}
+    active = {
+        (each.home, each.name) for each in stored if each.is_written and each.state is not VolumeState.OLD
+    }
     found = list[RebootMove]()
     for move in moves:
         volumes = tuple(name for name in move.volumes if (move.to_node_id, name) in active)

@@ -9,7 +9,7 @@ from covey.client.views import ClusterStatus, NodePlan, ServiceDetail
 from covey.derived.database_servers import database_server
 from covey.derived.server_programs import data_directory
 from covey.errors import FailedPrecondition
-from covey.model.missing_data import awaited_data
+from covey.model.data_reports import awaited_data
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, Task
 from covey.model.objects_by_id import ObjectsById

@@ -11,14 +11,15 @@ from cli.volume_switch import switch_to_standby
 from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.node_reboots import plan_standby_moves
+from covey.client.stored_volumes import read_volumes
 from covey.client.volume_moves import StandbyNotUpdated
 from covey.errors import FailedPrecondition, Refused
 from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, RebootMove
+from covey.model.objects import Node, RebootMove, Volume
 from covey.model.quantity import duration_text
 from covey.model.standbys import StandbyStatus
-from covey.model.volume_moves import PlannedMove
+from covey.model.volume_moves import PlannedMove, move_operation
 
 from .any_manager import AnyManager
 from .moved_services import in_effect, return_text
@@ -37,7 +38,7 @@ async def moves_in_effect(managers: AnyManager, moves: Sequence[RebootMove]) -> 
     """Return those of the recorded moves that have taken place, and have not been undone."""
     if not moves:
         return []
-    return in_effect(moves, await managers.look(), await managers.call(ClusterClient.list_volume_locations))
+    return in_effect(moves, await managers.look(), (await managers.call(read_volumes)).all(Volume))
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +59,10 @@ class StandbyMoves:
 
     async def _until_not_moving(self, node_id: str) -> None:
         async def is_moving(cluster: ClusterClient) -> bool:
-            return any(each.move for each in await cluster.list_volume_locations(node_id=node_id))
+            return any(
+                (move := move_operation(each)) is not None and node_id in (each.home, move.to_node_id)
+                for each in (await read_volumes(cluster)).all(Volume)
+            )
 
         poll = Poll(_POLL_S, _KILLED_MOVE_S)
         while await self.managers.call(is_moving) and not poll.expired:

@@ -8,11 +8,11 @@ from cli.nodes import find_node
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
+from covey.client.stored_volumes import read_volumes
 from covey.client.volumes import NodeVolume, find_volumes, volume_from
-from covey.derived.copy_state import INCOMPLETE, copy_state
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, location_id
+from covey.model.objects import Node, Volume, location_id
 from covey.model.quantity import data_size
 from covey.model.volume_moves import PlannedMove
 from covey.wire.channel import Channel
@@ -33,14 +33,13 @@ class Disk(NamedTuple):
 
 async def read_disks(channel: Channel, nodes: Iterable[Node]) -> dict[str, Disk]:
     """Ask nodes about their volumes. Raises if one does not answer."""
+    stored = await read_volumes(ClusterClient(channel))
+    retiring = {(each.home, each.name) for each in stored.all(Volume) if each.retirement is not None}
     found, disks = await find_volumes(channel, nodes, sizes=True), dict[str, Disk]()
     for node, error in found.problems:
         raise FailedPrecondition(f"cannot list the volumes of node {node_name(node)}: {error}")
     for node, answer in found.answers:
-        locations = await ClusterClient(channel).list_volume_locations(node_id=node.id)
-        with_data = set(answer.volumes.used) - {
-            each.name for each in locations if copy_state(each) in INCOMPLETE
-        }
+        with_data = {name for name in answer.volumes.used if (node.id, name) not in retiring}
         volumes = {each.name: volume_from(each, node) for each in answer.volumes.volumes}
         disks[node.id] = Disk(node, volumes, answer.volumes.free_bytes, with_data)
     return disks
@@ -62,7 +61,7 @@ def check_sources(moves: Sequence[PlannedMove], disks: Mapping[str, Disk]) -> No
 
 
 def unfit_targets(moves: Sequence[PlannedMove], disks: Mapping[str, Disk]) -> dict[str, str]:
-    """Say why targets cannot take their volumes, by the id that the location would have."""
+    """Say why targets cannot take their volumes, by the `location_id` of a node and a volume."""
     unfit, taken = dict[str, str](), Counter[str]()
     for move in moves:
         source, target = disks[move.from_node_id], disks[move.to_node_id]

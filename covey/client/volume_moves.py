@@ -14,19 +14,23 @@ from covey.archives.entry import ArchivedKind, ArchiveEntry
 from covey.archives.tar_headers import END, header
 from covey.errors import CoveyError, FailedPrecondition, ResourceExhausted, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait
+from covey.model.assignments import ReportedVolume
 from covey.model.names import listed, node_name
-from covey.model.objects import Node
-from covey.model.volume_moves import PlannedMove, is_reported
-from covey.v1 import control_pb2
+from covey.model.objects import Node, Volume, VolumeMark
+from covey.model.states import VolumeState
+from covey.model.volume_moves import PlannedMove, moved_mark
+from covey.v1 import assignments_pb2, control_pb2, objects_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.v1.volumes_pb2 import BackUpVolume, CreateVolume, DigestVolume, RestoreVolume
+from covey.v1.volumes_pb2 import BackUpVolume, CreateVolume, DigestVolume, RestoreVolume, VolumeList
 from covey.wire.channel import Channel
-from covey.wire.codec import to_message
+from covey.wire.codec import from_message, to_message
 from covey.wire.services import ControlService
 
 from .cluster import ClusterClient
 from .node_calls import call_node
 from .retry import retry_unavailable
+from .stored_volumes import read_volumes
+from .volume_choices import directory_from, wait_until_retired
 from .volumes import NodeVolume
 
 RENEW_S = limits.volume_move_lease_ms / 1000 / 8
@@ -67,6 +71,8 @@ class VolumeMover:
         self._leftovers = leftovers
         self._show = show
         self._copied = [name for name in move.volumes if name not in move.standby_volumes]
+        self._marks = dict(zip(move.volumes, move.marks, strict=False))  # an older manager plans none
+        self._made = list[ReportedVolume]()
         self.outcome = ""
         """After an error or a cancellation: which copy counts, in words. Empty if the move never began."""
 
@@ -74,6 +80,11 @@ class VolumeMover:
         self, stop_timeout_s: float, *, warn: Callable[[Sequence[str]], object] = lambda _warnings: None
     ) -> None:
         """Stop the tasks, copy and verify the files, and make the copies count. Whatever fails calls the move off."""
+        if not self._marks.keys() >= {*self._copied}:
+            raise FailedPrecondition(
+                "the managers are older than this command; upgrade them first: covey cluster upgrade"
+            )
+        await wait_until_retired(self._cluster, self._target, self._move.volumes)
         if self._move.standby_volumes and not self._move.equal_at_ns:
             standby = f"the standby on {node_name(self._target)}"
             try:
@@ -87,17 +98,27 @@ class VolumeMover:
             raise
         try:
             await _first_done(self._keep_renewing(), self._transfer(stop_timeout_s))
-            await self._cluster.end_volume_move(self._move, verified=True)
+            await self._end(verified=True)
         except BaseException as error:
             if not (await self._call_off() and isinstance(error, CoveyError)):
                 raise
+
+    async def _end(self, *, verified: bool) -> bool:
+        """Make the verified copies count, or else call the move off. Returns whether it is complete."""
+        request = control_pb2.EndVolumeMoveRequest(
+            move=to_message(self._move, control_pb2.PlannedMove),
+            verified=verified,
+            directories=[to_message(each, assignments_pb2.ReportedVolume) for each in self._made],
+        )
+        answer = await retry_unavailable(lambda: self._channel.call(ControlService.end_volume_move, request))
+        return answer.complete
 
     async def _call_off(self) -> bool:
         """Call the move off, unless it is complete; tell whether it is."""
         names, source = listed(self._move.volumes), node_name(self._source)
         try:
-            complete = await self._cluster.end_volume_move(self._move, verified=False)
-            copies = await self._cluster.list_volume_locations(self._move.volumes[0], self._source.id)
+            complete = await self._end(verified=False)
+            stored = await read_volumes(self._cluster, self._move.volumes[0])
         except CoveyError as error:
             self.outcome = (
                 f"Cannot notify the managers ({error}). Unless the move is complete, they cancel it "
@@ -106,7 +127,7 @@ class VolumeMover:
             return False
         if complete:
             self.outcome = f"The move is complete: volume {names} is on node {node_name(self._target)}."
-        elif all(each.superseded for each in copies):
+        elif all(e.state is VolumeState.OLD for e in stored.all(Volume) if e.home == self._source.id):
             self.outcome = (
                 f"The move was cancelled, and the tasks have left node {source} since; see `covey volume ls`."
             )
@@ -130,20 +151,19 @@ class VolumeMover:
         )
 
     async def _transfer(self, stop_timeout_s: float) -> None:
-        created_ns = dict[str, int]()
         for name in self._copied:
             wanted = CreateVolume(name=name, labels=self._volumes[name].labels, move_id=self._move.id)
             request = NodeCallRequest(node_id=self._target.id, create_volume=wanted)
             with _on(self._target):
                 async with call_node(self._channel, request) as call:
-                    async for response in call.responses:
-                        created_ns |= {each.name: each.created_ns for each in response.volumes.volumes}
-        await self._wait_until_ready(created_ns, stop_timeout_s)
+                    async for _ in call.responses:
+                        pass
+        await self._wait_until_ready(stop_timeout_s)
         if self._move.standby_volumes:
             await self._transfer_standby(f"switching to the standby on {node_name(self._target)}", last=True)
         for name in self._leftovers:
             if name in self._copied:
-                await self._restore(name, _no_files())
+                await self._restore(name, _no_files(), VolumeMark(self._marks[name].id))
         for name in self._copied:
             await self._verify(name, await self._copy(name))
 
@@ -154,31 +174,24 @@ class VolumeMover:
         )
 
         async def call() -> None:
-            async for _ in self._channel.stream(ControlService.transfer_standby, request):
-                pass
+            async for answer in self._channel.stream(ControlService.transfer_standby, request):
+                self._made += (from_message(each, ReportedVolume) for each in answer.directories)
 
         await retry_unavailable(call)
 
-    async def _wait_until_ready(self, created_ns: Mapping[str, int], timeout_s: float) -> None:
+    async def _wait_until_ready(self, timeout_s: float) -> None:
         poll = Poll(STOP_POLL_S, timeout_s)
-        while waits_for := await self._renew() or await self._awaited_report(created_ns):
+        while waits_for := await self._renew():
             if poll.expired:
                 raise FailedPrecondition(f"waited {timeout_s:.0f} s for {waits_for}; see `covey service ps`")
             self._show(MoveStep(f"waiting for {waits_for}"))
             await poll.pause()
 
-    async def _awaited_report(self, created_ns: Mapping[str, int]) -> str:
-        """Say which of the volumes that were created on the target is not reported yet; empty if all are."""
-        for name, at_ns in created_ns.items():
-            copies = await self._cluster.list_volume_locations(name, self._target.id)
-            if not any(is_reported(each, at_ns) for each in copies):
-                return f"node {node_name(self._target)} to report volume {name}"
-        return ""
-
     async def _copy(self, name: str) -> int:
         """Copy a volume, and return the size of its archive."""
         text = f"copying {name} from {node_name(self._source)} to {node_name(self._target)}"
-        request = NodeCallRequest(node_id=self._source.id, back_up_volume=BackUpVolume(name=name))
+        wanted = BackUpVolume(name=name, expected=to_message(self._marks[name], objects_pb2.VolumeMark))
+        request = NodeCallRequest(node_id=self._source.id, back_up_volume=wanted)
         copied, total = 0, self._volumes[name].size_bytes
         self._show(MoveStep(text, copied, total))
         async with call_node(self._channel, request) as call:
@@ -191,8 +204,9 @@ class VolumeMover:
                         self._show(MoveStep(text, copied, total))
                         yield response.data
 
-            warnings = await self._restore(name, pieces())
-        if warnings:
+            answer = await self._restore(name, pieces(), moved_mark(self._marks[name]))
+        self._made += map(directory_from, answer.volumes)
+        if warnings := answer.warnings:
             source, target = node_name(self._source), node_name(self._target)
             raise FailedPrecondition(
                 f"node {target} cannot preserve all attributes of volume {name}: {'; '.join(warnings)}. Choose another "
@@ -201,13 +215,14 @@ class VolumeMover:
             )
         return copied
 
-    async def _restore(self, name: str, archive: AsyncIterator[bytes]) -> Sequence[str]:
+    async def _restore(self, name: str, archive: AsyncIterator[bytes], mark: VolumeMark) -> VolumeList:
         wanted = RestoreVolume(name=name, move_id=self._move.id, labels=self._volumes[name].labels)
+        wanted.mark.CopyFrom(to_message(mark, objects_pb2.VolumeMark))
         wanted.bytes = max(self._volumes[name].size_bytes, 0)
         request = NodeCallRequest(node_id=self._target.id, restore_volume=wanted)
         with _on(self._target):
             async with call_node(self._channel, request) as call:
-                return (await call.upload(archive, limits.archive_message_bytes)).volumes.warnings
+                return (await call.upload(archive, limits.archive_message_bytes)).volumes
 
     async def _verify(self, name: str, size: int) -> None:
         """Have both nodes read their files. That also finds what was written to the source after it was copied."""

@@ -4,44 +4,46 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from covey import limits
-from covey.derived.copy_advice import ways_back
+from covey.model.binding_owners import services_of
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Service, VolumeLocation, location_id
+from covey.model.objects import Binding, Node, Service, Volume
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import duration_text
-from covey.model.standbys import standby_id
-from covey.model.states import NodeState
+from covey.model.standbys import is_complete, standby_node
+from covey.model.states import NodeState, OperationKind, VolumeFault
+from covey.wording.ways_back import ways_text
 
 from .facts import ProblemFacts
 
 
 def of_standbys(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Yield at most one problem for each service. Errors of nodes may name files, so they are details."""
-    troubled = [
-        each
-        for each in facts.view.all(VolumeLocation)
+    troubled = {
+        each.id: each
+        for each in facts.view.all(Volume)
         if each.standby and (each.standby.is_late or each.standby.fault or each.standby.no_room)
-    ]
-    present = (
-        {each.name for each in facts.view.all(Service) if not each.pending_delete} if troubled else set[str]()
-    )
-    by_service = defaultdict[str, list[VolumeLocation]](list)
-    for copy in troubled:
-        assert copy.standby is not None, "it is a standby"
-        source = facts.view.get(VolumeLocation, location_id(copy.standby.source_node_id, copy.name))
-        if source is not None and source.gone_back:
-            continue  # that is its problem
-        if names := sorted(present.intersection(each.service for each in (source.claims if source else ()))):
-            by_service[names[0]].append(copy)
-    for service, copies in by_service.items():
-        yield _problem(facts, service, copies)
+        if each.fault is not VolumeFault.GONE_BACK  # that is its problem
+    }
+    if not troubled:
+        return
+    present = {each.name for each in facts.view.all(Service) if not each.pending_delete}
+    users, by_service = defaultdict[str, set[str]](set), defaultdict[str, list[Volume]](list)
+    for binding in facts.view.all(Binding):
+        users[binding.volume_id] |= services_of(binding) & present
+    for id, volume in troubled.items():
+        if users[id]:
+            by_service[min(users[id])].append(volume)
+    for service, volumes in by_service.items():
+        is_held = any(_is_restoring(e) and service in users[e.id] for e in facts.view.all(Volume))
+        yield _problem(facts, service, volumes, is_held=is_held)
 
 
 def small_disks(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Name the nodes on which a task that rewrites a volume fast may find the disk full of its snapshot."""
     for node in facts.nodes:
         name = node.description.no_room_to_rewrite
-        if name and node.id not in facts.down and facts.view.get(VolumeLocation, standby_id(node.id, name)):
+        covered = (each for each in facts.view.all(Volume) if each.standby and each.home == node.id)
+        if name and node.id not in facts.down and any(each.name == name for each in covered):
             yield ClusterProblem(
                 f"{ProblemKind.STANDBY_DISK_SMALL}:{node.id}",
                 ProblemKind.STANDBY_DISK_SMALL,
@@ -54,13 +56,11 @@ def small_disks(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             )
 
 
-def _remedy(facts: ProblemFacts, copy: VolumeLocation) -> str:
-    assert copy.standby is not None, "it is a standby"
-    source, keeper = (facts.view.get(Node, id) for id in (copy.standby.source_node_id, copy.node_id))
+def _remedy(facts: ProblemFacts, volume: Volume) -> str:
+    source, keeper = (facts.view.get(Node, id) for id in (volume.home, standby_node(volume)))
     if source is not None and source.status.state is NodeState.DOWN:
-        if not copy.standby.equal_at_ns:
-            lost = facts.view.get(VolumeLocation, location_id(source.id, copy.name))
-            others = lost and ways_back(facts.copies, lost)
+        if not is_complete(volume):
+            others = ways_text(facts.copies, volume)
             return f"start {node_name(source)}; if it is lost, {others or 'no other copy is known'}"
     elif keeper is not None and keeper.status.state is NodeState.DOWN:
         wait = duration_text(limits.standby_obstacle_ms * 10**6)
@@ -68,21 +68,21 @@ def _remedy(facts: ProblemFacts, copy: VolumeLocation) -> str:
     return "`covey volume ls` shows its state"
 
 
-def _is_restoring(facts: ProblemFacts, service: str) -> bool:
-    """The restore of one volume holds back the standbys of all. A restore that has failed has its own problem."""
-    copies = facts.view.all(VolumeLocation)
-    unfinished = (each for each in copies if each.awaits_dump or each.unfinished_restore is not None)
-    return any(claim.service == service for each in unfinished for claim in each.claims)
+def _is_restoring(volume: Volume) -> bool:
+    return volume.awaits_dump or (
+        volume.operation is not None and volume.operation.kind is OperationKind.RESTORE
+    )
 
 
-def _problem(facts: ProblemFacts, service: str, copies: list[VolumeLocation]) -> ClusterProblem:
-    worst = min(copies, key=lambda each: (each.standby.equal_at_ns if each.standby else 0, each.name))
+def _problem(facts: ProblemFacts, service: str, troubled: list[Volume], *, is_held: bool) -> ClusterProblem:
+    """`is_held`: the restore of one volume holds back the standbys of all. One that has failed has its own problem."""
+    worst = min(troubled, key=lambda each: (each.standby.equal_at_ns if each.standby else 0, each.name))
     state = worst.standby
-    assert state is not None, "it is a standby"
-    volumes = f"volume {listed(sorted({each.name for each in copies}))}"
-    node = node_name(facts.view.get(Node, worst.node_id) or Node(id=worst.node_id))
+    assert state is not None, "it has a standby"
+    volumes = f"volume {listed(sorted({each.name for each in troubled}))}"
+    node = node_name(facts.view.get(Node, state.node_id) or Node(id=state.node_id))
     remedy, detail = _remedy(facts, worst), state.fault
-    if not worst.node_id:
+    if not state.node_id:
         kind, title = ProblemKind.STANDBY_MISSING, f"Service {service} has no standby"
         cause, detail = f"{volumes} has no standby: {state.fault}", ""
         remedy = f"fix that, or do without: covey service update --standby off {service}"
@@ -101,7 +101,7 @@ def _problem(facts: ProblemFacts, service: str, copies: list[VolumeLocation]) ->
     else:
         kind, title = ProblemKind.STANDBY_LATE, f"The standby of service {service} is late"
         cause = f"a switch to node {node} would lose the recent writes to {volumes}"
-    is_held = worst.node_id and kind != ProblemKind.STANDBY_NO_ROOM and _is_restoring(facts, service)
+    is_held = is_held and bool(state.node_id) and kind != ProblemKind.STANDBY_NO_ROOM
     return ClusterProblem(
         f"standby:{service}",
         kind,
@@ -111,7 +111,7 @@ def _problem(facts: ProblemFacts, service: str, copies: list[VolumeLocation]) ->
         remedy,
         detail,
         began_at_ns=state.equal_at_ns if state.is_late else 0,
-        caused_by=facts.outage_of((state.source_node_id, worst.node_id)),
+        caused_by=facts.outage_of((worst.home, state.node_id)),
         service=service,
-        node_id=worst.node_id,
+        node_id=state.node_id,
     )

@@ -10,47 +10,43 @@ from typing import NamedTuple, Protocol
 
 from msgspec.structs import replace
 
-from covey.derived.known_copies import files_of, is_out_of_reach
+from covey.derived.doubts import unheard_nodes
 from covey.errors import CoveyError, FailedPrecondition, NotFound
 from covey.model.cluster_images import image_reference
-from covey.model.objects import Node, SpareCopy, VolumeLocation, location_id
+from covey.model.objects import Node, SpareCopy, Volume
 from covey.model.specs import ContainerSpec
-from covey.model.standbys import is_complete
+from covey.model.standbys import is_complete, standby_node
+from covey.model.states import VolumeFault
 from covey.statemachine.backoff import doubled
 from covey.v1 import specs_pb2
 from covey.v1.images_pb2 import PullImage
 from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.v1.standbys_pb2 import TakeSnapshot
 from covey.wire.codec import to_message
-from manager.control.volumes.users import mounting_tasks
 from manager.standbys.planner import StandbyPlanner, pause_of
-from manager.standbys.progress import RETRY_MS, RETRY_MS_MAX
+from manager.standbys.progress import RETRY_MS, RETRY_MS_MAX, pair_of
 from manager.standbys.sets import StandbySet, is_ready, node_fault
 from manager.store.draft import Draft
-from manager.store.lookup import get_cluster, name_of_node
-from manager.store.view import BY_RETIRED, View
-from manager.volumes import copies, spares
-from manager.volumes.standby_records import all_standbys, boot_of, needs_check, standby_of
+from manager.store.lookup import name_of_node
+from manager.store.view import View
+from manager.volumes import spares
+from manager.volumes.standby_records import with_standbys
+from manager.volumes.upgrade import is_migrated
 
 from .passes import (
     DiskFull,
-    GoneBack,
     Nodes,
     Pass,
-    demote,
     make_pass,
     read_held,
     read_standbys,
     remove_former,
     remove_standbys,
     set_pins,
-    take_snapshot,
 )
 
 PULL_RETRY_MS_MAX = 3_600_000  # registries limit the number of pulls
 EARLY_MS = 500  # the loop wakes once a second, so a pass may begin so much before its time
 
-_CONNECT_NS = 30 * 10**9
 log = logging.getLogger(__name__)
 
 
@@ -111,58 +107,49 @@ class Chores:
         """Yield what is due, also if it is under way."""
         view, now_ms = self._leader.view, self._leader.now_ms()
         self._retries = {key: e for key, e in self._retries.items() if now_ms < e[1] + RETRY_MS_MAX}
-        yield from self._demotions(view)
         yield from self._trash_chores(view)
         yield from self._cleanups(view)
         for each in self.planner.sets(view):
             if (job := self._job(each)) is None:
                 continue
-            if any(needs_check(view, source) for source in each.sources):
-                yield from self._retried(
-                    job.source_node_id, each.names, "check", partial(self._check, each, job)
-                )
-            if not (pause_of(view, each) or any(source.move for source in each.sources)):
+            if not (pause_of(view, each) or each.is_moving):
                 if min(progress.due_ms for progress in job.progress.values()) <= now_ms + EARLY_MS:
                     yield Chore(each.names, partial(self._pass_or_note, each, job), job)
                 yield from self._pulls(each, job)
-                for name in (n for n in job.rows if _has_stray_standby(view, job, n)):
+                for name in (n for n in job.volumes if _has_stray_standby(view, job, n)):
                     remove = partial(self._remove_from_source, job, name)
                     yield from self._retried(job.source_node_id, [name], "remove", remove)
-            elif any(is_complete(job.rows[n]) and e.equal_at_ns is None for n, e in job.progress.items()):
+            elif any(is_complete(job.volumes[n]) and e.equal_at_ns is None for n, e in job.progress.items()):
                 yield from self._retried(
                     job.node_id, each.names, "read", partial(read_standbys, self._nodes, job)
                 )
 
     def is_obsolete(self, job: Pass) -> bool:
         """Tell whether a pass fills a standby that has gone, or has another node now."""
-        rows = (self._leader.view.get(VolumeLocation, each.id) for each in job.rows.values())
-        return any(each is None or each.node_id != job.node_id for each in rows)
+        now = (self._leader.view.get(Volume, each.id) for each in job.volumes.values())
+        return [each and pair_of(each) for each in now] != list(map(pair_of, job.volumes.values()))
 
     # --- passes ---
 
     def _job(self, each: StandbySet) -> Pass | None:
         """Describe a pass for those volumes of a set whose standbys are on one node."""
-        rows = [row for source in each.sources if (row := standby_of(self._leader.view, source))]
-        rows.sort(key=lambda row: not row.node_id)
-        by_name = {row.name: row for row in rows if row.node_id == rows[0].node_id}
-        progress = {
-            name: self.planner.progress.of(row, self._leader.now_ns()) for name, row in by_name.items()
-        }
-        return (
-            Pass(each.source_node_id, rows[0].node_id, by_name, progress, [*each.containers])
-            if rows
-            else None
+        if not (node_id := next(filter(None, map(standby_node, each.sources)), "")):
+            return None
+        volumes = {source.name: source for source in each.sources if standby_node(source) == node_id}
+        progress = {name: self.planner.progress.of(e, self._leader.now_ns()) for name, e in volumes.items()}
+        return Pass(
+            each.source_node_id,
+            node_id,
+            volumes,
+            progress,
+            [*each.containers],
+            is_migrated(self._leader.view),
         )
 
     def find(self, source_node_id: str, name: str) -> tuple[StandbySet, Pass]:
         """Return the set of a volume, and its pass."""
         for each in self.planner.sets(self._leader.view):
-            if (
-                each.source_node_id == source_node_id
-                and name in each.names
-                and (job := self._job(each))
-                and job.node_id
-            ):
+            if each.source_node_id == source_node_id and name in each.names and (job := self._job(each)):
                 return each, job
         raise NotFound(
             f"volume {name} of node {name_of_node(self._leader.view, source_node_id)} has no standby"
@@ -190,39 +177,15 @@ class Chores:
                 progress.note_failure(str(error), self._leader.now_ms())
             if isinstance(error, DiskFull) and error.node_id == job.node_id:
                 self.planner.note_fit(each, job.node_id, self._leader.now_ms(), has_fitted=False)
-            if isinstance(error, GoneBack):
-                await self._leader.update(partial(_note_gone_back, each, error.names))
             raise
         self.planner.note_fit(each, job.node_id, self._leader.now_ms(), has_fitted=True)
         for progress in job.progress.values():
             progress.note_success(begun_ms + each.interval_ns // 10**6)
             progress.image_error = progress.image_error if missing else ""
-        self._missing = {key: e for key, e in self._missing.items() if e.rows.keys().isdisjoint(job.rows)}
+        self._missing = {
+            key: e for key, e in self._missing.items() if e.volumes.keys().isdisjoint(job.volumes)
+        }
         self._missing |= {(job.node_id, image): job for image in missing}
-
-    async def _check(self, each: StandbySet, job: Pass) -> None:
-        """Compare the stamps of a source that was away with what it has sent, even if no pass can be made."""
-        view = self._leader.view
-        if (node := view.get(Node, job.source_node_id)) is None:
-            return
-        unread: CoveyError | None = None
-        if job.node_id and not node_fault(view, job.node_id):
-            try:
-                await read_standbys(self._nodes, job)
-            except CoveyError as error:
-                unread = error
-        try:
-            await take_snapshot(self._nodes, job, TakeSnapshot(only_check=True))
-        except GoneBack as error:
-            await self._leader.update(partial(_note_gone_back, each, error.names))
-            return
-        if unread is not None:
-            # A new leader has only the stored stamps, which may be old. Its nodes get some time to connect.
-            since_ns = (e.watched_since_ns for e in job.progress.values() if e.equal_at_ns is None)
-            if self._leader.now_ns() < max(since_ns, default=0) + _CONNECT_NS:
-                raise unread
-            log.warning("cannot read the standby of %s: %s", ", ".join(each.names), unread)
-        await self._leader.update(partial(_note_checked, job, node))
 
     # --- all else ---
 
@@ -272,32 +235,6 @@ class Chores:
             raise
         self._missing.pop((job.node_id, image), None)
 
-    def _demotions(self, view: View) -> Iterator[Chore]:
-        """Remove what switches have left. Only its node knows whether a volume beside a standby was made from it."""
-        held: list[VolumeLocation | SpareCopy] = [
-            *filter(is_complete, all_standbys(view)),
-            *spares.intact_standbys(view),
-        ]
-        beside = (view.get(VolumeLocation, location_id(each.node_id, each.name)) for each in held)
-        spare = (each for each in beside if each is not None and not each.retirement and _is_unused(each))
-        for copy in (*view.find(VolumeLocation, BY_RETIRED, True), *spare):
-            if not any(task.may_run for task in mounting_tasks(view, copy)):
-                yield from self._retried(copy.node_id, [copy.name], "retire", partial(self._demote, copy))
-
-    async def _demote(self, copy: VolumeLocation) -> None:
-        """The node's next report deletes the location. Deleted here, a report that is under way would bring it back."""
-
-        def forget(draft: Draft) -> None:
-            if draft.get(VolumeLocation, copy.id) == copy and not copy.reported:
-                copies.delete(draft, copy)
-
-        await self._leader.barrier()
-        if self._leader.view.get(VolumeLocation, copy.id) == copy:
-            view = self._leader.view
-            may_be_last = any(is_out_of_reach(view, each) for each in spares.current_copies(view, copy.name))
-            await demote(self._nodes, copy, pin=may_be_last)
-            await self._leader.update(forget)
-
     def _trash_chores(self, view: View) -> Iterator[Chore]:
         """Send former standbys to the trash once they are not needed as such, and have nodes set and clear pins."""
         unmarked = defaultdict[str, list[SpareCopy]](list)
@@ -327,7 +264,6 @@ class Chores:
         view = self._leader.view
         if view.get(SpareCopy, former.id) != former:
             return
-        await self._demote_unused(former.node_id, former.name)
         await self._leader.update(mark)
         leaving = view.get(SpareCopy, former.id)
         if leaving is None or not (leaving.is_leaving and _may_go_to_trash(view, leaving)):
@@ -337,7 +273,7 @@ class Chores:
 
     def _cleanups(self, view: View) -> Iterator[Chore]:
         """Remove the snapshots that no standby accounts for. In a restored cluster, they may be all that is left."""
-        if get_cluster(view).unheard_nodes:
+        if unheard_nodes(view):
             return
         able = [
             each.id
@@ -365,7 +301,6 @@ class Chores:
         await self._leader.barrier()
         view = self._leader.view
         if name not in _expected_names(view).get(node_id, ()):
-            await self._demote_unused(node_id, name)
             await remove_standbys(self._nodes, node_id, [name])
             self._strays.get(node_id, set()).discard(name)
 
@@ -375,12 +310,6 @@ class Chores:
             await remove_standbys(self._nodes, job.source_node_id, [name])
             job.progress[name].source_has_standby = False
 
-    async def _demote_unused(self, node_id: str, name: str) -> None:
-        """Remove what a cancelled switch has made from a standby, while its node can still tell."""
-        copy = copies.get_or_new(self._leader.view, node_id, name)
-        if _is_unused(copy) and any(each.promoted for each in await read_held(self._nodes, node_id, [name])):
-            await demote(self._nodes, copy)
-
 
 def _is_down(view: View, node_id: str) -> bool:
     return not is_ready(view, node_id)
@@ -388,35 +317,19 @@ def _is_down(view: View, node_id: str) -> bool:
 
 def _has_stray_standby(view: View, job: Pass, name: str) -> bool:
     """Tell whether a source holds a standby that no record accounts for, as when a volume was copied to that node."""
-    if not job.progress[name].source_has_standby or get_cluster(view).unheard_nodes:
+    if not job.progress[name].source_has_standby or unheard_nodes(view):
         return False
-    known: list[VolumeLocation | SpareCopy] = [*all_standbys(view), *spares.former_standbys(view)]
-    return all((each.node_id, each.name) != (job.source_node_id, name) for each in known)
+    formers = [(each.node_id, each.name) for each in spares.former_standbys(view)]
+    return (job.source_node_id, name) not in (
+        *formers,
+        *((standby_node(e), e.name) for e in with_standbys(view)),
+    )
 
 
 def _may_go_to_trash(view: View, former: SpareCopy) -> bool:
-    if view.get(Node, former.node_id) is None or get_cluster(view).unheard_nodes:
+    if view.get(Node, former.node_id) is None or unheard_nodes(view):
         return False
     return not spares.awaits_successor(view, former)
-
-
-def _note_gone_back(each: StandbySet, names: Collection[str], draft: Draft) -> None:
-    """Store what a check has found, unless a user has replaced those files meanwhile."""
-    for checked in (source for source in each.sources if source.name in names):
-        source = draft.get(VolumeLocation, checked.id)
-        if source is not None and files_of(source) == files_of(checked) and not source.superseded:
-            spares.note_gone_back(draft, source, was_checked=not needs_check(draft, source))
-
-
-def _note_checked(job: Pass, node: Node, draft: Draft) -> None:
-    for row in filter(None, (draft.get(VolumeLocation, each.id) for each in job.rows.values())):
-        assert row.standby is not None, "it is a standby"
-        draft.put(copies.with_standby(row, replace(row.standby, checked_boot_id=boot_of(node))))
-
-
-def _is_unused(copy: VolumeLocation) -> bool:
-    """Tell whether a copy may be what a cancelled switch has made."""
-    return not (copy.claims or copy.move or copy.moved_by or copy.restored_ns)
 
 
 def _expected_names(view: View) -> dict[str, Sequence[str]]:
@@ -425,11 +338,9 @@ def _expected_names(view: View) -> dict[str, Sequence[str]]:
     A source that has gone back in time does not count: its old disk may have a standby that is newer than its volume.
     """
     found = dict[str, Sequence[str]]()
-    for row in all_standbys(view):
-        assert row.standby is not None, "it is a standby"
-        source = copies.get_or_new(view, row.standby.source_node_id, row.name)
-        for id in (row.node_id,) if source.gone_back else (row.node_id, source.node_id):
-            found[id] = [*found.get(id, ()), row.name]
+    for each in with_standbys(view):
+        for id in (standby_node(each), *([] if each.fault is VolumeFault.GONE_BACK else [each.home])):
+            found[id] = [*found.get(id, ()), each.name]
     for former in spares.former_standbys(view):
         found[former.node_id] = [*found.get(former.node_id, ()), former.name]
     return found

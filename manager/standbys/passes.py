@@ -7,8 +7,9 @@ from typing import NamedTuple, Protocol
 
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, ResourceExhausted, Unavailable
 from covey.model.names import listed
-from covey.model.objects import SpareCopy, VolumeLocation
+from covey.model.objects import SpareCopy, Volume
 from covey.model.standbys import is_complete
+from covey.v1 import objects_pb2
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.trash_pb2 import PinTrash
@@ -28,13 +29,17 @@ class Nodes(Protocol):
 
 
 class Pass(NamedTuple):
-    """A pass of one set: the stored standbys and their progress by volume, and the images that the node is to keep."""
+    """A pass of one set: the volumes and their progress by name, and the images that the node is to keep.
+
+    `has_ids`: the source knows its volumes by their ids.
+    """
 
     source_node_id: str
     node_id: str
-    rows: Mapping[str, VolumeLocation]
+    volumes: Mapping[str, Volume]
     progress: Mapping[str, StandbyProgress]
     images: Sequence[str]
+    has_ids: bool = True
 
 
 async def read_standbys(nodes: Nodes, job: Pass, *, durable: bool = True) -> pb.StandbyList:
@@ -44,7 +49,7 @@ async def read_standbys(nodes: Nodes, job: Pass, *, durable: bool = True) -> pb.
     """
 
     async def read() -> pb.StandbyList:
-        request = pb.ReadStandbys(names=job.rows, images=job.images, durable=durable)
+        request = pb.ReadStandbys(names=job.volumes, images=job.images, durable=durable)
         held = (await nodes.call(NodeCallRequest(node_id=job.node_id, read_standbys=request))).standbys
         _require_names((each.name for each in held.standbys), job)
         return held
@@ -56,33 +61,32 @@ async def read_standbys(nodes: Nodes, job: Pass, *, durable: bool = True) -> pb.
         held = await read()
     for each in held.standbys:
         progress = job.progress[each.name]
-        if is_complete(job.rows[each.name]):
+        if is_complete(job.volumes[each.name]):
             progress.note_held(each.snapshot_id, each.equal_at_ns)
             if each.source_node_id == job.source_node_id:
-                progress.sent_ns = max(progress.sent_ns, each.stamp_ns)
+                progress.stamp = max(progress.stamp, each.stamp_ns)
     return held
 
 
 def _lost_times(held: pb.StandbyList, job: Pass) -> Iterator[pb.CommitStandbys]:
     """Yield a commit for each standby of which the leader knows a later time than its node."""
     for each in held.standbys:
-        row = job.rows[each.name]
-        if row.standby and is_complete(row) and each.source_node_id == job.source_node_id:
-            known_ns = job.progress[each.name].known_ns(row.standby, each.snapshot_id, each.stamp_ns)
-            if known_ns > each.equal_at_ns:
-                yield pb.CommitStandbys(
-                    snapshot_id=each.snapshot_id,
-                    expected={each.name: each.snapshot_id},
-                    equal_at_ns=known_ns,
-                    source_node_id=job.source_node_id,
-                    images=job.images,
-                )
+        progress = job.progress[each.name]
+        is_same = each.source_node_id == job.source_node_id and each.snapshot_id == progress.snapshot_id
+        if is_same and (progress.equal_at_ns or 0) > each.equal_at_ns:
+            yield pb.CommitStandbys(
+                snapshot_id=each.snapshot_id,
+                expected={each.name: each.snapshot_id},
+                equal_at_ns=progress.equal_at_ns,
+                source_node_id=job.source_node_id,
+                images=job.images,
+            )
 
 
 def _require_names(names: Iterable[str], job: Pass) -> None:
     """Refuse an answer that is about other volumes than those of a pass."""
-    if sorted(names) != sorted(job.rows):
-        raise Unavailable(f"a node's answer is not about volume {listed(sorted(job.rows))}; see its log")
+    if sorted(names) != sorted(job.volumes):
+        raise Unavailable(f"a node's answer is not about volume {listed(sorted(job.volumes))}; see its log")
 
 
 class DiskFull(ResourceExhausted):
@@ -93,25 +97,17 @@ class DiskFull(ResourceExhausted):
         self.node_id = node_id
 
 
-class GoneBack(FailedPrecondition):
-    """The source of a pass has older files in these volumes than it has sent before."""
-
-    def __init__(self, names: Sequence[str]) -> None:
-        super().__init__(f"volume {listed(names)} has older files than before; see `covey cluster status`")
-        self.names = names
-
-
-async def take_snapshot(nodes: Nodes, job: Pass, request: pb.TakeSnapshot) -> pb.TakenSnapshot:
-    """Call the source of a pass, with the stamps that it must have reached. Raises `GoneBack`."""
-    for name, row in job.rows.items():
-        request.names.append(name)
-        request.sent_ns[name] = max(job.progress[name].sent_ns, row.standby.sent_ns if row.standby else 0)
-    taken = (
+async def _take_snapshot(nodes: Nodes, job: Pass, held: pb.StandbyList) -> pb.TakenSnapshot:
+    """Call the source of a pass. It refuses files that are older than the managers or the standby know them to be."""
+    request = pb.TakeSnapshot(names=job.volumes, standbys=held.standbys)
+    for name, volume in job.volumes.items() if job.has_ids else ():
+        stamp = max(volume.stamp, job.progress[name].stamp)
+        request.expected[name].CopyFrom(
+            objects_pb2.VolumeMark(id=volume.id, generation=volume.generation, stamp=stamp)
+        )
+    return (
         await nodes.call(NodeCallRequest(node_id=job.source_node_id, take_snapshot=request))
     ).taken_snapshot
-    if names := sorted(job.rows.keys() & set(taken.gone_back)):
-        raise GoneBack(names)
-    return taken
 
 
 async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Sequence[str]:
@@ -122,7 +118,7 @@ async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Seq
         held = await read_standbys(nodes, job, durable=False)
     equal_at_ns = clock_ns()  # before the snapshot, so that no lag is understated
     try:
-        taken = await take_snapshot(nodes, job, pb.TakeSnapshot(standbys=held.standbys))
+        taken = await _take_snapshot(nodes, job, held)
     except CoveyError:
         for progress in job.progress.values():
             progress.lacks_snapshot = True
@@ -136,7 +132,7 @@ async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Seq
         _require_names((each.name for each in taken.volumes), job)
         for volume in taken.volumes:
             await _send(nodes, job, volume)
-            job.progress[volume.name].sent_ns = volume.stamp_ns
+            job.progress[volume.name].stamp = volume.stamp_ns
     commit = pb.CommitStandbys(
         snapshot_id=taken.id,
         expected={each.name: each.snapshot_id for each in held.standbys},
@@ -148,7 +144,7 @@ async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Seq
     for progress in job.progress.values():
         progress.note_held(taken.id, equal_at_ns)
     if not taken.unchanged:
-        release = pb.ReleaseSnapshots(names=job.rows, keep_id=taken.id)
+        release = pb.ReleaseSnapshots(names=job.volumes, keep_id=taken.id)
         left = await nodes.call(NodeCallRequest(node_id=job.source_node_id, release_snapshots=release))
         for name, progress in job.progress.items():
             progress.source_has_standby = any(
@@ -163,8 +159,8 @@ def _is_foreign(held: pb.HeldStandby, job: Pass) -> bool:
 
     One that was sent before the volume was moved to the source is not.
     """
-    row = job.rows[held.name]
-    is_inherited = is_complete(row) and held.equal_at_ns <= row.meta.created_at_ns
+    volume = job.volumes[held.name]
+    is_inherited = is_complete(volume) and held.stamp_ns <= volume.stamp
     return bool(held.snapshot_id) and held.source_node_id != job.source_node_id and not is_inherited
 
 
@@ -204,16 +200,3 @@ async def set_pins(nodes: Nodes, node_id: str, entries: Sequence[SpareCopy]) -> 
     """Have a node give these entries of its trash the marks that the store wants."""
     pin, unpin = ([e.entry_id for e in entries if bool(e.pinned_for) is wanted] for wanted in (True, False))
     await nodes.call(NodeCallRequest(node_id=node_id, pin_trash=PinTrash(pin=pin, unpin=unpin)))
-
-
-async def demote(nodes: Nodes, copy: VolumeLocation, *, pin: bool = False) -> None:
-    """Have a node remove the old copy that a switch has left, or the new one of a switch that was cancelled."""
-    unsent = copy.retirement is not None and copy.retirement.unsent_since_ns > 0
-    request = pb.DemoteVolume(
-        name=copy.name,
-        unsent=unsent,
-        only_promoted=copy.retirement is None,
-        files_ns=copy.left_ns,
-        pin=pin and not unsent,
-    )
-    await nodes.call(NodeCallRequest(node_id=copy.node_id, demote_volume=request))

@@ -1,15 +1,15 @@
 """The one rule for the node of a standby: it is up, could run the tasks, and has the disk space. Pure."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 
-from covey.derived.copy_state import has_local_data
 from covey.model.names import node_name
 from covey.model.objects import Node
+from covey.model.standbys import standby_node
+from manager.control.volumes.move_plan import directories_at, name_conflict
 from manager.control.volumes.users import Room
 from manager.store.lookup import name_of_node
 from manager.store.view import View
-from manager.volumes import copies
-from manager.volumes.standby_records import all_standbys
+from manager.volumes.standby_records import with_standbys
 
 from .sets import StandbySet, node_fault
 
@@ -17,7 +17,7 @@ _OBSTACLES_SHOWN = 3
 
 
 class StandbyNodes:
-    """Judges the nodes during one plan. `unfit` has the pairs of a volume's copy and a node on which it did not fit.
+    """Judges the nodes during one plan. `unfit` has the pairs of a volume and a node on which it did not fit.
 
     Sets must come in the order of their sources: those of one source would all switch together, and need room for that.
     """
@@ -62,7 +62,9 @@ class StandbyNodes:
             reasons = "; ".join(obstacles[id] for id in able_first[:_OBSTACLES_SHOWN])
             return "", f"no other node can keep it: {reasons or 'add a node'}"
         # `--move-volumes` drains a node only after its moves, so the one that a switch has just left comes last.
-        staying = [e for e in feasible if not copies.get_or_new(view, e.id, each.names[0]).retirement]
+        staying = [
+            e for e in feasible if not any(v.retirement for v in directories_at(view, e.id, each.names[0]))
+        ]
         return self._room_for(each).choose(each.slots, staying or feasible).id, ""
 
     def reserve(self, each: StandbySet, node: Node) -> str:
@@ -73,7 +75,7 @@ class StandbyNodes:
         return obstacle
 
     def _lack_of_room(self, each: StandbySet, node: Node) -> str:
-        return _volume_conflict(self._view, each.names, node.id) or self._room_for(each).obstacle(
+        return name_conflict(self._view, each.sources, node.id) or self._room_for(each).obstacle(
             each.slots, node
         )
 
@@ -84,22 +86,9 @@ class StandbyNodes:
         return self._room
 
 
-def _volume_conflict(view: View, names: Sequence[str], node_id: str) -> str:
-    """Say that a node has a volume that is in the way of a switch; empty if it has none."""
-    node = name_of_node(view, node_id)
-    for name in names:
-        there = copies.get_or_new(view, node_id, name)
-        # The target of a move is the standby itself, and the leader removes a retired copy.
-        if (there.reported or has_local_data(there)) and not (there.move or there.retirement):
-            remove = f"; if you do not need it: covey volume rm --force --node {node} {name}"
-            return f"node {node} has a volume {name} already{'' if there.claims else remove}"
-    return ""
-
-
 def standby_conflict(view: View, each: StandbySet, node_id: str) -> str:
     """Say that a node has the standby of another volume with one of a set's names; empty if not."""
-    for other in all_standbys(view):
-        is_foreign = other.standby is not None and other.standby.source_node_id != each.source_node_id
-        if is_foreign and other.node_id == node_id and other.name in each.names:
+    for other in with_standbys(view):
+        if other.home != each.source_node_id and standby_node(other) == node_id and other.name in each.names:
             return f"node {name_of_node(view, node_id)} has the standby of another volume {other.name}"
     return ""

@@ -5,14 +5,13 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.objects import Node, SpareCopy, VolumeLocation, location_id
-from covey.model.standbys import StandbyStatus, is_complete
+from covey.model.objects import Binding, Node, SpareCopy, Volume
+from covey.model.standbys import StandbyStatus, is_complete, standby_node
 from manager.store.draft import Draft
 from manager.store.lookup import find_node, name_of_node
-from manager.store.view import BY_VOLUME, View
-from manager.volumes import copies, spares
-from manager.volumes.claims import release_outdated
-from manager.volumes.standby_records import AT_ONCE, all_standbys, standby_of
+from manager.store.view import BY_BOUND, BY_VOLUME, View
+from manager.volumes import records, spares
+from manager.volumes.standby_records import AT_ONCE, place_standby, set_leaving, with_standbys
 
 from .placement import StandbyNodes, standby_conflict
 from .progress import ProgressTable
@@ -30,7 +29,7 @@ class StandbyPlanner:
     def __init__(self) -> None:
         self.progress = ProgressTable()
         self._sets: tuple[int, Sequence[StandbySet]] = -1, ()
-        self._unfit_until_ms = dict[tuple[str, str], int]()  # by a volume's copy, and a node
+        self._unfit_until_ms = dict[tuple[str, str], int]()  # by a volume and a node
         self._check_at_ms = 0
         self._pinned_at = -1  # the index of a state in which all pins were right
         self._checked_index = -1
@@ -44,18 +43,17 @@ class StandbyPlanner:
 
     def statuses(self, view: View, now_ns: int) -> list[StandbyStatus]:
         """Describe all standbys."""
-        sets = {(each.source_node_id, name): each for each in self.sets(view) for name in each.names}
+        sets = {source.id: each for each in self.sets(view) for source in each.sources}
         found = list[StandbyStatus]()
-        for copy in all_standbys(view):
-            assert copy.standby is not None, "it is a standby"
-            each = sets.get((copy.standby.source_node_id, copy.name))
+        for volume in sorted(with_standbys(view), key=lambda each: (each.home, each.name)):
+            each = sets.get(volume.id)
             services, interval_ns = (each.services, each.interval_ns) if each else ((), 0)
-            found.append(self.progress.of(copy, now_ns).status(copy, services, interval_ns, now_ns))
+            found.append(self.progress.of(volume, now_ns).status(volume, services, interval_ns, now_ns))
         return found
 
     def plan(self, draft: Draft, now_ms: int, now_ns: int) -> None:
         """Create, place, update and delete the standbys."""
-        sets, stored = self.sets(draft.base), all_standbys(draft)
+        sets, stored = self.sets(draft.base), with_standbys(draft)
         self.progress.keep_only(stored)
         self._unfit_until_ms = {key: ms for key, ms in self._unfit_until_ms.items() if now_ms < ms}
         due = {*self._unfit_until_ms, *(each.id for each in stored if 0 < _leaves_at_ns([each]) <= now_ns)}
@@ -66,24 +64,18 @@ class StandbyPlanner:
         if checks:
             self._checked_index, self._checked_due = draft.index, {*due}
         nodes = StandbyNodes(draft, self._unfit_until_ms)
-        wanted = {
-            copies.get_or_new_standby(draft, e.node_id, e.name).id for each in sets for e in each.sources
-        }
-        for copy in stored:
-            if copy.id not in wanted:
-                self._set_aside(draft, copy, now_ns)
-                copies.delete(draft, copy)
+        wanted = {source.id for each in sets for source in each.sources}
+        for volume in stored:
+            self._review(draft, volume, now_ns, is_wanted=volume.id in wanted)
         for each in sets:
             continue_restart(draft, each, renews=renews)
-            if any(source.move for source in each.sources):
-                for row in filter(None, (standby_of(draft, source) for source in each.sources)):
-                    self.progress.of(row, now_ns).note_pause()
+            if each.is_moving:
+                for source in each.sources:
+                    self.progress.of(source, now_ns).note_pause()
             elif self._place(draft, nodes, each, now_ns, checks=checks):
                 self._update(draft, nodes, each, now_ns, checks=checks)
-        _end_checks(draft)
         _return_former_standbys(draft)
         if draft.index != self._pinned_at or draft.changes():
-            release_outdated(draft)
             spares.update_pins(draft)
             self._pinned_at = -1 if draft.changes() else draft.index  # the transaction may be refused
 
@@ -95,32 +87,44 @@ class StandbyPlanner:
             else:
                 self._unfit_until_ms[source.id, node_id] = now_ms + int(limits.standby_unfit_retry_s * 1000)
 
-    def _set_aside(self, draft: Draft, row: VolumeLocation, now_ns: int) -> None:
-        spares.set_aside(draft, row, self.progress.of(row, now_ns).equal_at_ns or 0)
+    def _review(self, draft: Draft, volume: Volume, now_ns: int, *, is_wanted: bool) -> None:
+        """Store a higher stamp of a standby, so that an older disk is noticed. End one that can no longer serve."""
+        if (stamp := self.progress.of(volume, now_ns).stamp) > volume.stamp:
+            volume = records.amend(draft, replace(volume, stamp=stamp))
+        if not is_wanted:
+            self._set_aside(draft, volume, now_ns)
+            records.amend(draft, replace(volume, standby=None))
+        elif standby_node(volume) == volume.home:  # a restore or a choice has made that node the home
+            self._set_aside(draft, volume, now_ns)
+            place_standby(draft, volume, "")
+
+    def _set_aside(self, draft: Draft, volume: Volume, now_ns: int) -> None:
+        spares.set_aside(draft, volume, self.progress.of(volume, now_ns).equal_at_ns or 0)
 
     def _place(
         self, draft: Draft, nodes: StandbyNodes, each: StandbySet, now_ns: int, *, checks: bool
     ) -> bool:
         """Give all standbys of a set one node, if possible. Returns whether they had it before."""
-        rows = [copies.get_or_new_standby(draft, source.node_id, source.name) for source in each.sources]
-        node_id = max(
-            rows, key=lambda row: (is_ready(draft, row.node_id), is_complete(row), row.node_id)
-        ).node_id
-        fault = next(filter(None, (source_fault(draft, source) for source in each.sources)), "")
+        volumes = each.volumes_in(draft)
+        _, _, node_id = max(
+            (is_ready(draft, standby_node(e)), is_complete(e), standby_node(e)) for e in volumes
+        )
+        fault = next(filter(None, (source_fault(draft, source) for source in volumes)), "")
         if not node_id:
-            if not checks and all(row.standby and row.standby.fault for row in rows):
+            if not checks and all(volume.standby and volume.standby.fault for volume in volumes):
                 return False
             node_id, fault = ("", fault) if fault else nodes.choose(each, or_unfit=True)
         elif checks:
-            own = [row for row in rows if row.node_id == node_id]
+            own = [volume for volume in volumes if standby_node(volume) == node_id]
             node_id = self._next_node(draft, nodes, each, own, fault, now_ns)
-        if fault and any(row.node_id for row in rows):
+        if fault and any(map(standby_node, volumes)):
             return True
-        rows = [copies.get_or_new_standby(draft, source.node_id, source.name) for source in each.sources]
-        changed = [row for row in rows if row.node_id != node_id or not node_id]
-        for row in changed:
-            self._set_aside(draft, row, now_ns)
-            _move(draft, row, node_id, fault)
+        changed = [
+            volume for volume in each.volumes_in(draft) if standby_node(volume) != node_id or not node_id
+        ]
+        for volume in changed:
+            self._set_aside(draft, volume, now_ns)
+            _move(draft, volume, node_id, fault)
         for source in each.sources if changed else ():
             draft.require(source)  # no move has begun meanwhile
         return not changed
@@ -130,17 +134,17 @@ class StandbyPlanner:
         draft: Draft,
         nodes: StandbyNodes,
         each: StandbySet,
-        rows: Sequence[VolumeLocation],
+        volumes: Sequence[Volume],
         fault: str,
         now_ns: int,
     ) -> str:
-        """Store since when the node of these `rows` has an obstacle, and choose another once that has lasted.
+        """Store since when the node with the standbys of `volumes` has an obstacle, and choose another once that has lasted.
 
         A source with a `fault` must not be copied, so its standby stays.
         """
-        node = draft.get(Node, rows[0].node_id)
+        node = draft.get(Node, standby_node(volumes[0]))
         assert node is not None, "a node that is removed loses its standbys"
-        at_ns = AT_ONCE if nodes.is_unfit(each, node.id) else _leaves_at_ns(rows)
+        at_ns = AT_ONCE if nodes.is_unfit(each, node.id) else _leaves_at_ns(volumes)
         is_excused = at_ns != AT_ONCE and _awaits_reboot(draft, node)  # an earlier obstacle keeps its time
         if not nodes.obstacle(each, node):
             at_ns = 0
@@ -152,10 +156,10 @@ class StandbyPlanner:
                 why_not = fault
             else:
                 chosen, why_not = nodes.choose(each)
-                chosen = chosen or _node_of_former(draft, rows)
-        for row in rows:
-            self.progress.of(row, now_ns).no_other_node = why_not
-            draft.put(copies.standby_leaving(row, at_ns))
+                chosen = chosen or _node_of_former(draft, volumes)
+        for volume in volumes:
+            self.progress.of(volume, now_ns).no_other_node = why_not
+            set_leaving(draft, volume, at_ns)
         return chosen or node.id
 
     def _update(
@@ -163,38 +167,43 @@ class StandbyPlanner:
     ) -> None:
         """Store the transitions of a set's standbys, and begin the restart that a pass has asked for."""
         pause, lack = pause_of(draft, each), None
-        for source in each.sources:
-            row = standby_of(draft, source)
-            if row is None or row.standby is None or not row.node_id:
+        for source in each.volumes_in(draft):
+            if (stored := source.standby) is None or not stored.node_id:
                 continue
-            progress, stored = self.progress.of(row, now_ns), row.standby
+            progress, restarts = self.progress.of(source, now_ns), False
             if pause:
                 progress.note_pause()
-            if checks and is_ready(draft, row.node_id):
-                lack = nodes.reserve(each, find_node(draft, row.node_id)) if lack is None else lack
+            if checks and is_ready(draft, stored.node_id):
+                lack = nodes.reserve(each, find_node(draft, stored.node_id)) if lack is None else lack
                 progress.lack_of_room = lack
             if progress.needs_restart:
                 if waits := restart_obstacle(draft, each, source, has_restarted=stored.has_restarted):
                     progress.error, progress.needs_restart = waits, False  # the next pass asks again
                 else:
-                    begin_restart(draft, source)
-                    stored = replace(stored, has_restarted=True)
-            state = progress.state(stored, each.interval_ns, pause, now_ns)
-            draft.put(copies.with_standby(row, state))
+                    stored, restarts = replace(stored, has_restarted=True), True
+            updated = replace(source, standby=progress.state(stored, each.interval_ns, pause, now_ns))
+            if restarts:
+                begin_restart(draft, updated)
+            elif updated != source:
+                records.amend(draft, updated)
 
 
-def _move(draft: Draft, row: VolumeLocation, node_id: str, fault: str) -> None:
+def _move(draft: Draft, volume: Volume, node_id: str, fault: str) -> None:
     """Give a standby another node. If that has kept the former one meanwhile, it goes on from there."""
-    former = next((each for each in _formers(draft, [row]) if each.node_id == node_id), None)
-    if former is not None and row.node_id:
-        draft.delete(SpareCopy, former.id)
-        draft.put(copies.standby_returned(row, former))
+    former = next((each for each in _formers(draft, [volume]) if each.node_id == node_id), None)
+    if former is not None and standby_node(volume):
+        _take_back(draft, volume, former)
     else:
-        draft.put(copies.standby_placed(row, node_id, "" if node_id else fault))
+        place_standby(draft, volume, node_id, "" if node_id else fault)
 
 
-def _leaves_at_ns(rows: Sequence[VolumeLocation]) -> int:
-    return min(filter(None, (row.standby.leaves_at_ns for row in rows if row.standby)), default=0)
+def _take_back(draft: Draft, volume: Volume, former: SpareCopy) -> None:
+    draft.delete(SpareCopy, former.id)
+    place_standby(draft, volume, former.node_id, equal_at_ns=former.files_ns)
+
+
+def _leaves_at_ns(volumes: Sequence[Volume]) -> int:
+    return min(filter(None, (each.standby.leaves_at_ns for each in volumes if each.standby)), default=0)
 
 
 def _awaits_reboot(view: View, node: Node) -> bool:
@@ -204,45 +213,38 @@ def _awaits_reboot(view: View, node: Node) -> bool:
     )
 
 
-def _node_of_former(view: View, rows: Sequence[VolumeLocation]) -> str:
-    """Return the ready node with the former standby of incomplete `rows`. If no node fits, that one is the least bad."""
-    return next((e.node_id for e in _formers(view, rows) if not node_fault(view, e.node_id)), "")
+def _node_of_former(view: View, volumes: Sequence[Volume]) -> str:
+    """Return the ready node with the former standby of `volumes`. If no node fits, that one is the least bad."""
+    return next((e.node_id for e in _formers(view, volumes) if not node_fault(view, e.node_id)), "")
 
 
-def _formers(view: View, rows: Sequence[VolumeLocation]) -> list[SpareCopy]:
-    sources = {
-        location_id(row.standby.source_node_id, row.name)
-        for row in rows
-        if row.standby and not is_complete(row)
-    }
-    return [each for each in spares.intact_standbys(view) if each.source_id in sources]
-
-
-def _end_checks(draft: Draft) -> None:
-    """A source that is down may return with an old disk."""
-    for row in all_standbys(draft):
-        if row.standby and row.standby.checked_boot_id and not is_ready(draft, row.standby.source_node_id):
-            draft.put(copies.with_standby(row, replace(row.standby, checked_boot_id="")))
+def _formers(view: View, volumes: Sequence[Volume]) -> list[SpareCopy]:
+    """List the former standbys of those volumes whose present ones are not complete."""
+    homes = {each.id: each.home for each in volumes if not is_complete(each)}
+    return [
+        each
+        for each in spares.intact_standbys(view)
+        if homes.get(each.source_id, each.node_id) != each.node_id
+    ]
 
 
 def _return_former_standbys(draft: Draft) -> None:
     """Make a former standby the standby again if its source fails before another is complete."""
     for spare in spares.intact_standbys(draft):
-        if (source := draft.get(VolumeLocation, spare.source_id)) is None or not source.claims:
+        source = draft.get(Volume, spare.source_id)
+        if source is None or is_complete(source) or source.home == spare.node_id:
             continue
-        row = copies.get_or_new_standby(draft, source.node_id, source.name)
-        if not is_complete(row) and data_fault(draft, source):
-            draft.delete(SpareCopy, spare.id)
-            draft.put(copies.standby_returned(row, spare))
-            draft.require(source)
+        if draft.find(Binding, BY_BOUND, source.id) and data_fault(draft, source):
+            _take_back(draft, source, spare)
 
 
 def pause_of(view: View, each: StandbySet) -> str:
     """Say why no pass of a set can be made now; empty if one can."""
-    if fault := next(filter(None, (source_fault(view, source) for source in each.sources)), ""):
+    volumes = each.volumes_in(view)
+    if fault := next(filter(None, (source_fault(view, source) for source in volumes)), ""):
         return fault
-    nodes = {row.node_id if (row := standby_of(view, source)) else "" for source in each.sources}
-    if len(nodes) > 1 or not (node_id := nodes.pop()):
+    nodes = set(map(standby_node, volumes))
+    if len(nodes) > 1 or (node_id := nodes.pop()) in ("", each.source_node_id):
         return "no node has been chosen for it"
     former = (spare for name in each.names for spare in view.find(SpareCopy, BY_VOLUME, name))
     is_taken = any(spare.is_standby and spare.node_id == node_id for spare in former)

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from covey.model.objects import Standby, VolumeLocation
-from covey.model.standbys import StandbyStatus, late_after_ns
+from covey.model.objects import Volume, VolumeStandby
+from covey.model.standbys import StandbyStatus, late_after_ns, standby_node
 from covey.statemachine.backoff import doubled
 
 RETRY_MS, RETRY_MS_MAX = 1_000, 30_000  # after failed passes
@@ -20,13 +20,13 @@ FAULT_KEPT_MS = 60_000  # errors may differ each time, and each new text costs a
 class StandbyProgress:
     """One standby on one node. `equal_at_ns` is None until this leader has read that node's disk.
 
-    `sent_ns` is the highest stamp that this leader has seen the source send.
+    `stamp` is the highest one that this leader has seen on a snapshot from the source.
     """
 
     watched_since_ns: int
     snapshot_id: str = ""
     equal_at_ns: int | None = None
-    sent_ns: int = 0
+    stamp: int = 0
     due_ms: int = 0
     failures: int = 0
     error: str = ""
@@ -41,15 +41,6 @@ class StandbyProgress:
     def note_held(self, snapshot_id: str, equal_at_ns: int) -> None:
         """The node has said what it has."""
         self.snapshot_id, self.equal_at_ns = snapshot_id, equal_at_ns
-
-    def known_ns(self, stored: Standby, snapshot_id: str, stamp_ns: int) -> int:
-        """Return until when a snapshot that the node has from the source is known to have all writes; else 0.
-
-        The stored time holds for each snapshot from the stored stamp on.
-        """
-        if self.equal_at_ns is not None:
-            return self.equal_at_ns if snapshot_id == self.snapshot_id else 0
-        return stored.equal_at_ns if 0 < stored.sent_ns <= stamp_ns else 0
 
     def note_snapshot(self) -> None:
         """The source has made a snapshot. If that had failed, its error is outdated, however long the copy takes."""
@@ -71,7 +62,7 @@ class StandbyProgress:
         """No pass can be made for a known reason. The next is due as soon as that has ended."""
         self.due_ms, self.failures, self.error, self.needs_restart = 0, 0, "", False
 
-    def state(self, stored: Standby, interval_ns: int, pause: str, now_ns: int) -> Standby:
+    def state(self, stored: VolumeStandby, interval_ns: int, pause: str, now_ns: int) -> VolumeStandby:
         """Return what is to be stored. It equals `stored` for as long as all passes succeed."""
         equal_at_ns = stored.equal_at_ns if self.equal_at_ns is None else self.equal_at_ns
         is_known = self.equal_at_ns is not None and equal_at_ns > 0
@@ -83,22 +74,22 @@ class StandbyProgress:
             state = replace(state, no_room=self.lack_of_room or self.image_error)
         if equal_at_ns >= stored.replaced_ns:
             state = replace(state, replaced_ns=0)
-        is_first = bool(equal_at_ns) != bool(stored.equal_at_ns) or (self.sent_ns and not stored.sent_ns)
+        is_first = bool(equal_at_ns) != bool(stored.equal_at_ns)
         if state != stored or is_first or pause:  # during a pause, the list of copies needs the exact time
-            state = replace(state, equal_at_ns=equal_at_ns, sent_ns=max(stored.sent_ns, self.sent_ns))
+            state = replace(state, equal_at_ns=equal_at_ns)
         return replace(state, has_restarted=False) if self.due_ms and not self.failures else state
 
     def status(
-        self, copy: VolumeLocation, services: tuple[str, ...], interval_ns: int, now_ns: int
+        self, volume: Volume, services: tuple[str, ...], interval_ns: int, now_ns: int
     ) -> StandbyStatus:
         """Describe the standby. It is complete only once the store says so, as only then does its slot wait for it."""
-        stored = copy.standby
-        assert stored is not None, "it is a standby"
+        stored = volume.standby
+        assert stored is not None, "it has a standby"
         at_ns = stored.equal_at_ns and (stored.equal_at_ns if self.equal_at_ns is None else self.equal_at_ns)
         return StandbyStatus(
-            volume=copy.name,
-            source_node_id=stored.source_node_id,
-            node_id=copy.node_id,
+            volume=volume.name,
+            source_node_id=volume.home,
+            node_id=stored.node_id,
             services=services,
             interval_ns=interval_ns,
             snapshot_id=self.snapshot_id if at_ns else "",
@@ -111,17 +102,22 @@ class StandbyProgress:
         )
 
 
+def pair_of(volume: Volume) -> tuple[str, str, str]:
+    """Return what a pass is for: a volume, its home, and the node of its standby."""
+    return volume.id, volume.home, standby_node(volume)
+
+
 class ProgressTable:
-    """The progress of all standbys. One that gets another node begins anew."""
+    """The progress of all standbys. One that gets another node or source begins again."""
 
     def __init__(self) -> None:
-        self._rows = dict[tuple[str, str], StandbyProgress]()
+        self._rows = dict[tuple[str, str, str], StandbyProgress]()
 
-    def of(self, copy: VolumeLocation, now_ns: int) -> StandbyProgress:
-        """Return the progress of a standby."""
-        return self._rows.setdefault((copy.id, copy.node_id), StandbyProgress(now_ns))
+    def of(self, volume: Volume, now_ns: int) -> StandbyProgress:
+        """Return the progress of a volume's standby."""
+        return self._rows.setdefault(pair_of(volume), StandbyProgress(now_ns))
 
-    def keep_only(self, copies: Iterable[VolumeLocation]) -> None:
-        """Forget the standbys that are not among these."""
-        keys = {(each.id, each.node_id) for each in copies}
+    def keep_only(self, volumes: Iterable[Volume]) -> None:
+        """Forget the standbys of all other volumes."""
+        keys = set(map(pair_of, volumes))
         self._rows = {key: each for key, each in self._rows.items() if key in keys}

@@ -4,20 +4,20 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from covey import limits
+from covey.derived.bindings import bound_mounts
+from covey.model.binding_owners import owning_slot, services_of
 from covey.model.cluster_images import image_reference
 from covey.model.names import node_name
-from covey.model.objects import Node, Revision, Service, Task, VolumeLocation, location_id
+from covey.model.objects import Binding, Node, Revision, Service, Task, Volume
 from covey.model.specs import ContainerSpec, ServiceSpec
 from covey.model.standbys import covered_mounts, is_complete
-from covey.model.states import NodeState
+from covey.model.states import NodeState, OperationKind, VolumeFault, VolumeState
 from covey.model.updates.stable_revision import current_revision, stable_revision
-from covey.model.volume_doubts import copies_in_doubt
-from covey.model.volumes import volume_name
+from covey.model.volume_moves import move_operation
 from manager.control.volumes.users import BoundSlot, bound_slots
 from manager.scheduler.sidecars import sidecar_services
-from manager.store.lookup import get_cluster
-from manager.store.view import BY_NAME, BY_SERVICE, BY_STANDBY, BY_VOLUME, View
-from manager.volumes.standby_records import all_standbys, needs_check, standby_of
+from manager.store.view import BY_BOUND, BY_NAME, BY_SERVICE, BY_STANDBY, BY_VOLUME, View
+from manager.volumes.standby_records import with_standbys
 
 
 class StandbySet(NamedTuple):
@@ -26,7 +26,7 @@ class StandbySet(NamedTuple):
     `split` names a service that has covered volumes on other nodes, too.
     """
 
-    sources: Sequence[VolumeLocation]
+    sources: Sequence[Volume]
     slots: Sequence[BoundSlot]
     interval_ns: int
     split: str
@@ -34,17 +34,26 @@ class StandbySet(NamedTuple):
     @property
     def source_node_id(self) -> str:
         """The node whose tasks write to the volumes."""
-        return self.sources[0].node_id
+        return self.sources[0].home
 
     @property
     def names(self) -> tuple[str, ...]:
         """The names of the volumes."""
         return tuple(each.name for each in self.sources)
 
+    def volumes_in(self, view: View) -> list[Volume]:
+        """Return the volumes as a later state has them."""
+        return list(filter(None, (view.get(Volume, each.id) for each in self.sources)))
+
+    @property
+    def is_moving(self) -> bool:
+        """Whether a move, a switch or a restart has one of the volumes."""
+        return any(map(move_operation, self.sources))
+
     @property
     def services(self) -> tuple[str, ...]:
         """The names of the services."""
-        return tuple(sorted({slot.key[0] for slot in self.slots}))
+        return tuple(sorted({slot.service for slot in self.slots}))
 
     @property
     def containers(self) -> dict[str, ContainerSpec]:
@@ -56,42 +65,45 @@ class StandbySet(NamedTuple):
 
 def find_sets(view: View) -> list[StandbySet]:
     """List all sets, in a stable order."""
-    covered, intervals, split = dict[str, VolumeLocation](), dict[str, int](), dict[str, str]()
+    covered, intervals, split = dict[str, Volume](), dict[str, int](), dict[str, str]()
     ids = sorted({each.service_id for each in view.find(Revision, BY_STANDBY, True)})
     services = [each for id in ids if (each := view.get(Service, id)) and not each.pending_delete]
     for service in services:
         specs = [each for each in _specs(view, service) if each.standby_ns]
-        own = [(copy, spec.standby_ns) for spec in specs for copy in _covered_copies(view, service, spec)]
-        for copy, ns in own:
-            covered[copy.id], intervals[copy.id] = copy, min(ns, intervals.get(copy.id, ns))
-            if copy.node_id != own[0][0].node_id:
+        own = [
+            (volume, spec.standby_ns) for spec in specs for volume in _covered_volumes(view, service, spec)
+        ]
+        for volume, ns in own:
+            covered[volume.id], intervals[volume.id] = volume, min(ns, intervals.get(volume.id, ns))
+            if volume.home != own[0][0].home:
                 split |= {each.id: service.name for each, _ in own}
-    for copy in _endangered(view):
-        covered[copy.id], intervals[copy.id] = copy, intervals.get(copy.id, limits.standby_interval_ns)
-        services += (each for claim in copy.claims for each in view.find(Service, BY_NAME, claim.service))
+    for volume in _endangered(view):
+        covered[volume.id], intervals[volume.id] = (
+            volume,
+            intervals.get(volume.id, limits.standby_interval_ns),
+        )
+        services += (each for name in _users(view, volume.id) for each in view.find(Service, BY_NAME, name))
     slots = bound_slots(view, _connected(view, services)) if covered else []
     sets, seen = list[StandbySet](), set[str]()
-    for id in sorted(covered):
-        if id not in seen:
-            reached, users = _closure(covered[id], slots)
-            seen |= reached
-            ids = sorted(reached & covered.keys())
-            name = next((split[each] for each in ids if each in split), "")
-            sets.append(StandbySet([covered[e] for e in ids], users, min(intervals[e] for e in ids), name))
+    ordered = sorted(covered.values(), key=lambda each: (each.home, each.name))
+    for first in (each for each in ordered if each.id not in seen):
+        reached, users = _closure(first, slots)
+        seen |= reached
+        sources = sorted((covered[id] for id in reached & covered.keys()), key=lambda each: each.name)
+        name = next((split[each.id] for each in sources if each.id in split), "")
+        sets.append(StandbySet(sources, users, min(intervals[each.id] for each in sources), name))
     return sets
 
 
-def _endangered(view: View) -> Iterator[VolumeLocation]:
-    """Yield the claimed copies whose standby may be all that is left. It stays, even without the option."""
-    for row in filter(is_complete, all_standbys(view)):
-        assert row.standby is not None, "it is a standby"
-        copy = view.get(VolumeLocation, location_id(row.standby.source_node_id, row.name))
-        if (
-            copy is not None
-            and copy.claims
-            and (copy.move or data_fault(view, copy) or needs_check(view, copy))
-        ):
-            yield copy
+def _endangered(view: View) -> Iterator[Volume]:
+    """Yield the bound volumes whose standby may be all that is left. It stays, even without the option."""
+    for each in filter(is_complete, with_standbys(view)):
+        if view.find(Binding, BY_BOUND, each.id) and (each.operation or data_fault(view, each)):
+            yield each
+
+
+def _users(view: View, volume_id: str) -> list[str]:
+    return sorted({name for each in view.find(Binding, BY_BOUND, volume_id) for name in services_of(each)})
 
 
 def _specs(view: View, service: Service) -> tuple[ServiceSpec, ServiceSpec]:
@@ -99,15 +111,15 @@ def _specs(view: View, service: Service) -> tuple[ServiceSpec, ServiceSpec]:
     return current_revision(view, service).spec, stable_revision(view, service).spec
 
 
-def _covered_copies(view: View, service: Service, spec: ServiceSpec) -> Iterator[VolumeLocation]:
-    mounts = covered_mounts(spec)
-    for copy in view.find(VolumeLocation, BY_SERVICE, service.name):
-        tasks = (Task(service_id=service.id, slot=e.slot) for e in copy.claims if e.service == service.name)
-        is_mounted = any(
-            volume_name(mount, spec, task, Node()) == copy.name for task in tasks for mount in mounts
-        )
-        if is_mounted and ((copy.used and copy.reported) or standby_of(view, copy)):
-            yield copy
+def _covered_volumes(view: View, service: Service, spec: ServiceSpec) -> Iterator[Volume]:
+    """Yield the volumes of the slots that have run, as soon as their homes have made them."""
+    mounts, bindings = covered_mounts(spec), view.find(Binding, BY_SERVICE, service.name)
+    slots = {*range(1, (spec.mode.replicas or 1) + 1), *filter(None, map(owning_slot, bindings))}
+    for slot in sorted(slots):
+        for mount, binding, volume in bound_mounts(view, spec, Task(service_id=service.id, slot=slot)):
+            is_there = volume.state is not VolumeState.NEW and not volume.is_remote
+            if mount in mounts and service.name in services_of(binding) and (is_there or volume.standby):
+                yield volume
 
 
 def _connected(view: View, services: Iterable[Service]) -> list[Service]:
@@ -117,9 +129,9 @@ def _connected(view: View, services: Iterable[Service]) -> list[Service]:
     while todo:
         service = todo.pop()
         spec = current_revision(view, service).spec
-        claimed = view.find(VolumeLocation, BY_SERVICE, service.name)
-        volumes = {each.source for each in spec.task.container.mounts} | {each.name for each in claimed}
-        names = {spec.task.network_of, *(claim.service for each in claimed for claim in each.claims)}
+        bindings = view.find(Binding, BY_SERVICE, service.name)
+        volumes = {each.source for each in spec.task.container.mounts} | {each.name for each in bindings}
+        names = {spec.task.network_of, *(name for each in bindings for name in _users(view, each.volume_id))}
         ids = {each.service_id for name in volumes for each in view.find(Revision, BY_VOLUME, name)}
         ids |= {each.id for name in names for each in view.find(Service, BY_NAME, name)}
         ids |= {each.id for each in sidecar_services(view, service.name)}
@@ -129,16 +141,14 @@ def _connected(view: View, services: Iterable[Service]) -> list[Service]:
     return list(found.values())
 
 
-def _closure(first: VolumeLocation, slots: Sequence[BoundSlot]) -> tuple[set[str], list[BoundSlot]]:
-    """Return the ids of the copies on the node of `first` that slots tie to it, and those slots."""
+def _closure(first: Volume, slots: Sequence[BoundSlot]) -> tuple[set[str], list[BoundSlot]]:
+    """Return the ids of the volumes on the node of `first` that slots tie to it, and those slots."""
     reached, users, todo = {first.id}, dict[str, BoundSlot](), [first]
     while todo:
-        copy = todo.pop()
-        for slot in (each for each in slots if each.name not in users and each.follows(copy)):
+        volume = todo.pop()
+        for slot in (each for each in slots if each.name not in users and each.follows(volume)):
             users[slot.name] = slot
-            new = [
-                e for some in slot.copies for e in some if e.node_id == first.node_id and e.id not in reached
-            ]
+            new = [e for e in slot.volumes if e.home == first.home and e.id not in reached]
             reached |= {each.id for each in new}
             todo += new
     return reached, list(users.values())
@@ -162,23 +172,24 @@ def node_fault(view: View, node_id: str) -> str:
     return ""
 
 
-def source_fault(view: View, source: VolumeLocation) -> str:
-    """Say why a copy must not be sent now: its standby may be the better one. Empty if it may."""
-    return data_fault(view, source) or node_fault(view, source.node_id)
+def source_fault(view: View, source: Volume) -> str:
+    """Say why a volume must not be sent now: its standby may be the better one. Empty if it may."""
+    return data_fault(view, source) or node_fault(view, source.home)
 
 
-def data_fault(view: View, source: VolumeLocation) -> str:
-    """Say why a copy may not have the newest files, or cannot be reached; empty if it has and can."""
+def data_fault(view: View, source: Volume) -> str:
+    """Say why a volume may not have the newest files, or cannot be reached; empty if it has and can."""
     name = source.name
-    if not is_ready(view, source.node_id):
-        return node_fault(view, source.node_id)
-    if source.gone_back:
+    if view.get(Node, source.home) is None:
+        return f"node {source.home_name} was removed"
+    if not is_ready(view, source.home):
+        return node_fault(view, source.home)
+    if source.fault is VolumeFault.GONE_BACK:
         return f"volume {name} has older files than before; see `covey cluster status`"
-    if source.lost or not (source.used and source.reported):
+    if source.fault:
         return f"the files of volume {name} have vanished"
-    if source.unfinished_restore or source.awaits_dump:
+    if source.awaits_dump or (source.operation and source.operation.kind is OperationKind.RESTORE):
         return f"the restore of volume {name} has not finished"
-    is_unheard = source.from_backup and get_cluster(view).unheard_nodes
-    if is_unheard or copies_in_doubt([source], view.find(VolumeLocation, BY_VOLUME, name)):
-        return f"the cluster was restored, and the current copy of volume {name} is not confirmed yet"
+    if source.state is VolumeState.IN_DOUBT:
+        return f"the cluster was restored, and the files of volume {name} are not confirmed yet"
     return ""

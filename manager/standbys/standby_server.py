@@ -6,16 +6,20 @@ from collections.abc import AsyncIterator, Sequence
 
 from covey.derived.known_copies import KnownCopies
 from covey.errors import NotLeader
-from covey.model.standbys import StandbyStatus, standby_id
+from covey.model.standbys import StandbyStatus
 from covey.model.volume_moves import PlannedMove
+from covey.v1 import assignments_pb2
 from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
+from covey.wording.known_copies import with_command
 from manager.api.node_calls import NodeCallServer
 from manager.control.paging import split_pages
+from manager.control.volumes.moves import check_planned
 from manager.store.lookup import find_node
 from manager.store.store import Store
+from manager.volumes import records
 from manager.volumes.standby_records import hasten_standbys_on
 
 from .standby_loop import StandbyLoop
@@ -71,11 +75,14 @@ class StandbyServer:
         self, request: pb.ListKnownCopiesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListKnownCopiesResponse]:
         standbys = self.leading_loop().statuses()
-        equal_at = {standby_id(each.source_node_id, each.volume): each.equal_at_ns for each in standbys}
+        found = ((records.at_place(self._store, e.source_node_id, e.volume), e.equal_at_ns) for e in standbys)
+        equal_at = {volume.id: at_ns for volume, at_ns in found if volume is not None}
         known = KnownCopies(self._store, equal_at)
         # The leader does its other work between two pages.
         for names in split_pages(sorted(set(request.volumes)) or known.names()):
-            for page in split_pages([each for name in names for each in known.of_volume(name)]):
+            for page in split_pages(
+                [with_command(known, each) for name in names for each in known.of_volume(name)]
+            ):
                 yield pb.ListKnownCopiesResponse(copies=[to_message(each, pb.KnownCopy) for each in page])
 
     async def _move(self, request: pb.MoveStandbysRequest, caller: Caller) -> pb.MoveStandbysResponse:
@@ -87,6 +94,11 @@ class StandbyServer:
     async def _transfer(
         self, request: pb.TransferStandbyRequest, caller: Caller
     ) -> AsyncIterator[pb.TransferStandbyResponse]:
-        step = promote if request.last else catch_up
-        await step(self._store, self.leading_loop(), from_message(request.move, PlannedMove))
-        yield pb.TransferStandbyResponse()
+        move, answer = from_message(request.move, PlannedMove), pb.TransferStandbyResponse()
+        check_planned(move)
+        if request.last:
+            made = await promote(self._store, self.leading_loop(), move)
+            answer.directories.extend(to_message(each, assignments_pb2.ReportedVolume) for each in made)
+        else:
+            await catch_up(self.leading_loop(), move)
+        yield answer

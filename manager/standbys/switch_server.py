@@ -25,7 +25,7 @@ from manager.control.volumes.switch_records import cancel_switch, find_under_way
 from manager.store.store import Store
 
 from .standby_loop import StandbyLoop
-from .switches import call_promotion, created_times
+from .switches import promote
 
 SWITCH_PLAN_PERIOD_S = 0.05  # while a switch is under way
 IDLE_PERIOD_S = 5.0  # otherwise, for a record whose commit has outlasted its request
@@ -103,8 +103,7 @@ class SwitchServer:
         outcome, progress = CallOutcome(), list[pb.BackupProgress]()
         try:
             if (restore := call.restore) is None:
-                promoted = await call_promotion(self._store, self._standbys(), call.move)
-                outcome = CallOutcome(created_ns=created_times(promoted))
+                outcome = CallOutcome(made=await promote(self._store, self._standbys(), call.move))
             else:
                 request = pb.RestoreBackupsRequest(
                     names=restore.backups, node=restore.node_id, force=restore.force

@@ -1,23 +1,23 @@
 """Brings the files of a switch to its target. The other steps are those of any move: `manager.control.volumes.moves`."""
 
-# shell: calls nodes, and waits for their reports
+# shell: calls nodes
 
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Mapping, Sequence
 
-from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
-from covey.io.waiting import Poll
+from covey.model.assignments import ReportedVolume
 from covey.model.names import listed
-from covey.model.objects import VolumeLocation, location_id
+from covey.model.objects import VolumeMark
 from covey.model.volume_moves import PlannedMove
+from covey.v1 import objects_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.standbys_pb2 import PromoteStandbys, StandbyList
-from manager.control.volumes.moves import what_waits, what_waits_to_end
+from covey.wire.codec import to_message
+from manager.control.volumes.moves import target_marks, what_waits
 from manager.standbys.sets import node_fault
-from manager.store.lookup import name_of_node
 from manager.store.view import View
 
 from .standby_loop import StandbyLoop
@@ -27,26 +27,12 @@ SHORT_PASS_S = (
 )
 PASSES_MAX = 3
 READS_AT_ONCE = 16  # of standbys, for the plan of a recovery
-REPORT_POLL_S = 0.02  # it only reads memory, and the tasks are stopped
 
 log = logging.getLogger(__name__)
 
 
-async def catch_up(view: View, loop: StandbyLoop, move: PlannedMove) -> None:
+async def catch_up(loop: StandbyLoop, move: PlannedMove) -> None:
     """Bring the standbys of a planned move up to date, while its tasks still run."""
-
-    def old_copies() -> str:
-        found = (
-            view.get(VolumeLocation, location_id(move.to_node_id, name)) for name in move.standby_volumes
-        )
-        names = [each.name for each in found if each is not None]
-        return (
-            f"node {name_of_node(view, move.to_node_id)} to remove its old copy of {listed(names)}"
-            if names
-            else ""
-        )
-
-    await _wait(old_copies)
     for _ in range(PASSES_MAX):
         begun_s = time.monotonic()
         await _pass(loop, move)
@@ -54,36 +40,40 @@ async def catch_up(view: View, loop: StandbyLoop, move: PlannedMove) -> None:
             return
 
 
-async def promote(view: View, loop: StandbyLoop, move: PlannedMove) -> None:
-    """Make the volumes of a move from their standbys: after a last pass, or after a loss as they are.
+async def promote(view: View, loop: StandbyLoop, move: PlannedMove) -> tuple[ReportedVolume, ...]:
+    """Make the directories of a move from their standbys: after a last pass, or after a loss as they are.
 
     A planned move loses no write. Its tasks are stopped before the last pass, and `end_move` refuses to complete the
     move if they may have started again since.
     """
-    promoted = await call_promotion(view, loop, move)
-    await _wait(lambda: what_waits_after_promotion(view, move, promoted))
-
-
-async def call_promotion(view: View, loop: StandbyLoop, move: PlannedMove) -> StandbyList:
-    """Do what `promote` does, without waiting for the target's report. Returns its answer."""
     _require_ready(view, move)
-    wanted = PromoteStandbys(names=move.standby_volumes, not_before_ns=move.equal_at_ns)
-    if not move.equal_at_ns:
-        wanted.snapshot_id = await _pass(loop, move)
+    snapshot_id = "" if move.equal_at_ns else await _pass(loop, move)
     async with loop.holding(move.standby_volumes):
         _require_ready(view, move)
-        answer = await loop.nodes.call(NodeCallRequest(node_id=move.to_node_id, promote_standbys=wanted))
-    return answer.standbys
+        marks = target_marks(view, move)
+        answer = await loop.nodes.call(promotion_request(move, marks, snapshot_id))
+    return made_directories(answer.standbys, marks)
 
 
-def what_waits_after_promotion(view: View, move: PlannedMove, promoted: StandbyList) -> str:
-    """Say what a switch waits for once its target has answered with `promoted`. Empty if it can end."""
-    return what_waits_to_end(view, move, created_times(promoted))
+def promotion_request(
+    move: PlannedMove, marks: Mapping[str, VolumeMark], snapshot_id: str
+) -> NodeCallRequest:
+    """Return the call that has the target of a switch make its directories."""
+    wanted = PromoteStandbys(
+        names=move.standby_volumes,
+        snapshot_id=snapshot_id,
+        not_before_ns=move.equal_at_ns,
+        marks={
+            n: to_message(e, objects_pb2.VolumeMark) for n, e in marks.items() if n in move.standby_volumes
+        },
+    )
+    return NodeCallRequest(node_id=move.to_node_id, promote_standbys=wanted)
 
 
-def created_times(promoted: StandbyList) -> dict[str, int]:
-    """Return when the target of a switch has created each volume."""
-    return {each.name: each.volume_created_ns for each in promoted.standbys}
+def made_directories(answer: StandbyList, marks: Mapping[str, VolumeMark]) -> tuple[ReportedVolume, ...]:
+    """Describe the directories that such a call has made."""
+    made = answer.standbys
+    return tuple(ReportedVolume(e.name, created_ns=e.volume_created_ns, mark=marks.get(e.name)) for e in made)
 
 
 async def read_times(view: View, loop: StandbyLoop, moves: Sequence[PlannedMove]) -> dict[str, int]:
@@ -122,12 +112,3 @@ async def _pass(loop: StandbyLoop, move: PlannedMove) -> str:
             f"the standby of volume {listed(move.standby_volumes)} has changed; run the command again"
         )
     return found.pop()
-
-
-async def _wait(waits_for: Callable[[], str]) -> None:
-    poll = Poll(REPORT_POLL_S, limits.standby_stall_s)
-    while what := waits_for():
-        if not await poll.again():
-            raise FailedPrecondition(
-                f"waited {limits.standby_stall_s:g} s for {what}; see `covey cluster status`"
-            )

@@ -5,8 +5,7 @@ from collections.abc import Sequence
 import click
 from click import echo
 
-from cli.app import print_notes, run
-from cli.chosen_nodes import choose_nodes
+from cli.app import print_notes, print_warnings, run
 from cli.dependent_restarts import DependentRestarts, no_restart_option
 from cli.moves.plan import plan_moves
 from cli.moves.transfer import carry_out, old_copy_text
@@ -17,15 +16,10 @@ from cli.volume_switch import moved_services
 from cli.wait_for import WaitTarget, wait_for
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.client.volumes import NodeVolume
-from covey.errors import NotFound
+from covey.client.volume_choices import use_volume
 from covey.model.names import listed, node_name
 from covey.model.node_names import NodeNames
-from covey.model.objects import Node, location_id
 from covey.model.states import NodeState
-from covey.model.volumes import REPLACED, VANISHED
-from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.v1.volumes_pb2 import CreateVolume
 
 _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
 _detach = click.option("-d", "--detach", is_flag=True, help="Do not wait for the tasks to start on the node.")
@@ -46,7 +40,7 @@ def move(host: Host, names: Sequence[str], target: str, source: str, quiet: bool
 
     The tasks are stopped, the files are copied and verified, and the tasks start on the other node. Other volumes that
     these tasks need are moved, too. The files pass through this command. If it fails or is killed, the move is cancelled
-    and the tasks start where they were. The old copy stays until you remove it.
+    and the tasks start where they were. The old copy goes to the trash of its node, and stays there until you remove it.
 
     A move to the node with the standby takes seconds, because only the last changes are sent after the stop. The old
     node then keeps the standby.
@@ -58,32 +52,6 @@ def move(host: Host, names: Sequence[str], target: str, source: str, quiet: bool
         waited = carry_out(host, each, plan.disks, quiet)
         if not detach:
             wait_for(host, waited, quiet)
-
-
-async def _accept_files(host: Host, name: str, node: Node) -> NodeVolume | None:
-    """If a volume has vanished from a node, accept the files that are there now, and return it.
-
-    Refuses a volume that the node has just removed, which the managers would still accept.
-    """
-    async with choose_nodes(host, [node.id]) as chosen:
-        found = await chosen.copies(name)
-        known = [each for each in found.locations if each.id == location_id(node.id, name)]
-        if any(each.reported for each in known) and not (found.named(name) or found.answers.problems):
-            raise NotFound(f"there is no volume {name} on node {node_name(node)}; see `covey volume ls`")
-        is_lost = any(each.lost for each in known)
-        copy = next(
-            (each for each in found.named(name) if is_lost or each.fault in (VANISHED, REPLACED)), None
-        )
-        if copy is not None:
-            await chosen.ask(NodeCallRequest(create_volume=CreateVolume(name=name, accept_files=True)))
-            echo(f"Accepted the files of volume {name} on {copy.node}. Tasks that wait for them will start.")
-            if copy.used_by:
-                print_notes(
-                    [
-                        f"{listed(copy.used_by)} may still use the previous directory; run `covey service restart`"
-                    ]
-                )
-        return copy
 
 
 @click.command(epilog=example("covey volume use data --node w1"))
@@ -99,15 +67,16 @@ async def _accept_files(host: Host, name: str, node: Node) -> NodeVolume | None:
 @_quiet
 @_detach
 @no_restart_option
+@accept_risk_option
 @click.pass_obj
 def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool, no_restart: bool) -> None:
-    """Switch tasks to the copy of their volume on another node. Nothing is copied.
+    """Switch tasks to the files that a node has of their volume. Nothing is copied.
 
-    Use this to recover after a task started without its data. What it has written since stays in the copy that it
-    leaves. A task with several volumes takes all of them on that node.
+    Use this to undo a move, or after a task has started without its data. Old files are taken from the node's trash.
+    The volume that the tasks leave goes to the trash, and stays there until you remove it. A task with several volumes
+    takes all of them on that node.
 
-    If the volume had vanished from the node, this accepts the files that you have copied back. Its waiting tasks then
-    start in the background.
+    If the volume has vanished from the node, or has older files than before, this accepts the files that are there now.
     """
     restarts = DependentRestarts(host, spared=no_restart, waits=not detach)
 
@@ -117,19 +86,16 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
             from_id = source and (await find_node(cluster, host, source)).id
             nodes = await cluster.nodes()
             await restarts.begin(cluster, volumes=[name])
-            if (copy := await _accept_files(host, name, found)) and not (
-                source or copy.superseded or copy.unconfirmed
-            ):
-                return []  # no task has to change its node
-            service_ids, left = await cluster.use_volume(name, found.id, from_id)
+            done = await use_volume(cluster, name, found, from_id)
+            print_warnings(done.warnings)
             echo(f"Volume {name} on {node_name(found)} is now the active copy.")
             # What a host had before it joined again is the very copy that is now active.
             gone = (each for each in nodes if each.status.state is not NodeState.READY)
             same_host = {each.id for each in gone if node_name(each) == node_name(found)}
-            for each in left:
-                if each.superseded and each.node_id not in same_host:
-                    echo(old_copy_text(each.name, NodeNames(nodes).typed(each.node_id)))
-            return (await moved_services(cluster, service_ids))[0]
+            for left, node_id in done.left:
+                if node_id not in same_host:
+                    echo(old_copy_text(left, NodeNames(nodes).typed(node_id)))
+            return (await moved_services(cluster, done.service_ids))[0]
 
     with restarts.reporting():
         waited = run(work)

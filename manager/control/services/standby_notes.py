@@ -1,37 +1,26 @@
 """Warnings about the standby of a service that need the store. Pure."""
 
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Revision, Service, VolumeLocation
+from covey.model.objects import Binding, Node, Revision, Service, Volume
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import covered_mounts, uncovered_mounts
 from covey.model.updates.stable_revision import current_revision
+from covey.model.volumes import is_folder
 from manager.store.view import BY_NAME, BY_SERVICE, View
-from manager.volumes.claims import satisfied
-from manager.volumes.sharing import VolumeSharing
-from manager.volumes.standby_records import binds_for_ever
+from manager.volumes.homes import satisfied
+from manager.volumes.rewinds import writers_of
 
 
 def standby_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Say what a new `--standby` will do or lacks, and that a new constraint makes its tasks wait."""
+    """Say what a new `--standby` will do or lacks."""
     is_new = spec.standby_ns and not (before and before.standby_ns)
-    texts = _of_new_standby(view, spec) if is_new else []
-    new = tuple(
-        e for e in spec.task.placement.constraints if before and e not in before.task.placement.constraints
-    )
-    for copy in view.find(VolumeLocation, BY_SERVICE, spec.name) if new else ():
-        node = view.get(Node, copy.node_id)
-        if node is not None and binds_for_ever(view, copy) and satisfied(new, node) != new:
-            texts.append(
-                f"the constraints exclude node {node_name(node)}, which has volume {copy.name}, so new tasks of "
-                f"{spec.name} wait until you move it: covey volume move {copy.name} --to NODE"
-            )
-            break
-    return [f"standby: {text}" for text in texts]
+    return [f"standby: {text}" for text in _of_new_standby(view, spec)] if is_new else []
 
 
 def _of_new_standby(view: View, spec: ServiceSpec) -> list[str]:
-    claimed = [each for each in view.find(VolumeLocation, BY_SERVICE, spec.name) if each.used]
-    nodes = [node for id in sorted({each.node_id for each in claimed}) if (node := view.get(Node, id))]
+    bound = (view.get(Volume, each.volume_id) for each in view.find(Binding, BY_SERVICE, spec.name))
+    homes = {each.home for each in bound if each is not None and not is_folder(each.name)}
+    nodes = [node for id in sorted(homes) if (node := view.get(Node, id))]
     need = "Btrfs under the volumes, and btrfs-progs"
     if len(nodes) > 1:
         return [f"{spec.name} has its data on several nodes, so it runs without one"]
@@ -55,8 +44,8 @@ def _of_new_standby(view: View, spec: ServiceSpec) -> list[str]:
     earlier = (e.spec for e in view.find(Revision, BY_SERVICE, service.id) if e.id != service.revision_id)
     is_prepared = any(each.standby_ns and covered_mounts(each) == covered_mounts(spec) for each in earlier)
     texts = [restart] if nodes and not is_prepared else []
-    sharing, covered = VolumeSharing(view, service, spec), {each.source for each in covered_mounts(spec)}
-    partners = {each.id: each for name in sorted(covered) for each in sharing.partners(name)}
+    covered = {each.source for each in covered_mounts(spec)}
+    partners = {e.id: e for name in sorted(covered) for e in writers_of(view, name) if e.name != spec.name}
     for other in (current_revision(view, each).spec for each in partners.values()):
         own = [f"volume {each.source}" for each in covered_mounts(other) if each.source not in covered]
         if not other.standby_ns and (left := [*own, *uncovered_mounts(other)]):

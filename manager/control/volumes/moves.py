@@ -1,86 +1,99 @@
 """The steps of a move in the store. Between them, the command copies and verifies the files.
 
-1. `begin_move` marks the sources and the targets. The planners stop the tasks, and keep their replacements pending.
+1. `begin_move` makes the volumes busy. The planners stop the tasks, and keep their replacements pending.
 2. `renew_move` keeps the leader from calling the move off (`manager.volumes.moves`), and says when to copy.
-3. `end_move` makes the targets the current copies, in one transaction, or calls the move off.
+3. `end_move` gives the volumes their new home, in one transaction, or calls the move off.
 
-Until step 3 the sources are the current copies. Tasks can only write to them again once the marks are gone, and without
-its marks a move cannot be completed. So the copied files never replace newer data.
+Tasks can only write to a volume again once it is no longer busy with the move, and the move cannot be completed then.
+So the copied files never replace newer data.
 
 A *switch* is a move whose files come from their standbys (`manager.standbys.switches`). After a loss, its source is
 not asked, and nothing waits for the tasks on a node that is down. The leader then takes these steps itself, and
 needs no lease (`switch_planner`).
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable
+
+from msgspec.structs import replace
 
 from covey import limits
 from covey.derived.known_copies import down_at_ns
 from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model.assignments import ReportedVolume
+from covey.model.chosen_backups import series_with
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Retirement, VolumeLocation, VolumeMove, location_id
-from covey.model.states import NodeState
-from covey.model.volume_moves import PlannedMove, is_reported
+from covey.model.objects import BackupSeries, Node, Retirement, Volume, VolumeMark, VolumeOperation
+from covey.model.standbys import standby_node
+from covey.model.states import NodeState, OperationKind
+from covey.model.volume_marks import mark_of
+from covey.model.volume_moves import PlannedMove, moved_mark
 from manager.orchestrator.slots import is_live
 from manager.store.draft import Draft
-from manager.store.lookup import name_of_node
-from manager.store.view import BY_VOLUME, View
-from manager.volumes import copies
-from manager.volumes.claims import accepted_on, of_present_services
-from manager.volumes.moves import call_off
-from manager.volumes.rewinds import note_rewound_claims
+from manager.store.lookup import find_node
+from manager.store.view import View
+from manager.volumes import records
+from manager.volumes.moves import call_off, renew
+from manager.volumes.rewinds import note_rewound
 from manager.volumes.spares import pin_survivors
-from manager.volumes.standby_records import follow_move, needs_check
+from manager.volumes.standby_records import AT_ONCE, place_standby, set_leaving
 
-from .move_plan import check_not_gone_back, check_retired, plan_moves
-from .switch_plan import check_lost, check_switch
+from .move_plan import check_files, directories_at, name_conflict, plan_moves
+from .switch_plan import check_lost, check_retired, check_switch
 from .users import mounting_tasks
 
 
-def begin_move(draft: Draft, move: PlannedMove) -> None:
-    """Begin a move, if all that was checked when it was planned is still true."""
+def check_planned(move: PlannedMove) -> None:
+    """Refuse a request for a move that is not as the managers have planned it."""
     if not (move.id and move.volumes and move.from_node_id):
         raise InvalidArgument(
             "a move needs an id, volumes and two nodes; request a plan from the managers first"
         )
-    if _marked_locations(draft, move):
+    if len(move.marks) != len(move.volumes):
+        raise InvalidArgument("this command is older than the managers, and cannot move volumes; upgrade it")
+
+
+def begin_move(draft: Draft, move: PlannedMove) -> None:
+    """Begin a move, if all that was checked when it was planned is still true."""
+    if _moving(draft, move):
         return  # the answer to an earlier request was lost
     if move.equal_at_ns:
         check_switch(draft, move)
     else:
         _check_plan(draft, move)
     check_retired(draft, move)
-    _mark(draft, move)
+    _begin(draft, move)
 
 
 def foresee_move(draft: Draft, move: PlannedMove) -> None:
     """Write what a planned move will have changed, to a draft that is never committed."""
-    for name in move.volumes:
-        if (old := copies.get_or_new(draft, move.to_node_id, name)).retirement:
-            copies.delete(draft, old)  # the move waits until that is in the trash
-    _mark(draft, move)
-    for name in move.volumes:
-        _switch(draft, move, copies.get_or_new(draft, move.to_node_id, name))
+    _begin(draft, move)
+    marks = target_marks(draft, move)
+    for volume in _moving(draft, move):
+        _finish(draft, move, volume, ReportedVolume(mark=marks[volume.name]), 0)
 
 
-def _mark(draft: Draft, move: PlannedMove) -> None:
-    mark = VolumeMove(move.id, move.to_node_id)
+def _begin(draft: Draft, move: PlannedMove) -> None:
     for name in move.volumes:
-        source = draft.get(VolumeLocation, location_id(move.from_node_id, name))
+        for unwritten in directories_at(draft, move.to_node_id, name):
+            records.remove(draft, unwritten)
+        source = records.at_place(draft, move.from_node_id, name)
         assert source is not None, "it was planned"
-        draft.put(copies.made_source(source, mark))
-        draft.put(copies.made_target(copies.get_or_new(draft, move.to_node_id, name), mark))
+        records.begin(draft, source, VolumeOperation(move.id, OperationKind.MOVE, move.to_node_id))
 
 
 def _check_plan(view: View, move: PlannedMove) -> None:
     planned = plan_moves(view, move.volumes, move.to_node_id, move.from_node_id)
     if more := sorted({name for each in planned for name in each.volumes} - set(move.volumes)):
         raise FailedPrecondition(f"the tasks now need volume {listed(more)}, too; run the command again")
-    node = name_of_node(view, move.to_node_id)
     if gone := sorted(set(move.standby_volumes) - {name for e in planned for name in e.standby_volumes}):
+        node = node_name(find_node(view, move.to_node_id))
         raise FailedPrecondition(
             f"node {node} no longer has the standby of {listed(gone)}; run the command again"
         )
+    if {(e.id, e.generation) for each in planned for e in each.marks} != {
+        (e.id, e.generation) for e in move.marks
+    }:
+        raise FailedPrecondition(f"volume {listed(move.volumes)} has got other files; run the command again")
 
 
 def renew_move(draft: Draft, move: PlannedMove) -> str:
@@ -89,117 +102,107 @@ def renew_move(draft: Draft, move: PlannedMove) -> str:
     Raises `FailedPrecondition` if the move cannot continue.
     """
     waits_for = what_waits(draft, move)
-    for location in _marked_locations(draft, move):
-        draft.put(copies.move_renewed(location))
+    for volume in _moving(draft, move):
+        renew(draft, volume)
     return waits_for
 
 
-def end_move(draft: Draft, move: PlannedMove, *, verified: bool, now_ns: int = 0) -> bool:
-    """Complete a move whose copies are verified, or else call it off. Tells whether it is complete."""
-    targets = [draft.get(VolumeLocation, location_id(move.to_node_id, name)) for name in move.volumes]
-    if move.id and any(each is not None and each.moved_by == move.id for each in targets):
+def target_marks(view: View, move: PlannedMove) -> dict[str, VolumeMark]:
+    """Return the marks for the directories that a switch makes, by name. After a loss, they begin a new generation."""
+    found = dict[str, VolumeMark]()
+    for volume in _moving(view, move):
+        mark = mark_of(volume)
+        if move.equal_at_ns:
+            saved = (e for each in series_with(view.all(BackupSeries), volume.id) for e in each.stamps)
+            marks = [mark, *(each for each in saved if each.id == volume.id)]
+            mark = VolumeMark(volume.id, max(e.generation for e in marks) + 1, max(e.stamp for e in marks))
+        found[volume.name] = moved_mark(mark)
+    return found
+
+
+def end_move(
+    draft: Draft, move: PlannedMove, *, verified: bool, made: Iterable[ReportedVolume] = (), now_ns: int = 0
+) -> bool:
+    """Complete a move whose copies are verified, or else call it off. Tells whether it is complete.
+
+    `made` are the directories on its target, as that has answered.
+    """
+    volumes = [draft.get(Volume, each.id) for each in move.marks]
+    if volumes and all(each is not None and each.home == move.to_node_id for each in volumes):
         return True
     if not verified:
-        for location in _marked_locations(draft, move):
-            call_off(draft, location)
+        for volume in _moving(draft, move):
+            call_off(draft, volume)
         return False
     if waits_for := what_waits(draft, move, to_end=True):
         raise FailedPrecondition(f"the move still waits for {waits_for}; run the command again")
-    for target in targets:
-        assert target is not None, "it is marked"
-        _switch(draft, move, target, now_ns)
+    if taken := name_conflict(draft, _moving(draft, move), move.to_node_id):
+        raise FailedPrecondition(taken)
+    directories = {each.name: each for each in made}
+    for volume in _moving(draft, move):
+        _finish(draft, move, volume, directories.get(volume.name, ReportedVolume()), now_ns)
     return True
 
 
-def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation, now_ns: int = 0) -> None:
-    """Make the target of a move the current copy. It gets the claims of the source, which becomes superseded."""
-    source = draft.get(VolumeLocation, location_id(move.from_node_id, target.name))
-    node = draft.get(Node, target.node_id)
-    assert source is not None, "it is marked"
-    assert node is not None, "it is ready"
-    if move.equal_at_ns:
-        note_rewound_claims(draft, source, source.claims)
-        pin_survivors(draft, source, is_final=True)
-    former = of_present_services(draft, source.former_claims)
-    draft.put(copies.moved_from(source, former, down_at_ns(draft.get(Node, source.node_id)) or now_ns))
-    claims = (accepted_on(draft, claim, node) for claim in source.claims)
-    draft.put(copies.moved_to(target, source, claims, move.id))
-    if target.name in move.standby_volumes:
-        follow_move(
-            draft,
-            source,
-            target.node_id,
-            leaves_node=move.leaves_node,
-            retirement=Retirement(move.equal_at_ns),
+def _finish(draft: Draft, move: PlannedMove, source: Volume, made: ReportedVolume, now_ns: int) -> None:
+    """Make the target the home of a volume. The directory that it leaves goes to the trash."""
+    target, mark = find_node(draft, move.to_node_id), made.mark or VolumeMark()
+    if mark.id != source.id or mark.generation < source.generation or mark.stamp < source.stamp:
+        raise FailedPrecondition(
+            f"the copy of volume {source.name} on node {node_name(target)} does not have its present files; "
+            "run the command again"
         )
-    else:  # the old copy stays, so its node cannot get the standby
-        follow_move(draft, source, target.node_id, leaves_node=True)
-    for other in draft.find(VolumeLocation, BY_VOLUME, target.name):
-        if other.restored_on == source.node_id:  # the moved copy is a restored backup of `other`
-            draft.put(copies.with_restored_on(other, target.node_id))
+    retirement = Retirement() if source.name in move.standby_volumes else records.PINNED
+    if move.equal_at_ns:
+        retirement = Retirement(move.equal_at_ns, is_permanent=True)
+        note_rewound(draft, source)
+        pin_survivors(draft, source, is_final=True)
+    for unwritten in directories_at(draft, target.id, source.name):
+        records.remove(draft, unwritten)
+    moved = replace(source, generation=mark.generation, stamp=mark.stamp, copied_from="")
+    moved = replace(moved, is_marked=False, origin=mark.id, created_ns=made.created_ns)
+    moved = records.finish(draft, moved, target)
+    if (old_home := draft.get(Node, source.home)) is not None:
+        records.leave(draft, source, source.home, retirement, now_ns, left_ns=down_at_ns(old_home) or now_ns)
+    if standby_node(source) == target.id:  # the nodes swap roles; after a loss, only if no other one fits
+        swaps = old_home is not None and source.name in move.standby_volumes and not move.leaves_node
+        moved = place_standby(draft, moved, source.home if swaps else "")
+        if move.equal_at_ns:
+            set_leaving(draft, moved, AT_ONCE)
 
 
-def _marked_locations(view: View, move: PlannedMove) -> list[VolumeLocation]:
-    """List the sources and targets that are still part of a move."""
-    ids = (location_id(node, name) for node in (move.from_node_id, move.to_node_id) for name in move.volumes)
-    found = (view.get(VolumeLocation, id) for id in ids)
-    return [each for each in found if each is not None and each.move is not None and each.move.id == move.id]
+def _moving(view: View, move: PlannedMove) -> list[Volume]:
+    """List the volumes that are still busy with a move."""
+    found = filter(None, (records.at_place(view, move.from_node_id, name) for name in move.volumes))
+    return [
+        e
+        for e in found
+        if e.operation and (e.operation.id, e.operation.to_node_id) == (move.id, move.to_node_id)
+    ]
 
 
 def what_waits(view: View, move: PlannedMove, *, to_end: bool = False) -> str:
-    """Say what a move waits for: tasks to stop, or a node to report a volume. Empty if the files can be copied.
+    """Name the tasks that a move waits for. Empty if the files can be copied, or with `to_end` if it can end.
 
-    With `to_end`, that includes the volumes that are made from standbys. Raises `FailedPrecondition` if the move was
-    called off, if a node is removed or down, or if a source that was lost is back.
+    Raises `FailedPrecondition` if the move was called off, if a node is removed or down, if the files have a fault, or
+    if a source that was lost is back.
     """
-    for node_id in (move.from_node_id, move.to_node_id):
+    for node_id in (move.to_node_id,) if move.equal_at_ns else (move.from_node_id, move.to_node_id):
         node = view.get(Node, node_id)
         if node is None:
             raise FailedPrecondition(f"node {node_id} was removed during the move; choose another one")
-        if node.status.state is NodeState.DOWN and not (move.equal_at_ns and node_id == move.from_node_id):
+        if node.status.state is NodeState.DOWN:
             raise FailedPrecondition(f"node {node_name(node)} went down during the move; start it again")
-    marked = _marked_locations(view, move)
-    if not marked or len(marked) != 2 * len(move.volumes):
+    moving = _moving(view, move)
+    if not moving or len(moving) != len(move.volumes):
         raise FailedPrecondition(
             "the managers have received no progress report on the move for "
             f"{limits.volume_move_lease_ms // 1000} s; check the connection to them"
         )
     is_down = bool(move.equal_at_ns) and check_lost(view, move)
-    tasks = (task for each in marked for task in mounting_tasks(view, each) if task.may_run)
-    # A task on a node that is down cannot stop. But until it is told to, its slot would claim the source again.
-    awaited_tasks = (
-        e for e in tasks if not is_down or e.task.node_id != move.from_node_id or (to_end and is_live(e.task))
-    )
-    if running := sorted({each.name for each in awaited_tasks}):
-        return f"{listed(running)} to stop"
-    for source in () if move.equal_at_ns else (each for each in marked if each.node_id == move.from_node_id):
-        check_not_gone_back(view, source)
-        if needs_check(view, source):
-            return (
-                f"node {name_of_node(view, source.node_id)} to compare volume {source.name} with its standby"
-            )
-    awaited = (
-        each
-        for each in marked
-        if (
-            not move.equal_at_ns
-            if each.node_id == move.from_node_id
-            else to_end or each.name not in move.standby_volumes
-        )
-    )
-    missing = next((each for each in awaited if not each.reported), None)
-    return (
-        ""
-        if missing is None
-        else f"node {name_of_node(view, missing.node_id)} to report volume {missing.name}"
-    )
-
-
-def what_waits_to_end(view: View, move: PlannedMove, created_ns: Mapping[str, int]) -> str:
-    """Say what a switch waits for once its target has made the volumes, at these times. Empty if it can end."""
-    if waits_for := what_waits(view, move, to_end=True):
-        return waits_for
-    for name, at_ns in created_ns.items():
-        if not is_reported(copies.get_or_new(view, move.to_node_id, name), at_ns):
-            return f"node {name_of_node(view, move.to_node_id)} to report volume {name}"
-    return ""
+    for source in (each for each in moving if each.fault and not move.equal_at_ns):
+        check_files(view, source)
+    tasks = (task for each in moving for task in mounting_tasks(view, each) if task.may_run)
+    # A task on a node that is down cannot stop, but it has been told to when the switch ends.
+    running = sorted({each.name for each in tasks if not is_down or (to_end and is_live(each.task))})
+    return f"{listed(running)} to stop" if running else ""

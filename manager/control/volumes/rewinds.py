@@ -5,24 +5,25 @@ from functools import cache, partial
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import awaited_data
-from covey.model.objects import DataRewind, Service, VolumeLocation
+from covey.model.data_reports import awaited_data
+from covey.model.objects import Binding, DataRewind, Service
 from covey.model.rewinds import RewindStatus
 from covey.model.stacks import stack_of
 from covey.model.updates.stable_revision import stable_revision
 from manager.orchestrator.dependents import all_serve, find_dependents, slot_tasks, started_tasks
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
-from manager.store.view import BY_NAME, BY_SERVICE, BY_VOLUME, View
+from manager.store.view import BY_BOUND, BY_NAME, BY_SERVICE, BY_VOLUME, View
+from manager.volumes.restores import restoring_volumes
 from manager.volumes.rewinds import writers_of
-from manager.volumes.unfinished_restores import unfinished_for_service
 
 
 def list_rewinds(view: View, services: Sequence[str], volumes: Sequence[str]) -> list[RewindStatus]:
-    """Describe these services, those that share a copy with one, and those that write to these volumes."""
-    copies = [each for name in services for each in view.find(VolumeLocation, BY_SERVICE, name)]
-    copies += [each for name in volumes for each in view.find(VolumeLocation, BY_VOLUME, name)]
-    names = {*services, *(claim.service for each in copies for claim in each.claims)}
+    """Describe these services, those that share a volume with one, and those that write to these volumes."""
+    ids = {each.volume_id for name in services for each in view.find(Binding, BY_SERVICE, name)}
+    bindings = [each for id in ids for each in view.find(Binding, BY_BOUND, id)]
+    bindings += [each for name in volumes for each in view.find(Binding, BY_VOLUME, name)]
+    names = {*services, *(user.service for each in bindings for user in each.users if user.target)}
     names |= {each.name for volume in volumes for each in writers_of(view, volume)}
     running_in, found = cache(partial(_running_in, view)), list[RewindStatus]()
     for service in _named(view, names):
@@ -63,7 +64,7 @@ def _running_in(view: View, stack: str) -> list[str]:
 
 
 def _is_starting(view: View, service: Service, slots: Sequence[int]) -> bool:
-    if service.stopped or service.awaited or service.unloaded or unfinished_for_service(view, service):
+    if service.stopped or service.awaited or service.unloaded or restoring_volumes(view, service):
         return False
     found = slot_tasks(view, service, slots)
     tasks = (task for some in found for task in some)

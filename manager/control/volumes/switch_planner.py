@@ -1,14 +1,14 @@
 """Takes the steps of the stored switches after a loss, and says which calls they need. Pure.
 
 1. The move begins, if all that was checked for the plan is still true.
-2. The target makes the volumes from its standbys. Once it has reported them, the move ends.
+2. The target makes the volumes from its standbys. Once it has answered, the move ends.
 3. The restores follow, one after the other.
 
 The record says which step is due, and each call is safe to repeat. So a new leader needs nothing that the last one knew.
 It does not matter here who has asked for a switch.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -16,9 +16,9 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.known_copies import is_out_of_reach
 from covey.errors import FailedPrecondition, Refused
-from covey.model.missing_data import awaited_data
+from covey.model.assignments import ReportedVolume
 from covey.model.names import listed
-from covey.model.objects import Node, Service, SwitchRecord, SwitchRestore, Task, VolumeLocation
+from covey.model.objects import Node, Service, SwitchRecord, SwitchRestore, Task, Volume
 from covey.model.states import NodeState
 from covey.model.volume_moves import PlannedMove
 from manager.control.services.changes import stop_service
@@ -27,20 +27,19 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_service, name_of_node
 from manager.store.view import BY_SERVICE, View
 
-from .moves import begin_move, end_move, what_waits, what_waits_to_end
+from .moves import begin_move, end_move, what_waits
 from .switch_records import (
     bounded,
     end_early,
     ended_restore,
     is_interrupted,
-    lacking_copies,
+    lacking_volumes,
     move_of,
     under_way,
 )
 
 RETRY_MS = 1_000  # after a node could not be reached, as when it has yet to find a new leader
 SETTLE_MS = 5_000  # for a node to end an interrupted restore, and to report what that has written
-LEAVE_WAIT_MS = 5_000  # for the tasks to leave the old node; if they have not, the next plan says so
 STEPS_MAX = 4  # in one transaction; the checks before a move read all slots, and the leader has other work
 
 
@@ -52,11 +51,11 @@ class SwitchCall(NamedTuple):
 
 
 class CallOutcome(NamedTuple):
-    """How a call has ended. A promotion has `created_ns` by volume; a restore has its texts, also if it has failed."""
+    """How a call has ended. A promotion has `made` directories; a restore has its texts, also if it has failed."""
 
     error: str = ""
     is_unavailable: bool = False
-    created_ns: Mapping[str, int] = {}
+    made: tuple[ReportedVolume, ...] = ()
     results: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
@@ -114,7 +113,7 @@ class SwitchPlanner:
 
     def _step_of(self, record: SwitchRecord, now_ms: int) -> _SwitchStep:
         restore, step = _next_restore(record), self._steps.get(record.id)
-        name = "switch" if not record.is_switched else "leave" if restore is None else restore.slot
+        name = "switch" if not record.is_switched else "end" if restore is None else restore.slot
         return step if step is not None and step.name == name else _SwitchStep(name, now_ms)
 
     def _advance(self, draft: Draft, record: SwitchRecord, now_ms: int, now_ns: int) -> None:
@@ -138,7 +137,7 @@ class SwitchPlanner:
             waits_for = _continue_move(draft, record, step, now_ns)
         elif (restore := _next_restore(record)) is not None:
             waits_for = _continue_restore(draft, record, restore, step)
-        elif _have_left(draft, record) or now_ms - step.since_ms >= LEAVE_WAIT_MS:
+        else:
             draft.put(replace(record, has_ended=True))
         if waits_for and is_overdue:
             raise FailedPrecondition(
@@ -174,17 +173,11 @@ def _continue_move(draft: Draft, record: SwitchRecord, step: _SwitchStep, now_ns
         return ""
     if step.outcome.error:
         raise FailedPrecondition(step.outcome.error)
-    if waits_for := what_waits_to_end(draft, move, step.outcome.created_ns):
+    if waits_for := what_waits(draft, move, to_end=True):
         return waits_for
-    end_move(draft, move, verified=True, now_ns=now_ns)
+    end_move(draft, move, verified=True, made=step.outcome.made, now_ns=now_ns)
     draft.put(replace(record, is_switched=True))
     return ""
-
-
-def _have_left(view: View, record: SwitchRecord) -> bool:
-    tasks = (task for id in record.service_ids for task in view.find(Task, BY_SERVICE, id))
-    awaited = filter(None, (awaited_data(each) for each in tasks if each.desired_state.wants_up))
-    return not any(each.volume in record.volumes and each.node_id == record.from_node_id for each in awaited)
 
 
 def _continue_restore(draft: Draft, record: SwitchRecord, restore: SwitchRestore, step: _SwitchStep) -> str:
@@ -226,7 +219,7 @@ def _prepared(draft: Draft, record: SwitchRecord, restore: SwitchRestore) -> Swi
     What an interrupted attempt has left is replaced without asking, since no client could reach it.
     """
     service = find_service(draft, restore.service)
-    lacking, is_repeated = lacking_copies(draft, record, restore), is_interrupted(draft, restore)
+    lacking, is_repeated = lacking_volumes(draft, record, restore), is_interrupted(draft, restore)
     if not (lacking or is_repeated):
         note = f"{restore.slot} no longer waits for volume {listed(restore.volumes)}"
         return ended_restore(draft, replace(restore, notes=(note,)))
@@ -243,7 +236,7 @@ def _prepared(draft: Draft, record: SwitchRecord, restore: SwitchRestore) -> Swi
     return replace(restore, force=restore.force or is_repeated, stopped=stopped)
 
 
-def _is_still_lost(view: View, record: SwitchRecord, lacking: list[VolumeLocation]) -> bool:
+def _is_still_lost(view: View, record: SwitchRecord, lacking: list[Volume]) -> bool:
     """Tell whether the backup is still the way. A node that has only lost a volume was up all the time."""
     return not record.down_at_ns or any(is_out_of_reach(view, each) for each in lacking)
 

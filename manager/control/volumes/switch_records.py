@@ -8,19 +8,21 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.lost_data import is_restored
+from covey.derived.bindings import bound_mounts
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch, record_of
 from covey.errors import FailedPrecondition, InvalidArgument, Refused
 from covey.ids import new_id
 from covey.model.names import listed
-from covey.model.objects import BackupSeries, Meta, Node, Service, SwitchRecord, SwitchRestore, VolumeLocation
+from covey.model.objects import BackupSeries, Meta, Node, Service, SwitchRecord, SwitchRestore, Task, Volume
+from covey.model.states import OperationKind
+from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_moves import PlannedMove
 from manager.control.services.changes import start_service
 from manager.store.draft import Draft
 from manager.store.lookup import find_node, find_service
 from manager.store.view import BY_NAME, View
-from manager.volumes import copies
-from manager.volumes.unfinished_restores import check_no_unfinished_restore
+from manager.volumes import records
+from manager.volumes.restores import check_not_restoring
 
 from .move_plan import find_bundles
 from .moves import end_move
@@ -70,28 +72,36 @@ def with_ids(view: View, plan: RecoveryPlan, node_ids: Collection[str], rng: Ran
 
 def _last_restore(view: View, slot: str) -> tuple[SwitchRecord, SwitchRestore]:
     """Return the newest switch whose volumes have moved and that has a restore of a slot; else empty ones."""
-    records = (each for each in view.all(SwitchRecord) if each.is_switched)
-    found = ((e, restore) for e in records for restore in (*e.restores, *e.skipped) if restore.slot == slot)
+    switched = (each for each in view.all(SwitchRecord) if each.is_switched)
+    found = ((e, restore) for e in switched for restore in (*e.restores, *e.skipped) if restore.slot == slot)
     return max(found, key=lambda each: each[0].meta.version, default=(SwitchRecord(), SwitchRestore()))
 
 
 def _is_undone(view: View, record: SwitchRecord, restore: SwitchRestore) -> bool:
-    return bool(lacking_copies(view, record, restore)) or is_interrupted(view, restore)
+    return bool(lacking_volumes(view, record, restore)) or is_interrupted(view, restore)
 
 
-def lacking_copies(view: View, record: SwitchRecord, restore: SwitchRestore) -> list[VolumeLocation]:
-    """List the copies on the old node that the slot of a restore still waits for."""
-    service = find_service(view, restore.service)
-    old = (copies.get_or_new(view, record.from_node_id, name) for name in restore.volumes)
-    claimed = (each for each in old if is_claimed(each, restore.service, restore.place))
-    return [each for each in claimed if not is_restored(view, service, int(restore.place), each)]
+def _volumes_of(view: View, service_name: str, place: str) -> list[Volume]:
+    """List the volumes to which a slot is bound. The tasks of a global service take part in no switch."""
+    found = [each for each in view.find(Service, BY_NAME, service_name) if place.isdecimal()]
+    tasks = ((stable_revision(view, e).spec, Task(service_id=e.id, slot=int(place))) for e in found)
+    return [each.volume for spec, task in tasks for each in bound_mounts(view, spec, task)]
+
+
+def lacking_volumes(view: View, record: SwitchRecord, restore: SwitchRestore) -> list[Volume]:
+    """List the volumes on the old node that the slot of a restore still waits for."""
+    bound = _volumes_of(view, restore.service, restore.place)
+    return [each for each in bound if each.name in restore.volumes and each.home == record.from_node_id]
 
 
 def is_interrupted(view: View, restore: SwitchRestore) -> bool:
     """Tell whether an attempt of a restore has left a part of the data."""
     is_unloaded = restore.place in find_service(view, restore.service).unloaded
-    written = (copies.get_or_new(view, restore.node_id, name) for name in restore.volumes)
-    return restore.attempts > 0 and (is_unloaded or any(each.unfinished_restore for each in written))
+    bound = (
+        each for each in _volumes_of(view, restore.service, restore.place) if each.name in restore.volumes
+    )
+    is_partial = any(each.operation and each.operation.kind is OperationKind.RESTORE for each in bound)
+    return restore.attempts > 0 and (is_unloaded or is_partial)
 
 
 def _resumed(view: View, steps: Sequence[RecoveryStep]) -> SwitchRecord:
@@ -127,24 +137,19 @@ def _restores_of(
 ) -> Iterator[tuple[RecoveryStep, SwitchRestore]]:
     """Select the steps that bring back volumes which have to be on one node with those of a switch."""
     move = switch.move
-    sources = [copies.get_or_new(view, move.from_node_id, name) for name in move.volumes]
-    bundles = find_bundles(view, sources, slots, "")
-    others = [each for bundle in bundles for each in bundle.sources if each.name not in move.volumes]
+    sources = list(filter(None, (records.at_place(view, move.from_node_id, name) for name in move.volumes)))
+    bundles = find_bundles(view, sources, slots)
+    others = {each.id for bundle in bundles for each in bundle.sources if each.name not in move.volumes}
     for step in steps:
-        if claimed := {each.name for each in others if is_claimed(each, step.service, step.place)}:
+        if bound := {e.name for e in _volumes_of(view, step.service, step.place) if e.id in others}:
             series = (view.get(BackupSeries, each.partition(":")[0]) for each in step.backups)
             saved = {each.source.volume if each else "" for each in series}  # a dump stands for all
-            volumes = tuple(sorted(claimed if "" in saved else claimed & saved or claimed))
+            volumes = tuple(sorted(bound if "" in saved else bound & saved or bound))
             yield step, _restore_of(step, volumes)
 
 
 def _restore_of(step: RecoveryStep, volumes: tuple[str, ...]) -> SwitchRestore:
     return SwitchRestore(step.service, step.place, step.backups, step.node_id, step.force, step.stop, volumes)
-
-
-def is_claimed(copy: VolumeLocation, service: str, place: str) -> bool:
-    """Tell whether a slot claims a copy."""
-    return any((claim.service, str(claim.slot)) == (service, place) for claim in copy.claims)
 
 
 def move_of(record: SwitchRecord) -> PlannedMove:
@@ -167,16 +172,16 @@ def under_way(view: View) -> list[SwitchRecord]:
 
 def find_under_way(view: View, node: str, service: str) -> list[SwitchRecord]:
     """List the switches under way for a service, or else from a node. Its replacement may have the same name."""
-    if not (records := under_way(view)):
+    if not (found := under_way(view)):
         return []
     if service:
         name = find_service(view, service).name
-        slots = ((each, (*each.slots, *(e.slot for e in each.restores))) for each in records)
+        slots = ((each, (*each.slots, *(e.slot for e in each.restores))) for each in found)
         return [each for each, names in slots if name in {e.rpartition(".")[0] for e in names}]
     named = {each.id for each in view.find(Node, BY_NAME, node)}
-    if not named and any(each.from_node_id.startswith(node) for each in records):
+    if not named and any(each.from_node_id.startswith(node) for each in found):
         named = {find_node(view, node).id}
-    return [each for each in records if each.from_node_id in named or each.from_node_name == node]
+    return [each for each in found if each.from_node_id in named or each.from_node_name == node]
 
 
 def cancel_switch(draft: Draft, id: str) -> None:
@@ -202,7 +207,7 @@ def ended_restore(draft: Draft, restore: SwitchRestore) -> SwitchRestore:
         if service.pending_delete:
             continue
         try:
-            check_no_unfinished_restore(draft, service)
+            check_not_restoring(draft, service)
             start_service(draft, service.id)
         except Refused as refusal:
             warnings.insert(0, f"{service.name} stays stopped: {refusal}")

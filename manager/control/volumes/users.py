@@ -1,12 +1,14 @@
-"""Finds the slots and tasks that depend on a copy of a volume, and whether another node could run them."""
+"""Finds the slots and tasks that depend on a volume, and whether another node could run them."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from shlex import quote
 from typing import NamedTuple
 
+from covey.derived.bindings import bound_mounts, uses_own_node
+from covey.model.binding_owners import owning_service, owning_slot
 from covey.model.names import task_name
-from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
+from covey.model.objects import Binding, Node, Revision, Service, Task, Volume
 from covey.model.states import TaskState
 from covey.model.volumes import local_mounts, volume_name
 from manager.orchestrator.slots import is_live
@@ -17,31 +19,29 @@ from manager.scheduler.placement import Placer, reject
 from manager.scheduler.sidecars import sidecar_services
 from manager.scheduler.task_group import DataNodes, TaskGroup, read_group
 from manager.store.view import BY_NODE, BY_SERVICE, View
-from manager.volumes.claims import claimed_slots, satisfied
-from manager.volumes.service_volumes import volumes_of
+from manager.volumes.homes import satisfied
 
 
 class BoundSlot(NamedTuple):
-    """A slot whose tasks have to run where its volumes are.
+    """A slot whose tasks have to run at the home of its `volumes`, among which are its folders.
 
-    `copies` is as in `SlotData`: one entry for each volume, with the copies of which the slot needs any one. `group`
-    belongs to the service's current revision. A slot that was scaled away has no `tasks`.
+    `group` belongs to the service's current revision. A slot that was scaled away has no `tasks`.
     """
 
     group: TaskGroup
     number: int
     tasks: Sequence[Task]
-    copies: Sequence[Sequence[VolumeLocation]]
+    volumes: Sequence[Volume]
 
     @property
-    def key(self) -> tuple[str, int]:
-        """The service's name and the slot's number, as in a `VolumeClaim`."""
-        return self.group.service.name, self.number
+    def service(self) -> str:
+        """The name of its service."""
+        return self.group.service.name
 
     @property
     def name(self) -> str:
         """The name of the slot in messages: `db.1`."""
-        return f"{self.group.service.name}.{self.number}"
+        return f"{self.service}.{self.number}"
 
     @property
     def live(self) -> list[Task]:
@@ -53,9 +53,9 @@ class BoundSlot(NamedTuple):
         """Whether it reserves something on a node. The room for a sidecar is part of that for its owner."""
         return bool(self.live) and not self.group.revision.spec.task.network_of
 
-    def follows(self, location: VolumeLocation) -> bool:
-        """Tell whether this copy is among those that the slot needs."""
-        return any(copy.id == location.id for copies in self.copies for copy in copies)
+    def follows(self, volume: Volume) -> bool:
+        """Tell whether the slot needs this volume."""
+        return any(each.id == volume.id for each in self.volumes)
 
 
 def bound_slots(view: View, among: Iterable[Service] | None = None) -> list[BoundSlot]:
@@ -68,36 +68,36 @@ def bound_slots(view: View, among: Iterable[Service] | None = None) -> list[Boun
     slots = {service.id: list(_slots_of(view, service)) for service in services}
     for owner in services:  # it follows the volumes of its sidecars, too
         of_sidecars = [
-            c for each in sidecar_services(view, owner.name) for slot in slots[each.id] for c in slot.copies
+            v for each in sidecar_services(view, owner.name) for slot in slots[each.id] for v in slot.volumes
         ]
         if of_sidecars and (group := read_group(view, (owner.id, owner.revision_id))) is not None:
             first, *rest = slots[owner.id] or [BoundSlot(group, 1, view.find(Task, BY_SERVICE, owner.id), ())]
-            slots[owner.id] = [first._replace(copies=[*first.copies, *of_sidecars]), *rest]
-    return [slot for some in slots.values() for slot in some if slot.copies]
+            slots[owner.id] = [first._replace(volumes=[*first.volumes, *of_sidecars]), *rest]
+    return [slot for some in slots.values() for slot in some if slot.volumes]
 
 
 def _slots_of(view: View, service: Service) -> Iterator[BoundSlot]:
-    """Yield the slots of a service with local volumes that have a claim, or whose tasks run or will run again."""
-    group = read_group(view, (service.id, service.revision_id))
-    if group is None or group.volumes is None:
+    """Yield the slots of a service that own a binding, or whose tasks run or will run again."""
+    revision, bindings = view.get(Revision, service.revision_id), view.find(Binding, BY_SERVICE, service.name)
+    if revision is None or uses_own_node(spec := revision.spec) or not (bindings or local_mounts(spec)):
         return
-    by_slot = {number: list[Task]() for number in claimed_slots(view, service)}
-    spec = group.revision.spec
+    group = read_group(view, (service.id, revision.id))
+    assert group is not None, "it has that revision"
+    owned = (owning_slot(each) for each in bindings if owning_service(each) == service.name)
+    by_slot = {number: list[Task]() for number in owned if number is not None}
     runs_again = not spec.mode.kind.job or spec.schedule is not None
     for task in view.find(Task, BY_SERVICE, service.id):
         if task.desired_state < TaskState.REMOVE and (runs_again or is_live(task) or task.slot in by_slot):
             by_slot.setdefault(task.slot, []).append(task)
-    for number, tasks in sorted(by_slot.items()):
+    for number, tasks in sorted((by_slot or ({1: []} if bindings else {})).items()):
         any_task = Task(service_id=service.id, slot=number)
-        data = group.volumes.find(any_task)
-        # A copy that the slot claims counts even if a new constraint excludes its node. `Room` can then name the
-        # constraint as the obstacle.
-        copies = [*data.copies, *([each] for each in data.excluded if group.volumes.claim_of(each, any_task))]
-        for task in filter(is_live, tasks):  # during an update, an old task may mount other volumes
-            revision = view.get(Revision, task.revision_id) if task.revision_id != group.revision.id else None
-            if revision is not None and (volumes := volumes_of(view, service, revision)) is not None:
-                copies += volumes.find(task).copies
-        yield BoundSlot(group, number, tasks, copies)
+        found = {each.volume.name: each.volume for each in bound_mounts(view, spec, any_task)}
+        for task in filter(is_live, tasks):  # it may be of an earlier revision, or read what nothing binds
+            old = view.get(Revision, task.revision_id) or revision
+            own = [each.volume for each in bound_mounts(view, old.spec, any_task)]
+            for each in (*own, *filter(None, (view.get(Volume, id) for id in task.volume_ids))):
+                found.setdefault(each.name, each)
+        yield BoundSlot(group, number, tasks, list(found.values()))
 
 
 class MountingTask(NamedTuple):
@@ -117,19 +117,17 @@ class MountingTask(NamedTuple):
         return TaskState.ASSIGNED <= self.task.status.state < TaskState.COMPLETE
 
 
-def mounting_tasks(view: View, location: VolumeLocation) -> Iterator[MountingTask]:
-    """Yield the tasks on the node of a copy that mount it, of any kind of service and in any state."""
-    node = view.get(Node, location.node_id)
-    for task in view.find(Task, BY_NODE, location.node_id):
+def mounting_tasks(view: View, volume: Volume) -> Iterator[MountingTask]:
+    """Yield the tasks on the home of a volume that mount its name, of any kind of service and in any state."""
+    node = view.get(Node, volume.home)
+    for task in view.find(Task, BY_NODE, volume.home):
         revision = view.get(Revision, task.revision_id)
         if node is None or revision is None:
             continue
         spec = revision.spec
-        if not any(
-            each.source == location.name or "{{" in each.source for each in spec.task.container.mounts
-        ):
+        if not any(each.source == volume.name or "{{" in each.source for each in spec.task.container.mounts):
             continue  # a shortcut: each waiting switch asks this often, for all tasks of two nodes
-        if any(volume_name(mount, spec, task, node) == location.name for mount in local_mounts(spec)):
+        if any(volume_name(mount, spec, task, node) == volume.name for mount in local_mounts(spec)):
             yield MountingTask(task, revision)
 
 
@@ -165,11 +163,11 @@ class Room:
                 continue  # the slot runs no task now, and the node may have room by the time it does
             detail, remedy = filter.explain(infos)
             if isinstance(filter, ConstraintFilter) and slot.group.files_node is not None:
-                remedy = f"if its files are not needed, remove it first: covey rm -f {slot.key[0]}"
+                remedy = f"if its files are not needed, remove it first: covey rm -f {slot.service}"
             elif isinstance(filter, ConstraintFilter):
                 wanted = slot.group.placement.constraints
                 flags = [f"--constraint-rm {quote(each)}" for each in wanted if not satisfied((each,), node)]
-                remove = f"remove the constraint first: covey service update {' '.join(flags)} {slot.key[0]}"
+                remove = f"remove the constraint first: covey service update {' '.join(flags)} {slot.service}"
                 remedy = (
                     remedy if not flags else f"{remedy}, or {remove}" if remedy else remove
                 )  # it may be a sidecar's

@@ -1,17 +1,16 @@
-"""Handles the control API's requests about the locations of volumes."""
+"""Handles the control API's requests that move volumes, or choose their files."""
 
-# shell: handles the requests about the locations of volumes
+# shell: handles the requests that move volumes, or choose their files
 
 import time
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator
 from random import Random
 
 from msgspec.structs import replace
 
 from covey.ids import new_id
-from covey.model.objects import VolumeLocation
+from covey.model.assignments import ReportedVolume
 from covey.model.volume_moves import PlannedMove
-from covey.model.volumes import is_folder
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.codec import from_message, to_message
@@ -21,11 +20,11 @@ from manager.control.paging import split_pages
 from manager.data_check.check import check_change
 from manager.store.draft import Draft
 from manager.store.store import Store
-from manager.store.view import BY_NODE, BY_VOLUME
+from manager.volumes.upgrade import as_locations
 
+from .choices import InTrash, use_files
 from .move_plan import plan_drain, plan_moves, plan_standby_moves
-from .moves import begin_move, end_move, renew_move
-from .other_copy import use_volume
+from .moves import begin_move, check_planned, end_move, renew_move
 from .rewinds import list_rewinds, spare_dependents
 
 
@@ -39,7 +38,6 @@ class VolumeServer:
     def bindings(self) -> list[Binding]:
         """List the methods that this class implements."""
         return [
-            bind(ControlService.list_volume_locations, self._list),
             bind(ControlService.plan_volume_moves, self._plan_moves),
             bind(ControlService.begin_volume_move, self._begin_move),
             bind(ControlService.renew_volume_move, self._renew_move),
@@ -48,21 +46,6 @@ class VolumeServer:
             bind(ControlService.list_rewinds, self._list_rewinds),
             bind(ControlService.spare_dependents, self._spare_dependents),
         ]
-
-    def _find(self, request: pb.ListVolumeLocationsRequest) -> Iterable[VolumeLocation]:
-        if request.name:
-            found = self._store.find(VolumeLocation, BY_VOLUME, request.name)
-            return [each for each in found if request.node_id in ("", each.node_id)]
-        if request.node_id:
-            return self._store.find(VolumeLocation, BY_NODE, request.node_id)
-        return [each for each in self._store.all(VolumeLocation) if each.standby is None]
-
-    async def _list(
-        self, request: pb.ListVolumeLocationsRequest, caller: Caller
-    ) -> AsyncIterator[pb.ListVolumeLocationsResponse]:
-        for page in split_pages([each for each in self._find(request) if not is_folder(each.name)]):
-            locations = [to_message(each, objects_pb2.VolumeLocation) for each in page]
-            yield pb.ListVolumeLocationsResponse(locations=locations)
 
     async def _plan_moves(
         self, request: pb.PlanVolumeMovesRequest, caller: Caller
@@ -83,10 +66,11 @@ class VolumeServer:
         self, request: pb.BeginVolumeMoveRequest, caller: Caller
     ) -> pb.BeginVolumeMoveResponse:
         move = from_message(request.move, PlannedMove)
+        check_planned(move)
 
         def begin(draft: Draft) -> list[str]:
             begin_move(draft, move)
-            return check_change(draft, accepted=caller.accepts_risk)
+            return check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code)
 
         return pb.BeginVolumeMoveResponse(warnings=await self._store.update(begin))
 
@@ -98,18 +82,35 @@ class VolumeServer:
 
     async def _end_move(self, request: pb.EndVolumeMoveRequest, caller: Caller) -> pb.EndVolumeMoveResponse:
         move = from_message(request.move, PlannedMove)
+        made = [from_message(each, ReportedVolume) for each in request.directories]
         complete = await self._store.update(
-            lambda draft: end_move(draft, move, verified=request.verified, now_ns=time.time_ns())
+            lambda draft: end_move(draft, move, verified=request.verified, made=made, now_ns=time.time_ns())
         )
         return pb.EndVolumeMoveResponse(complete=complete)
 
     async def _use(self, request: pb.UseVolumeRequest, caller: Caller) -> pb.UseVolumeResponse:
-        name, node_id = request.name, request.node_id
-        done = await self._store.update(
-            lambda draft: use_volume(draft, name, node_id, request.from_node_id, self._rng, time.time_ns())
-        )
-        left = [to_message(each, objects_pb2.VolumeLocation) for each in done.left]
-        return pb.UseVolumeResponse(service_ids=done.service_ids, left=left)
+        listed = [from_message(each, ReportedVolume) for each in request.directories]
+
+        def use(draft: Draft) -> pb.UseVolumeResponse:
+            done = use_files(
+                draft,
+                request.name,
+                request.node_id,
+                time.time_ns(),
+                from_node_id=request.from_node_id,
+                directories=listed,
+                alone=request.alone,
+            )
+            warnings = check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code)
+            left = [to_message(each, objects_pb2.VolumeLocation) for each in as_locations(draft, done.left)]
+            return pb.UseVolumeResponse(service_ids=done.service_ids, left=left, warnings=warnings)
+
+        try:
+            return await self._store.update(use)
+        except InTrash as refusal:
+            if not listed:
+                raise
+            return pb.UseVolumeResponse(from_trash=refusal.entries)
 
     async def _list_rewinds(
         self, request: pb.ListRewindsRequest, caller: Caller

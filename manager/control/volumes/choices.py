@@ -1,0 +1,314 @@
+"""Makes a name mean the files that a node has: `covey volume use`. Nothing is copied.
+
+The bindings at `--from` change, else those that have left these files, else those of the name's only bound volume. A
+binding of another node never does. The other volumes of their tasks follow.
+
+If the bound volume is lost or in doubt, a directory with its id and no lower generation or stamp becomes its home. Any
+other files are another volume. What no binding names any more goes to the trash, pinned. The planners then stop the
+tasks that have the wrong volume.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from covey.derived.bindings import bound_mounts, counts_as_written
+from covey.derived.known_copies import down_at_ns, is_out_of_reach
+from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model.assignments import ReportedVolume
+from covey.model.binding_owners import CLUSTER, is_of_node
+from covey.model.names import listed, node_name
+from covey.model.objects import Binding, Node, SpareCopy, Task, Volume, VolumeMark
+from covey.model.states import NodeState, OperationKind, VolumeFault
+from covey.model.volume_marks import fault_of
+from covey.model.volume_states import IN_DOUBT, NEW, OLD
+from covey.model.volumes import is_folder
+from manager.store.draft import Draft
+from manager.store.lookup import find_node, name_of_node
+from manager.store.view import BY_BOUND, BY_NODE, BY_REPLACED, BY_VOLUME
+from manager.volumes import doubts, records, spares
+from manager.volumes.rewinds import note_rewound
+from manager.volumes.upgrade import require_migrated, require_upgraded_node
+
+from .move_plan import check_not_busy, check_stoppable, directories_at, no_such_volume
+from .users import BoundSlot, Room, bound_slots
+
+_CHOOSING = "choosing the files of a volume"
+
+
+class Choice(NamedTuple):
+    """The services whose tasks get other files, and the volumes that no binding names any more."""
+
+    service_ids: Sequence[str]
+    left: Sequence[Volume]
+
+
+class InTrash(FailedPrecondition):
+    """The choice is sound, but these `entries` of the node's trash must be restored first, by the names of volumes.
+
+    An id is empty while the node has yet to report the entry.
+    """
+
+    def __init__(self, node: str, entries: Mapping[str, str]) -> None:
+        super().__init__(
+            f"the files of volume {listed(sorted(entries))} have gone to the trash of node {node}; upgrade this command, "
+            f"or restore them first: covey trash restore --node {node} {' '.join(id or n for n, id in entries.items())}"
+        )
+        self.entries = entries
+
+
+def use_files(
+    draft: Draft,
+    name: str,
+    node_id: str,
+    now_ns: int,
+    *,
+    from_node_id: str = "",
+    directories: Iterable[ReportedVolume] = (),
+    alone: bool = False,
+) -> Choice:
+    """Choose the files that a node has under a name. After an error, the draft must be dropped.
+
+    `directories` are what the node has just answered; its reports count for all other names. With `alone`, the other
+    volumes of the tasks stay as they are.
+    """
+    require_migrated(draft, _CHOOSING)
+    node, slots = find_node(draft, node_id), bound_slots(draft)
+    choice = _Chooser(draft, node, directories, now_ns)
+    if (chosen := choice.files_of(name)) is None:
+        raise choice.no_files(name)
+    choice.take(chosen, choice.bindings_for(chosen, from_node_id))
+    going, seen = list[BoundSlot](), set[str]()
+    while new := [each for each in slots if each.name not in seen and choice.concerns(each)]:
+        for slot in new:
+            seen.add(slot.name)
+            going.append(slot)
+            choice.bring_others(slot, alone=alone)
+    if going and (obstacle := Room(draft).obstacle(going, node)):
+        raise FailedPrecondition(obstacle)
+    if choice.in_trash:
+        raise InTrash(node_name(node), choice.in_trash)
+    doubts.settle_all(draft)
+    return Choice(list(dict.fromkeys(each.group.service.id for each in going if each.live)), choice.left)
+
+
+class _Chooser:
+    """One choice of a person, for one name after the other."""
+
+    def __init__(self, draft: Draft, node: Node, directories: Iterable[ReportedVolume], now_ns: int) -> None:
+        self._draft, self._node, self._now_ns = draft, node, now_ns
+        self._listed = {each.name: each for each in directories}
+        self._changed = set[str]()  # the ids of the volumes that have lost bindings, or got this home
+        self.in_trash = dict[str, str]()
+        self.left = list[Volume]()
+
+    # --- which files ---
+
+    def files_of(self, name: str) -> Volume | None:
+        """Return the volume that the node's directory of a name is; None if it has none with data."""
+        draft, node = self._draft, self._node
+        known = sorted(directories_at(draft, node.id, name), key=lambda each: each.state is OLD)
+        for each in draft.find(Volume, BY_VOLUME, name):
+            if each.operation is not None and node.id in (each.home, each.operation.to_node_id):
+                check_not_busy(draft, each)
+        if retiring := next((each for each in known if each.retirement is not None), None):
+            self._await_trash(name, "")
+            return retiring
+        directory = self._listed.get(name)
+        if directory is not None and not directory.lost:
+            found = self._volume_of(directory)
+        elif not known:
+            found = self._from_trash(name)
+        elif directory is not None or known[0].fault not in (VolumeFault.NONE, VolumeFault.GONE_BACK):
+            return None
+        elif (found := known[0]).fault:
+            found = self._volume_of(ReportedVolume(name, mark=VolumeMark(found.id)))
+        if found is not None and found.is_remote:
+            raise FailedPrecondition(
+                f"volume {name} is on a file server or in memory, so no node has a copy of its own; use a constraint to "
+                "choose the node of a task"
+            )
+        is_named = found and (self._bindings(found) or draft.find(Binding, BY_REPLACED, found.id))
+        return found if found is not None and (found.is_written or is_named) else None
+
+    def _volume_of(self, directory: ReportedVolume) -> Volume:
+        """Return the record of a directory. Files that are not those of a known volume get one."""
+        draft, node, name, mark = self._draft, self._node, directory.name, directory.mark or VolumeMark()
+        there = [each for each in draft.find(Volume, BY_VOLUME, name) if each.home == node.id]
+        if same := [each for each in there if not fault_of(each, directory)]:
+            found = min(same, key=lambda each: each.state is OLD)
+            if mark.id == found.id and mark.generation > found.generation:
+                note_rewound(
+                    draft, found
+                )  # files were restored, and the report of that will show nothing new
+                found = replace(found, generation=mark.generation, stamp=mark.stamp, is_written=True)
+            return found
+        id = records.unused_id(draft, node.id, name, self._now_ns)
+        found = Volume(id, name=name, home=node.id, home_name=node_name(node), state=OLD, is_written=True)
+        found = replace(found, generation=mark.generation, stamp=mark.stamp, origin=mark.id)
+        stack = next((each.stack for each in draft.find(Volume, BY_VOLUME, name) if each.stack), "")
+        return records.find(draft, replace(found, created_ns=directory.created_ns, stack=stack))
+
+    def _from_trash(self, name: str) -> Volume | None:
+        """Return a stand-in for the files that the node has retired last, so that all is checked before their restore."""
+        found = (
+            each for each in self._draft.find(SpareCopy, BY_VOLUME, name) if each.node_id == self._node.id
+        )
+        entries = (e for e in found if not e.is_standby and (e.is_permanent or not e.is_removed))
+        if (entry := max(entries, key=lambda each: each.removed_ns, default=None)) is None:
+            return None
+        self._await_trash(name, entry.entry_id)
+        return self._volume_of(ReportedVolume(name, mark=VolumeMark(entry.volume_id)))
+
+    def _await_trash(self, name: str, entry_id: str) -> None:
+        if self._node.status.state is not NodeState.READY:
+            raise FailedPrecondition(
+                f"node {node_name(self._node)} is down; start it, to get volume {name} from its trash"
+            )
+        require_upgraded_node(self._draft, self._node.id, _CHOOSING)
+        self.in_trash[name] = entry_id
+
+    def no_files(self, name: str) -> Exception:
+        """Say why the node has no files to choose."""
+        node, known = node_name(self._node), directories_at(self._draft, self._node.id, name)
+        if not known:
+            return no_such_volume(self._draft, name, self._node.id)
+        if any(each.fault for each in known):
+            older = "" if self._listed else " If you have copied them back, upgrade this command."
+            return FailedPrecondition(
+                f"the files of volume {name} have vanished from node {node}; `covey cluster status` lists the ways "
+                f"back.{older}"
+            )
+        return FailedPrecondition(
+            f"volume {name} on node {node} is empty; to bring the data there: covey volume move {name} --to {node}"
+        )
+
+    # --- which bindings ---
+
+    def _bindings(self, volume: Volume) -> Sequence[Binding]:
+        return self._draft.find(Binding, BY_BOUND, volume.id)
+
+    def _volume(self, id: str) -> Volume:
+        volume = self._draft.get(Volume, id)
+        assert volume is not None, "it was just read, or a binding names it"
+        return volume
+
+    def bindings_for(self, chosen: Volume, from_node_id: str) -> list[Binding]:
+        """Select the bindings that are to come from other nodes."""
+        draft, name = self._draft, chosen.name
+        movable = [each for each in draft.find(Binding, BY_VOLUME, name) if not is_of_node(each)]
+        others = [each for each in movable if self._volume(each.volume_id).home != self._node.id]
+        if from_node_id:
+            if found := [each for each in others if self._volume(each.volume_id).home == from_node_id]:
+                return found
+            raise InvalidArgument(
+                f"--from: no task has another copy of volume {name} on node {name_of_node(draft, from_node_id)}; "
+                "`covey volume ls` lists the copies"
+            )
+        origin = "" if self._bindings(chosen) else chosen.origin
+        ids = {chosen.id, origin} - {""}
+        found = [each for each in others if each.replaced_id in ids or each.volume_id == origin]
+        place = records.at_place(draft, self._node.id, name)
+        if found or len(others) < len(movable) or (place and place.fault and self._bindings(place)):
+            return found
+        if len(homes := {e.volume_id: self._volume(e.volume_id).home_name for e in others}) > 1:
+            raise InvalidArgument(
+                f"tasks have a volume {name} on each of {listed(sorted(homes.values()))}; use --from to choose which "
+                "node's tasks switch to this copy"
+            )
+        return others
+
+    def concerns(self, slot: BoundSlot) -> bool:
+        """Tell whether a slot, as it was before the choice, gets other files."""
+        return any(each.id in self._changed for each in slot.volumes)
+
+    def bring_others(self, slot: BoundSlot, *, alone: bool) -> None:
+        """Give a slot the node's files for all that it has elsewhere. It goes on waiting for what is lost."""
+        draft, to = self._draft, node_name(self._node)
+        task = Task(service_id=slot.group.service.id, slot=slot.number)
+        for mount in list(bound_mounts(draft, slot.group.revision.spec, task)):
+            source = draft.get(Volume, mount.volume.id)
+            if source is None or source.state is OLD or source.home == self._node.id:
+                continue
+            name, movable = source.name, [each for each in self._bindings(source) if not is_of_node(each)]
+            if movable and not alone and (chosen := self.files_of(name)) is not None:
+                self.take(chosen, movable)
+            elif not movable or is_folder(name) or is_out_of_reach(draft, source):
+                continue  # the check of risks judges a folder that is left
+            elif counts_as_written(draft, source, draft.find(Task, BY_NODE, source.home)):
+                raise FailedPrecondition(
+                    f"{slot.name} also needs volume {name}, and node {to} has no copy of it; make one: covey volume backup "
+                    f"--node {source.home_name} {name} | covey volume restore --node {to} {name}"
+                )
+
+    # --- the change ---
+
+    def take(self, chosen: Volume, bindings: Sequence[Binding]) -> None:
+        """Make bindings mean a volume of the node, and with them those of the volume whose place it takes."""
+        draft, place = self._draft, records.at_place(self._draft, self._node.id, chosen.name)
+        sources = [self._volume(id) for id in dict.fromkeys(each.volume_id for each in bindings)]
+        if place is not None and place.id != chosen.id:
+            own = self._bindings(place)
+            bindings = [*bindings, *own]
+            for each in own:  # a node has one volume of a name, and no binding names an old one
+                records.unbind(draft, each)
+            self._give_up(replace(place, fault=VolumeFault.REPLACED), stays=True)
+        elif same := next((each for each in sources if self._is_same(each, chosen)), None):
+            chosen = self._rehome(same, chosen)
+        if chosen.state is not NEW:
+            chosen = records.use(draft, replace(chosen, meta=self._volume(chosen.id).meta), self._node)
+        coming = [each for each in bindings if each.volume_id != chosen.id]
+        for each in coming:
+            self._changed.add(each.volume_id)
+            bound = records.bind(draft, each.owner, chosen)
+            draft.put(replace(bound, replaced_id="", users=each.users, addresses=each.addresses))
+        if coming:
+            note_rewound(draft, chosen)
+        if not self._bindings(chosen):
+            records.bind(draft, CLUSTER, chosen)
+        for each in draft.find(Volume, BY_VOLUME, chosen.name):
+            is_rival = each.state is IN_DOUBT and not draft.find(Binding, BY_BOUND, each.origin)
+            is_rival |= each.state is IN_DOUBT and each.origin == chosen.id
+            if (is_rival or each.id in (e.id for e in sources)) and not self._bindings(each):
+                self._give_up(each)
+
+    def _is_same(self, bound: Volume, chosen: Volume) -> bool:
+        """Tell whether a directory has all that is known of a volume that is lost or in doubt."""
+        is_as_new = chosen.generation >= bound.generation and chosen.stamp >= bound.stamp
+        is_unsure = bound.state is IN_DOUBT or is_out_of_reach(self._draft, bound)
+        is_copy = chosen.origin == bound.id and not (self._bindings(chosen) or chosen.retirement)
+        return is_copy and is_as_new and is_unsure and bound.operation is None
+
+    def _rehome(self, bound: Volume, chosen: Volume) -> Volume:
+        """Return a volume with the directory of `chosen`, which has its id, or the one that it has got since."""
+        draft = self._draft
+        self._changed.add(bound.id)
+        if chosen.generation > bound.generation:
+            note_rewound(draft, bound)
+        records.remove(draft, chosen)
+        if (home := draft.get(Node, bound.home)) is not None:
+            left = records.leave(
+                draft, bound, home.id, records.PINNED, self._now_ns, left_ns=down_at_ns(home)
+            )
+            self.left.append(left)
+        moved = replace(bound, generation=chosen.generation, stamp=chosen.stamp, is_written=True)
+        return replace(moved, is_marked=False, origin=chosen.id, created_ns=chosen.created_ns)
+
+    def _give_up(self, volume: Volume, *, stays: bool = False) -> None:
+        """Make an unbound volume old. With `stays`, its directory is the chosen one's now."""
+        draft, is_lost = self._draft, is_out_of_reach(self._draft, volume)
+        if volume.operation is not None:
+            if not is_lost or volume.operation.kind is OperationKind.MOVE:
+                check_not_busy(draft, volume)
+            volume = records.cancel(draft, volume)
+        if is_lost:
+            spares.keep_survivors(draft, volume)
+        else:
+            check_stoppable(draft, volume)
+            spares.set_aside(draft, volume)
+        # Files that a person turns down may have begun empty or old, so the present moment says nothing of them.
+        left_ns = 0 if volume.fault else down_at_ns(draft.get(Node, volume.home))
+        old = records.supersede(draft, volume, None if stays else records.PINNED, left_ns=left_ns)
+        if old.retirement is not None:
+            self.left.append(old)
