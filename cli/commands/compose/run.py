@@ -16,7 +16,7 @@ from cli.deploy.prerequisites import written_folders
 from cli.docker_compat import OneOffCommand
 from cli.options import example, given_options
 from cli.projects.project import ComposeProject
-from cli.projects.run import start_dependencies, with_its_data
+from cli.projects.run import start_dependencies
 from cli.projects.up import read_project, with_only
 from cli.risk_option import accept_risk_option
 from cli.run_task import run_one_off
@@ -81,7 +81,6 @@ def run(ctx: click.Context, /, key: str, no_tty: bool, interactive: bool, **opti
         project = ComposeProject.of(ctx)
         with redirect_stdout(sys.stderr):  # stdout is the command's alone
             spec = _with_dependencies_up(project, key, options)
-        spec = app.run(lambda: with_its_data(project.host, spec))
     except CoveyError as error:
         app.print_error(error)
         return NOT_RUN
