@@ -129,7 +129,7 @@ def create_cluster(
         id=cluster_id,
         spec=replace(
             spec,
-            data_wait=spec.data_wait or DataWait(),
+            data_wait=None if spec.data_wait == DataWait() else spec.data_wait,
             autolock=bool(unlock_key) or None,
             closed_ingress=True,
             strict_confinement=True,

@@ -1,11 +1,13 @@
 """What an import tells people to do next: which services to stop in the swarm, and the way back. Pure."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from covey.derived.known_copies import current_volumes
 from covey.model.node_names import NodeNames
-from covey.model.objects import Node, VolumeLocation
-from covey.model.volume_doubts import copies_to_follow
+from covey.model.objects import Node
+from covey.model.objects_by_id import ObjectsById
+from covey.model.stored_objects import StoredObjects
 
 from .exported import SwarmExport, SwarmService, SwarmVolume
 from .record import ImportRecord
@@ -26,7 +28,7 @@ class ImportOutcome:
     * `is_in_place`: the swarm and the cluster are one and the same host.
     * `outdated`: the started services that cannot take over from the swarm's (see `ServiceImport`).
     * `updated`: the started services that were given another image or environment in the cluster.
-    * `locations`: the locations of the cluster's volumes.
+    * `stored`: the cluster's volumes and bindings.
     """
 
     export: SwarmExport
@@ -42,7 +44,7 @@ class ImportOutcome:
     is_in_place: bool = False
     outdated: Collection[str] = ()
     updated: Collection[str] = ()
-    locations: Sequence[VolumeLocation] = ()
+    stored: StoredObjects = field(default_factory=lambda: ObjectsById({}))
 
     def to_stop(self, *, ready: bool) -> list[SwarmService]:
         """List the imported services that still run in the swarm, and are `ready` for the stop, or are not.
@@ -147,11 +149,11 @@ class ImportOutcome:
             if in_swarm or facts.is_disputed or is_of_test_run:
                 continue
             copies = self.export.copies(name)
-            moved_to = copies_to_follow([each for each in self.locations if each.name == name])
+            moved_to = current_volumes(self.stored, name)
             for node, receipt in receipts.items():
                 if node in copies and node in self._source_nodes(name):
                     # The volume may have been moved within the cluster. Only a single copy can be traced.
-                    node_id = moved_to[0].node_id if len(receipts) == len(moved_to) == 1 else receipt.node_id
+                    node_id = moved_to[0].home if len(receipts) == len(moved_to) == 1 else receipt.node_id
                     yield copies[node], names.typed(node_id)
 
 

@@ -7,17 +7,20 @@ from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from covey.derived.copied_folder import folder_text, parse_folder
+from covey.derived.known_copies import current_volumes
 from covey.errors import FailedPrecondition, NotFound
-from covey.model.missing_data import awaited_data
+from covey.model.data_reports import awaited_data
 from covey.model.names import listed, node_name
 from covey.model.objects import MissingData, Node, Storage, Task
 from covey.model.specs import Mount
+from covey.model.states import VolumeState
 from covey.model.storage import storage_of
-from covey.model.volume_doubts import copies_to_follow
+from covey.model.volume_moves import move_operation
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CopyFolder
 
 from .cluster import ClusterClient
+from .stored_volumes import read_volumes, volumes_named
 from .volume_changes import change_on_node, wait_for_report
 
 
@@ -98,7 +101,7 @@ def _next_step(writer: _Writer, name: str) -> str:
 
 
 async def _node_of_volume(cluster: ClusterClient, nodes: Sequence[Node], name: str) -> Node:
-    ids = {each.node_id for each in copies_to_follow(await cluster.list_volume_locations(name))}
+    ids = {each.home for each in current_volumes(await read_volumes(cluster, name), name)}
     holders = [each for each in nodes if each.id in ids]
     if not holders:
         raise NotFound(f"no node has files in a local volume {name}; see `covey volume ls`")
@@ -158,10 +161,10 @@ async def _check_other_copies(
     cluster: ClusterClient, nodes: Sequence[Node], node: Node, folder: str, name: str
 ) -> list[str]:
     """Refuse a volume that is being moved, and warn if a task could get other files under its name."""
-    copies = await cluster.list_volume_locations(name)
-    if any(each.move for each in copies):
+    known = [each for each in await volumes_named(cluster, name) if each.state is not VolumeState.OLD]
+    if any(map(move_operation, known)):
         raise FailedPrecondition(f"volume {name} is being moved; choose another name")
-    ids = {each.node_id for each in copies if each.used and each.copied_from != folder} - {node.id}
+    ids = {each.home for each in known if each.is_written and each.copied_from != folder} - {node.id}
     if not (names := sorted(node_name(each) for each in nodes if each.id in ids)):
         return []
     return [

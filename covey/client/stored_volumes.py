@@ -3,6 +3,7 @@
 from covey.model.objects import Binding, Object, Standby, Volume, VolumeLocation
 from covey.model.objects_by_id import ObjectsById, rows_of
 from covey.model.stored_objects import StoredObjects
+from covey.model.volume_states import has_directory
 
 from .cluster import ClusterClient
 
@@ -20,6 +21,11 @@ async def read_volumes(cluster: ClusterClient, name: str = "") -> StoredObjects:
         derived: list[Volume | Binding] = [*result.volumes, *result.bindings]
         found = [each for each in derived if name in ("", each.name)]
     return ObjectsById(rows_of([*nodes, *found]))
+
+
+async def volumes_named(cluster: ClusterClient, name: str) -> list[Volume]:
+    """List the volumes of a name whose directories the nodes have, or are about to make."""
+    return [each for each in (await read_volumes(cluster, name)).all(Volume) if has_directory(each)]
 
 
 async def _old_records(cluster: ClusterClient, name: str) -> list[Object]:

@@ -9,7 +9,7 @@ from click import echo
 from msgspec.structs import replace
 
 from cli import option_headings
-from cli.app import OK, REFUSED, run
+from cli.app import OK, REFUSED, print_warnings, run
 from cli.cluster_options import settings_in_fields, settings_options
 from cli.encryption import encryption_text, switch_networks
 from cli.help_layout import SectionedCommand
@@ -20,12 +20,12 @@ from cli.show.problems import problem_lines
 from cli.show.templates import ListTemplate
 from covey import limits
 from covey.client.autolock import wait_autolock_applied
-from covey.client.cluster import connect
+from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.errors import InvalidArgument
-from covey.feature_level import STRICT_REVISIONS
+from covey.feature_level import FEATURE_LEVEL, STRICT_REVISIONS
 from covey.model.backups import policy_text
 from covey.model.cluster.pause import pause_words
 from covey.model.objects import AuditSummary, Cluster
@@ -192,6 +192,8 @@ def update(host: Host, /, **options: Any) -> None:
                     spec = replace(spec, autolock=None)  # so no manager has to apply anything
                 if chosen:
                     await manager.update_cluster(found.meta.version, spec)
+                if chosen.get("refuse_risky_changes") is False:
+                    await _warn_of_older_managers(manager)
                 if spec.autolock is False:
                     await wait_autolock_applied(host)
                 return replace(found, spec=spec)
@@ -209,6 +211,17 @@ def update(host: Host, /, **options: Any) -> None:
     if chosen.get("autolock"):
         echo()
         run(show_key)
+
+
+async def _warn_of_older_managers(manager: ClusterClient) -> None:
+    """A leader of the last release forgets `warn` whenever it changes the settings, since that is its default."""
+    if (await manager.cluster()).feature_level < FEATURE_LEVEL:
+        print_warnings(
+            [
+                "managers of the last release do not store --risky-changes warn, and upgraded ones refuse risky changes "
+                "without it; repeat this command once all managers are upgraded"
+            ]
+        )
 
 
 @cluster.command(
@@ -242,7 +255,7 @@ def _print_settings(found: Cluster) -> None:
     echo(f"Encrypted networks: {encryption_text(spec)}")
     echo(f"Encryption keys: replaced every {duration_text(spec.tunnel_rotation_ns)}")
     echo(f"Data wait: {_data_wait_text(spec.data_wait)}")
-    echo(f"Risky changes: {'refuse' if spec.refuse_risky_changes else 'warn'}")
+    echo(f"Risky changes: {'warn' if spec.refuse_risky_changes is False else 'refuse'}")
     echo(f"Autolock: {'on' if spec.autolock else 'off'}")
     echo(f"Routes on new workers: {'denied' if spec.new_node_routes_denied else 'allowed'}")
     echo(f"Ingress network: {'closed' if spec.closed_ingress else 'open'}")
@@ -278,13 +291,12 @@ def _notifications_text(found: Cluster) -> str:
 
 
 def _data_wait_text(wait: DataWait | None) -> str:
-    if wait is None:
-        return "not set (tasks fail over to empty volumes; see `covey cluster status`)"
+    if wait is None or wait == DataWait():
+        return f"auto ({wait_text(limits.data_wait_ns)} for replicas with separate volumes, else forever)"
     if wait.single_ns == wait.others_ns:
         return wait_text(wait.single_ns)
     single, others = wait_text(wait.single_ns), wait_text(wait.others_ns)
-    both = f"{single} with one replica, a shared volume or a volume per slot, else {others}"
-    return f"auto ({both})" if wait == DataWait() else both
+    return f"{single} with one replica, a shared volume or a volume per slot, else {others}"
 
 
 def _status_text(status: ClusterStatus) -> str:

@@ -4,10 +4,12 @@ from collections.abc import AsyncIterator, Callable
 
 from covey.client.cluster import ClusterClient
 from covey.client.node_calls import call_node
+from covey.client.stored_volumes import volumes_named
 from covey.client.volumes import find_volumes
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
+from covey.model.states import VolumeState
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import BackUpVolume
 
@@ -45,9 +47,9 @@ async def copy_back(
 
 
 async def _check_source(cluster: ClusterClient, node: Node, name: str) -> None:
-    """Raise an error unless the node has the volume, its copy is not superseded, and nothing uses it."""
-    locations, there = await cluster.list_volume_locations(name), f"on node {node_name(node)}"
-    if any(each.superseded and each.node_id == node.id for each in locations):
+    """Raise an error unless the node has the volume, its copy is not old, and nothing uses it."""
+    known, there = await volumes_named(cluster, name), f"on node {node_name(node)}"
+    if {each.state for each in known if each.home == node.id} == {VolumeState.OLD}:
         raise FailedPrecondition(
             f"volume {name} {there} is an old copy; name the newest with --node (`covey volume ls`)"
         )

@@ -13,14 +13,16 @@ from covey.client.cluster import ClusterClient
 from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
 from covey.client.image_loads import SENDING, BlobProgress, load_images
+from covey.client.stored_volumes import read_volumes
 from covey.client.views import ServiceDetail
 from covey.client.volume_moves import MoveStep
 from covey.errors import AlreadyExists, NotFound, Refused
 from covey.io.own_thread import run_to_end
 from covey.model.cluster_images import ClusterImage
 from covey.model.names import listed, node_name
-from covey.model.objects import Node
+from covey.model.objects import Node, Volume
 from covey.model.states import FileKind, NodeState
+from covey.model.volume_states import has_directory
 
 from ..exported import SwarmExport
 from ..inventory import image_names
@@ -110,7 +112,7 @@ class _Importer:
             is_in_place=may_be_in_place and bool(await run.freed_hosts(run.hosts)),
             outdated=services.outdated,
             updated=services.updated,
-            locations=await self._cluster.list_volume_locations(),
+            stored=await read_volumes(self._cluster),
         )
 
     # --- before anything changes ---
@@ -153,7 +155,8 @@ class _Importer:
 
     async def _check_names(self, foreign: Sequence[Named]) -> set[str]:
         """Raise an error if names or ports are taken. Returns the volumes for which `--use-existing` is meant."""
-        known = {each.name for each in await self._cluster.list_volume_locations() if not each.shared}
+        stored = (await read_volumes(self._cluster)).all(Volume)
+        known = {each.name for each in stored if has_directory(each) and not each.is_remote}
         names, options = self._volume_names(), self._options
         volumes = [Named(VOLUME, name) for name in names if name in known and self._is_new_volume(name)]
         taken = [

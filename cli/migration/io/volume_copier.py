@@ -9,13 +9,15 @@ from msgspec.structs import replace
 from covey import limits
 from covey.archives.digest import ArchiveDigest
 from covey.client.node_calls import call_node
+from covey.client.stored_volumes import read_volumes, volumes_named
 from covey.client.volume_moves import MoveStep
 from covey.client.volumes import find_volumes
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io.waiting import poll_until
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, VolumeLocation
+from covey.model.objects import Binding, Node, Volume
 from covey.model.quantity import data_size
+from covey.model.states import VolumeState
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, DigestVolume, ListVolumes, RemoveVolumes, RestoreVolume
 from covey.wire.channel import Channel
@@ -65,21 +67,17 @@ class VolumeCopier:
         receipt = self._receipts(volume).get(volume.node)
         # Nodes that have got another swarm node's copy of this volume do not concern this transfer.
         others = {each.node_id for node, each in self._receipts(volume).items() if node != volume.node}
-        locations = [
-            each
-            for each in await self._cluster.list_volume_locations(volume.name)
-            if each.node_id not in others
-        ]
+        known = [each for each in await volumes_named(self._cluster, volume.name) if each.home not in others]
         is_current = receipt is not None and receipt.fingerprint == survey.fingerprint
         # Services have started on the copy, and the swarm's files have not changed since it was made.
-        if receipt is not None and is_current and receipt.released and locations:
+        if receipt is not None and is_current and receipt.released and known:
             if receipt.is_for_test_run and not (self._copy_live and transfer.writers):
-                await self._end_test_run(transfer, receipt, locations)
+                await self._end_test_run(transfer, receipt, known)
             return
-        is_there = is_current and any(each.used and each.node_id == transfer.target.id for each in locations)
+        is_there = is_current and any(each.is_written and each.home == transfer.target.id for each in known)
         # These checks come before that for writers, so that the user learns of their problems before the stop.
         if not is_there:
-            await self._refuse_used(transfer, receipt, locations)
+            await self._refuse_used(transfer, receipt, known)
             await source.check_tar()
             await self._warn_if_full(transfer, survey)
         if not self._copy_live and (transfer.writers or await source.is_mounted(volume, for_writing=True)):
@@ -105,7 +103,7 @@ class VolumeCopier:
                 await _ask(self._cluster.channel, NodeCallRequest(node_id=node.id, create_volume=wanted))
 
     async def _end_test_run(
-        self, transfer: VolumeTransfer, receipt: CopyReceipt, locations: Sequence[VolumeLocation]
+        self, transfer: VolumeTransfer, receipt: CopyReceipt, known: Sequence[Volume]
     ) -> None:
         """Accept the copy of a test run as the real one, once the swarm's writers are stopped.
 
@@ -114,7 +112,7 @@ class VolumeCopier:
         """
         name = transfer.volume.name
         if await volume_digest(self._cluster.channel, name, receipt.node_id) not in receipt.digests:
-            await self._refuse_used(transfer, receipt, locations)
+            await self._refuse_used(transfer, receipt, known)
         if not (transfer.writers or self._plan):
             await self._save_receipt(transfer.volume, replace(receipt, is_for_test_run=False))
 
@@ -140,23 +138,24 @@ class VolumeCopier:
         await self._store.save()
 
     async def _refuse_used(
-        self, transfer: VolumeTransfer, receipt: CopyReceipt | None, locations: Sequence[VolumeLocation]
+        self, transfer: VolumeTransfer, receipt: CopyReceipt | None, known: Sequence[Volume]
     ) -> None:
         """Raise `TwoCopiesError` if a task of the cluster may have used the volume, which a copy would overwrite."""
         volume, target = transfer.volume, transfer.target
+        bound = {each.volume_id for each in (await read_volumes(self._cluster, volume.name)).all(Binding)}
         used = [
-            each.node_id
-            for each in locations
-            if each.claims
-            or each.former_claims
+            each.home
+            for each in known
+            if each.id in bound
+            or each.state is VolumeState.OLD
             or (receipt and receipt.released)
-            or (each.node_id != target.id and each.used)
+            or (each.home != target.id and each.is_written)
         ]
         if not used and await self._was_written(volume.name, target, receipt.digests if receipt else ()):
             used = [target.id]
         if used:
             node = node_name(await self._cluster.get_node(used[0]))
-            has_data = any(each.used for each in locations)
+            has_data = any(each.is_written for each in known)
             keep = f"To keep Covey's, add --use-existing volume:{volume.name}. " if has_data else ""
             raise TwoCopiesError(
                 f"there are two copies that differ: {volume.path} on the swarm's node {volume.node}, and that on "
@@ -167,7 +166,7 @@ class VolumeCopier:
     async def _was_written(self, name: str, node: Node, digests: Sequence[str]) -> bool:
         """Tell whether a node's copy is in use, or has files that no import has sent (`digests`).
 
-        The node is asked, because the managers record no claims for global services and one-off tasks.
+        The node is asked, because readers and one-off tasks have no bindings.
         """
         request = NodeCallRequest(node_id=node.id, list_volumes=ListVolumes())
         volumes = (await _ask(self._cluster.channel, request)).volumes.volumes
@@ -209,7 +208,8 @@ class VolumeCopier:
             )
 
         async def is_reported() -> bool:
-            return any(each.used for each in await self._cluster.list_volume_locations(volume.name, node.id))
+            known = await volumes_named(self._cluster, volume.name)
+            return any(each.is_written and each.home == node.id for each in known)
 
         if not await poll_until(is_reported, _REPORT_POLL_S, limits.volume_report_wait_s):
             raise Unavailable(

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
+from covey.client.stored_volumes import volumes_named
 from covey.client.volumes import find_volumes
 from covey.errors import CoveyError, FailedPrecondition
 from covey.model.names import listed, node_name
@@ -78,10 +79,10 @@ class VolumeImport:
         found = await find_volumes(self._run.cluster.channel, self._run.nodes.values(), name, sizes=True)
         if mounted := frozenset(each.node_id for each in found.volumes if each.options):
             return VolumeFacts(has_files=True, also_on=mounted, is_mounted=True)
-        locations = await self._run.cluster.list_volume_locations(name)
+        known = await volumes_named(self._run.cluster, name)
         filled = {node.id for node, answer in found.answers if name in answer.volumes.used}
         # For a node that has not answered, the managers' last knowledge counts.
-        filled |= {each.node_id for each in locations if each.used} - {node.id for node, _ in found.answers}
+        filled |= {each.home for each in known if each.is_written} - {node.id for node, _ in found.answers}
         return VolumeFacts(has_files=True, also_on=frozenset(filled)) if filled else None
 
     async def _create_mounted(self, counting: Sequence[SwarmVolume]) -> VolumeFacts:

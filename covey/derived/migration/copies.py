@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from covey.derived.bindings import uses_own_node
+from covey.derived.bindings import bound_folders, uses_own_node
 from covey.model.names import node_name
 from covey.model.objects import (
     AwaitedBackup,
@@ -28,7 +28,7 @@ from covey.model.services.timeline import may_have_run
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import NodeState
 from covey.model.stored_objects import StoredObjects
-from covey.model.volumes import bound_folders, is_folder, local_mounts, volume_name
+from covey.model.volumes import is_folder, local_mounts, volume_name
 
 DERIVED = Meta(version=1)
 """Of a record that stands for no stored one."""

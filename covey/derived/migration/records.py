@@ -17,6 +17,7 @@ from covey.model.objects import (
     VolumeLocation,
 )
 from covey.model.objects_by_id import ObjectsById, rows_of
+from covey.model.specs import DataWait
 from covey.model.stored_objects import StoredObjects
 
 from .bindings import bindings_of
@@ -70,8 +71,9 @@ def _spare(
 
 
 def flagged(cluster: Cluster) -> Cluster:
-    """Return the cluster as it is once the result is stored."""
-    return replace(cluster, volumes_migrated=True, awaited_backups=())
+    """Return the cluster as it is once the result is stored. Of waits for data, it keeps only one that a person has set."""
+    spec = replace(cluster.spec, data_wait=None) if cluster.spec.data_wait == DataWait() else cluster.spec
+    return replace(cluster, spec=spec, volumes_migrated=True, awaited_backups=())
 
 
 def drop_old_records(view: StoredObjects) -> Iterator[Rewrite]:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from covey.model.containers.capability import DEFAULT_NAMES
 from covey.model.containers.node_access import flags_text, needs_of
 from covey.model.networks import predefined
-from covey.model.objects import Revision, Service, VolumeLocation
+from covey.model.objects import Binding, Revision, Service, Volume
 from covey.model.specs import ServiceSpec
 from covey.model.states import MountKind
 from covey.model.updates.canaries import revision_ids_in_force
@@ -69,12 +69,13 @@ def is_of_node(options: Mapping[str, str]) -> bool:
     return bool(kind := mounted_type(options)) and not is_shared(kind)
 
 
-def volume_copies(view: View, service: Service) -> list[VolumeLocation]:
+def volume_copies(view: View, service: Service) -> list[Volume]:
     """List the volumes that a service has or may get. Only their nodes know with which options they were made."""
-    found = list[VolumeLocation]()
+    found = list[Volume]()
     for spec in _with_partners(view, service):
-        found += view.find(VolumeLocation, BY_SERVICE, spec.name)  # also those whose names are templates
+        bindings = view.find(Binding, BY_SERVICE, spec.name)  # also those whose names are templates
+        found += filter(None, (view.get(Volume, each.volume_id) for each in bindings))
         for mount in spec.task.container.mounts:
             if mount.kind is MountKind.VOLUME:
-                found += view.find(VolumeLocation, BY_VOLUME, mount.source)
+                found += view.find(Volume, BY_VOLUME, mount.source)
     return found

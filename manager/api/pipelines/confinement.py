@@ -80,7 +80,7 @@ class StackConfinement:
         """Refuse a service with a volume that somebody has made as a bind. Nodes that are down cannot be asked."""
         names, places = dict[str, set[str]](), asyncio.Semaphore(NODES_AT_ONCE)
         for copy in volume_copies(self._store, service):
-            if (node := self._store.get(Node, copy.node_id)) and node.status.state is not NodeState.DOWN:
+            if (node := self._store.get(Node, copy.home)) and node.status.state is not NodeState.DOWN:
                 names.setdefault(node.id, set()).add(copy.name)
 
         async def ask(node_id: str) -> None:

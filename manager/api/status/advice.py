@@ -9,24 +9,12 @@ from covey.model.address import tell_manager_command
 from covey.model.cluster.root_rotation import progress_text
 from covey.model.names import listed
 from covey.model.objects import Cluster, Node, Revision, Task
-from covey.model.quantity import duration_text
 from covey.model.states import NodeState, TaskState
 from covey.problems.manager_facts import ClusterFacts
 from manager.store.lookup import find_cluster
 from manager.store.view import View
 
 _DAY_NS = 24 * 3_600 * 1_000_000_000
-
-
-def notes_on(cluster: Cluster | None) -> tuple[str, ...]:
-    """Return what people should know of a cluster that an earlier release created. Nothing is wrong with it."""
-    if cluster is None or cluster.spec.data_wait is not None:
-        return ()
-    return (
-        "tasks with volumes fail over to another node, with an empty volume, when their node is drained or "
-        f"cannot run them for {duration_text(limits.data_wait_ns)}; to have services with one replica wait "
-        "for their data, run `covey cluster update --data-wait auto`",
-    )
 
 
 def notes_on_confinement(view: View) -> Iterator[str]:

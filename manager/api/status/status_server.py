@@ -32,7 +32,6 @@ from manager.store.lookup import find_cluster
 from manager.store.store import Store
 
 from .advice import (
-    notes_on,
     notes_on_autolock,
     notes_on_confinement,
     notes_on_moved_manager,
@@ -113,7 +112,6 @@ class StatusServer:
             problems=[to_message(each, pb.ClusterProblem) for each in problems[: limits.problems_listed_max]],
             more_problems=len(problems[limits.problems_listed_max :]),
             notes=(
-                *notes_on(cluster),
                 *notes_on_confinement(self._store),
                 *notes_on_root(self._store, now_ns),
                 *notes_on_moved_manager(self._store.all(Node), facts),
