@@ -328,8 +328,12 @@ class Tables:
                     raise errors.Bug(f"{len(ids)} {kind_name(kind)}s are called {name}")
 
 
-def name_taken(kind: ObjectKind, name: Hashable) -> errors.AlreadyExists:
-    """Say that another object has this name."""
+def name_taken(kind: ObjectKind, name: Hashable) -> errors.Refused:
+    """Say that another object has this name. Users name no volume's place, so its writer has to read again."""
+    if kind is Volume:
+        return errors.Conflict(
+            f"another volume has got the place {name}; read it again and repeat the request"
+        )
     return errors.AlreadyExists(
         f"{kind_name(kind)} {name} already exists (names ignore case); choose another name, or remove that one first"
     )

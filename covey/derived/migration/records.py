@@ -71,7 +71,7 @@ def _spare(
 
 
 def flagged(cluster: Cluster) -> Cluster:
-    """Return the cluster as it is once the result is stored. Of waits for data, it keeps only one that a person has set."""
+    """Return the cluster as it is once the result is stored. It keeps only a data wait that a person has set."""
     spec = replace(cluster.spec, data_wait=None) if cluster.spec.data_wait == DataWait() else cluster.spec
     return replace(cluster, spec=spec, volumes_migrated=True, awaited_backups=())
 
