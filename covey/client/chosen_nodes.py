@@ -5,11 +5,12 @@ from dataclasses import dataclass
 from typing import Self
 
 from covey import limits
-from covey.model.objects import Node, VolumeLocation
+from covey.model.objects import Node
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.channel import Channel
 
 from .cluster import ClusterClient
+from .stored_volumes import read_volumes
 from .volume_copies import VolumeCopies
 from .volumes import NodeAnswers, ask_nodes, find_volumes
 
@@ -32,18 +33,19 @@ class ChosenNodes:
         """Ask the nodes. Raises the error if there is only one node, and it has one."""
         return checked(await ask_nodes(self.channel, self.nodes, request, timeout_s))
 
-    async def locations(self, name: str = "") -> Sequence[VolumeLocation]:
-        """Return what the managers know of the volumes of all nodes."""
-        return await ClusterClient(self.channel).list_volume_locations(name)
-
     async def copies(self, name: str = "", *, sizes: bool = False) -> VolumeCopies:
         """Return the volumes of the nodes with what the managers know of them, even if no node answers."""
+        cluster = ClusterClient(self.channel)
         answers = await find_volumes(self.channel, self.nodes, name, sizes=sizes)
-        locations = await self.locations(name)
-        moves = any(each.move for each in locations)
-        return VolumeCopies(
-            answers, locations, await ClusterClient(self.channel).nodes() if moves else self.nodes
-        )
+        return VolumeCopies(answers, await read_volumes(cluster, name), await bound_slots(cluster, name))
+
+
+async def bound_slots(cluster: ClusterClient, name: str = "") -> dict[tuple[str, str], tuple[str, ...]]:
+    """Name the slots that get each volume, like `db.1`, by its node and name. Bindings alone do not tell their numbers."""
+    return {
+        (each.node_id, each.name): tuple(f"{claim.service}.{claim.slot}" for claim in each.claims)
+        for each in await cluster.list_volume_locations(name)
+    }
 
 
 def checked(found: NodeAnswers) -> NodeAnswers:

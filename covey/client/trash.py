@@ -6,11 +6,11 @@ from collections.abc import Collection, Sequence
 from msgspec import Struct
 
 from covey import limits
-from covey.derived.copy_state import CopyState, copy_state
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, VolumeLocation
+from covey.model.objects import Node, Volume
 from covey.model.quantity import ago, first_few
+from covey.model.states import VolumeState
 from covey.model.volumes import is_volume_name
 from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, TrashKind
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -19,6 +19,7 @@ from covey.v1.trash_pb2 import ListTrash, RemoveTrash, RestoreTrash, TrashEntry
 from .chosen_nodes import ChosenNodes
 from .cluster import ClusterClient
 from .volume_changes import change_on_node
+from .volume_copies import VolumeCopies
 from .volume_restores import FoundCopy, PendingRestore, VolumeRestore, Warn
 from .volumes import ask_nodes
 
@@ -137,18 +138,19 @@ async def restore_trash(
     request = NodeCallRequest(node_id=item.node_id, restore_trash=RestoreTrash(id=item.id, name=name))
     remedy = "repeat it only if `covey trash ls` still lists the entry"
     response = await change_on_node(chosen.channel, request, f"the restore of {item.id}", remedy)
-    warnings = _copy_warnings(item, name, copies.locations)
-    return await pending.outcome(response.volumes, force=False, if_unclaimed=warnings)
+    return await pending.outcome(response.volumes, force=False, if_unbound=_copy_warnings(item, name, copies))
 
 
-def _copy_warnings(item: TrashItem, name: str, before: Sequence[VolumeLocation]) -> list[str]:
-    """Warn if a service could start on the wrong copy of a restored volume."""
-    if item.cause in (OLD_COPY_CAUSE, UNSENT_CAUSE) and name == item.name:
-        problem = f"volume {name} on {item.node} was an old copy, and a new service may now start on it"
-    elif any(
-        e.node_id != item.node_id and copy_state(e) in (CopyState.CURRENT, CopyState.MOVING) for e in before
-    ):
+def _copy_warnings(item: TrashItem, name: str, before: VolumeCopies) -> list[str]:
+    """Warn if a new service may not get the restored files, or may get them by mistake."""
+    there = before.records.get((item.node_id, name))
+    if there is not None and there.state is not VolumeState.OLD:
+        return []
+    others = (each for each in before.stored.all(Volume) if each.home != item.node_id and each.is_written)
+    if any(each.state is not VolumeState.OLD for each in others):
         problem = f"volume {name} also has data on another node, and a new service may start on that copy"
+    elif item.cause in (OLD_COPY_CAUSE, UNSENT_CAUSE) and name == item.name:
+        problem = f"volume {name} on {item.node} was an old copy"
     else:
         return []
     return [f"{problem}; to choose a copy: covey volume use {name} --node NODE"]

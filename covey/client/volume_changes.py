@@ -1,17 +1,17 @@
 """The two steps of a change to a volume's files: its node makes it, and then reports it to the managers."""
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection
 
 from covey import limits
 from covey.errors import Interrupted, Unavailable, Unsupported
 from covey.io.waiting import poll_until
-from covey.model.objects import Node, VolumeLocation
-from covey.model.volume_moves import is_reported
+from covey.model.objects import Volume
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.channel import Channel
 
 from .cluster import ClusterClient
 from .node_calls import call_node
+from .stored_volumes import read_volumes
 
 REPORT_POLL_S = 0.2
 REPORT_WAIT_S = 15.0  # for what the leader does about a report
@@ -36,29 +36,24 @@ async def change_on_node(
 
 
 async def wait_for_report(
-    cluster: ClusterClient, name: str, node_id: str, has_change: Callable[[VolumeLocation], bool]
+    cluster: ClusterClient, name: str, node_id: str, has_change: Callable[[Volume], bool]
 ) -> str:
-    """Wait until the managers know of a change to a node's copy of a volume. Returns why not; empty if they do."""
+    """Wait until the managers know of a change to a node's volume. Returns why not; empty if they do."""
 
     async def is_known() -> bool:
-        return any(map(has_change, await cluster.list_volume_locations(name, node_id)))
+        found = (await read_volumes(cluster, name)).all(Volume)
+        return any(each.home == node_id and has_change(each) for each in found)
 
     return await _wait(is_known)
 
 
-async def wait_for_removal(cluster: ClusterClient, node: Node, created_ns: Mapping[str, int]) -> str:
-    """Like `wait_for_report`, for removed volumes. `created_ns` has their times of creation, by name.
-
-    A task may create a volume again at once.
-    """
+async def wait_for_removal(cluster: ClusterClient, volumes: Collection[Volume]) -> str:
+    """Like `wait_for_report`, for removed volumes. A task may create another one of the same name at once."""
 
     async def is_known() -> bool:
-        return not any(
-            each.name in created_ns and is_reported(each, created_ns[each.name])
-            for each in await cluster.list_volume_locations(only, node.id)
-        )
+        stored = await read_volumes(cluster, next(iter(volumes)).name if len(volumes) == 1 else "")
+        return not any(stored.get(Volume, each.id) for each in volumes)
 
-    only = next(iter(created_ns)) if len(created_ns) == 1 else ""
     return await _wait(is_known)
 
 

@@ -1,56 +1,70 @@
 """The copies of volumes: what their nodes say, joined with what the managers know. Pure."""
 
-from collections.abc import Collection, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from difflib import get_close_matches
 from functools import cached_property
 
 from msgspec.structs import replace
 
-from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
+from covey.derived.doubts import rivals
 from covey.errors import InvalidArgument, Unavailable
 from covey.model.names import listed, node_name
+from covey.model.node_names import NodeNames
 from covey.model.nodes.conditions import DISK_UNMOUNTED, in_effect
-from covey.model.objects import Node, VolumeLocation
+from covey.model.objects import Binding, Node, Volume
 from covey.model.quantity import first_few
-from covey.model.volume_doubts import copies_to_follow, doubt_texts
-from covey.model.volumes import REPLACED, UNMOUNTED, VANISHED
+from covey.model.states import OperationKind, VolumeState
+from covey.model.stored_objects import StoredObjects
+from covey.model.volume_states import has_directory
+from covey.model.volumes import REPLACED, UNMOUNTED, VANISHED, is_folder
 
 from .volumes import NodeAnswers, NodeVolume
 
 
 @dataclass(frozen=True)
 class VolumeCopies:
-    """What some nodes have answered, and what the managers know of all."""
+    """What some nodes have answered, and what the managers know of all. `slots` are by the id of a node, and a name."""
 
     answers: NodeAnswers
-    locations: Sequence[VolumeLocation]
-    nodes: Sequence[Node]
+    stored: StoredObjects
+    slots: Mapping[tuple[str, str], tuple[str, ...]]
+
+    @cached_property
+    def records(self) -> Mapping[tuple[str, str], Volume]:
+        """The volume that each directory is, or is to be, by the id of its node and its name."""
+        found = (e for e in self.stored.all(Volume) if e.state is not VolumeState.OLD or has_directory(e))
+        ordered = sorted(found, key=lambda each: each.state is not VolumeState.OLD)
+        return {(each.home, each.name): each for each in ordered if not is_folder(each.name)}
 
     @cached_property
     def volumes(self) -> list[NodeVolume]:
         """The volumes of the nodes that were asked, by name and node; also of those that did not answer."""
-        names = {node.id: node_name(node) for node in self.nodes}
-        known = {(each.name, each.node_id): each for each in self.locations}
-        silent = {node.id: node_name(node) for node, _ in self.answers.problems}
-        faults = {node.id: UNMOUNTED if _lacks_disk(node) else "" for node, _ in self.answers.problems}
+        names = {node.id: node_name(node) for node in self.stored.all(Node)}
+        silent = {node.id: node for node, _ in self.answers.problems}
         remembered = (
             NodeVolume(
-                each.name, silent[each.node_id], each.node_id, unreachable=True, fault=faults[each.node_id]
+                name, node_name(node), id, unreachable=True, fault=UNMOUNTED if _lacks_disk(node) else ""
             )
-            for each in known.values()
-            if each.node_id in silent and not each.shared
+            for (id, name), each in self.records.items()
+            if (node := silent.get(id)) and not each.is_remote
         )
+        moves = (e for e in self.records.values() if e.operation and e.operation.kind is OperationKind.MOVE)
+        targets = {(each.home, each.name): each.operation.to_node_id for each in moves if each.operation}
+        arriving = {(id, name): id for (home, name), id in targets.items() if id != home}
         found = list[NodeVolume]()
         for volume in (*self.answers.volumes, *remembered):
-            location = known.get((volume.name, volume.node_id), VolumeLocation())
-            target = location.move.to_node_id if location.move else ""
+            place = volume.node_id, volume.name
+            state, target = (
+                self.records.get(place, Volume()).state,
+                targets.get(place) or arriving.get(place, ""),
+            )
             found.append(
                 replace(
                     volume,
-                    claimed_by=claimants(location),
-                    superseded=copy_state(location) in OLD,
-                    unconfirmed=copy_state(location) in IN_DOUBT,
+                    claimed_by=self.slots.get(place, ()),
+                    superseded=state is VolumeState.OLD or place in arriving,
+                    unconfirmed=state is VolumeState.IN_DOUBT,
                     moving_to=names.get(target, target),
                 )
             )
@@ -60,27 +74,41 @@ class VolumeCopies:
         """List the copies of one volume."""
         return [each for each in self.volumes if each.name == name]
 
+    def is_bound(self, copy: NodeVolume) -> bool:
+        """Tell whether a binding names a copy."""
+        return self.records.get((copy.node_id, copy.name), Volume()).id in self._bound
+
+    @cached_property
+    def _bound(self) -> set[str]:
+        return {each.volume_id for each in self.stored.all(Binding)}
+
     def doubts(self, names: Collection[str]) -> list[str]:
-        """Say which of these volumes are in doubt since a restore of the cluster, and how to choose a copy."""
-        known = self.locations
-        doubted = sorted({each.name for each in known if copy_state(each) in IN_DOUBT and each.name in names})
-        return doubt_texts(([each for each in known if each.name == name] for name in doubted), self.nodes)
+        """Say which of these volumes have rivals since a restore of the cluster, and how to choose."""
+        doubted, nodes = defaultdict[str, list[Volume]](list), NodeNames(self.stored.all(Node))
+        for each in self.stored.all(Volume):
+            if each.state is VolumeState.IN_DOUBT and each.name in names:
+                doubted[each.name].append(each)
+        return [
+            f"volume {name} may be out of date since the cluster was restored; choose between its copies on "
+            f"{listed([nodes.shown(each.home) for each in found])}: covey volume use {name} --node NODE"
+            for name, volumes in sorted(doubted.items())
+            if (found := rivals(volumes, (each for each in self.stored.all(Binding) if each.name == name)))
+        ]
 
     def current(self, name: str) -> NodeVolume | None:
         """Choose the one copy of a volume that counts; None if there is no copy.
 
-        That is the one that slots claim, else the one with data that is not old. Raises an error if that is
-        not exactly one, or its node does not answer: an old copy must never stand in for it.
+        That is the bound one, else the one with data that is not old. Raises an error if that is not exactly one, or
+        its node does not answer: an old copy must never stand in for it.
         """
         copies = self.named(name)
         if not copies:
             return None
         for doubt in self.doubts([name]) if len(copies) > 1 else ():
             raise InvalidArgument(f"{doubt}; or name a node with --node")
-        known = [each for each in self.locations if each.name == name]
-        passed = {each.node_id for each in known} - {each.node_id for each in copies_to_follow(known)}
-        filled = [each for each in copies if each.node_id not in passed]
-        best = [each for each in copies if each.claimed_by] or filled or copies
+        empty = {id for (id, other), each in self.records.items() if other == name and not each.is_written}
+        filled = [each for each in copies if not (each.superseded or each.node_id in empty)]
+        best = [each for each in copies if self.is_bound(each)] or filled or copies
         if len(best) > 1:
             nodes = listed([each.node for each in copies])
             raise InvalidArgument(
@@ -98,26 +126,9 @@ class VolumeCopies:
             )
         return best[0]
 
-    def absence_warnings(self, wanted: Collection[str]) -> list[str]:
-        """Warn of each external volume that no node has."""
-        present = {each.name for each in self.answers.volumes} | {each.name for each in self.locations}
-        warnings = list[str]()
-        for name in sorted(set(wanted) - present):
-            close = get_close_matches(name, present, 1)
-            remedy = f"did you mean {close[0]}?" if close else "`covey volume ls` lists all volumes"
-            warnings.append(
-                f"volume {name} is external, but no node has it, so tasks get an empty one; {remedy}"
-            )
-        return warnings
-
 
 def _lacks_disk(node: Node) -> bool:
     return any(each.condition.kind == DISK_UNMOUNTED for each in in_effect([node]))
-
-
-def claimants(location: VolumeLocation) -> tuple[str, ...]:
-    """Name the slots that return to a volume, like `db.1`."""
-    return tuple(f"{claim.service}.{claim.slot}" for claim in location.claims)
 
 
 def status(item: NodeVolume) -> str:
@@ -126,7 +137,7 @@ def status(item: NodeVolume) -> str:
         f"data of {first_few(item.claimed_by)}" if item.claimed_by else "",
         item.superseded and "old copy",
         item.unconfirmed
-        and ("emptied since the backup" if item.claimed_by else "may be newer than the backup"),
+        and ("in doubt since the backup" if item.claimed_by else "may be newer than the backup"),
         item.moving_to and f"moving to {item.moving_to}",
         item.fault == VANISHED and "files have vanished",
         item.fault == REPLACED and "directory was replaced",

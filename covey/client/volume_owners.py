@@ -1,38 +1,35 @@
 """Finds out whose volumes the nodes have. Managers know where volumes are, but only nodes know their labels."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 
 from covey.errors import FailedPrecondition
 from covey.model.containers.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.names import node_name
-from covey.model.specs import ServiceSpec
-from covey.model.stacks import stack_of
+from covey.model.objects import Node, Volume
+from covey.model.volume_states import NEW, has_directory
 
+from .chosen_nodes import bound_slots
 from .cluster import ClusterClient
+from .stored_volumes import read_volumes
 from .volumes import NodeVolume, find_volumes
 
 
 async def find_copies(cluster: ClusterClient, names: Collection[str]) -> Sequence[NodeVolume]:
-    """Ask the nodes that have these volumes. Of an `unreachable` copy, only the slots that claim it are known."""
+    """Ask the nodes that have these volumes. Of an `unreachable` copy, only the slots that get it are known."""
     if not names:
         return ()
-    known = [each for each in await cluster.list_volume_locations() if each.name in names and each.reported]
+    stored = await read_volumes(cluster, next(iter(names)) if len(names) == 1 else "")
+    known = [e for e in stored.all(Volume) if e.name in names and e.state is not NEW and has_directory(e)]
     if not known:
         return ()
-    ids = {each.node_id for each in known}
-    asked = await find_volumes(cluster.channel, [each for each in await cluster.nodes() if each.id in ids])
+    nodes = [each for each in stored.all(Node) if any(volume.home == each.id for volume in known)]
+    asked = await find_volumes(cluster.channel, nodes)
     found = [each for each in asked.volumes if each.name in names]
     silent = {node.id: node_name(node) for node, _ in asked.problems}
-    for each in known:
-        if node := silent.get(each.node_id):
-            slots = tuple(f"{claim.service}.{claim.slot}" for claim in each.claims)
-            found.append(NodeVolume(each.name, node, each.node_id, claimed_by=slots, unreachable=True))
+    slots = await bound_slots(cluster) if silent else {}
+    for id, name in sorted({(each.home, each.name) for each in known if each.home in silent}):
+        found.append(NodeVolume(name, silent[id], id, claimed_by=slots.get((id, name), ()), unreachable=True))
     return found
-
-
-def stack_volumes(specs: Iterable[ServiceSpec]) -> set[str]:
-    """Name the volumes that services take for their stack's own. External ones have no labels."""
-    return {each.source for spec in specs for each in spec.task.container.mounts if stack_of(each.labels)}
 
 
 async def check_of_no_project(cluster: ClusterClient, names: Collection[str]) -> None:

@@ -20,7 +20,7 @@ from covey.v1.volumes_pb2 import Removed, RemoveVolumes
 from .chosen_nodes import ChosenNodes, checked
 from .cluster import ClusterClient
 from .volume_changes import wait_for_removal
-from .volume_copies import status, where
+from .volume_copies import VolumeCopies, status, where
 from .volumes import NodeAnswers, NodeVolume, ask_nodes, find_volumes
 
 AskNode = Callable[[NodeCallRequest], Awaitable[NodeCallResponse]]
@@ -99,6 +99,7 @@ async def remove_volumes(
 
     `force` ignores volumes that do not exist, and tasks that have ended. Without `nodes`, a volume that is on several
     needs `force` or a yes from `confirm`, and is refused if a service has both its data and an old copy under that name.
+    On `nodes`, an old copy that is pinned in the trash counts too; it then expires there.
     `done` gets each part of the outcome as it comes. Raises an error if no node answers.
     """
     if isinstance(names, str):
@@ -108,20 +109,23 @@ async def remove_volumes(
     for name in await removal_order(chosen, dict.fromkeys(names), checked(copies.answers)):
         found = copies.named(name)
         try:
-            if not (found or force):
+            # A node that is named may have put its old copy into the trash already.
+            retired = VolumeRemoval() if nodes is None else await _remove_retired(chosen, copies, name)
+            if not (found or force or retired.removed or retired.errors):
                 raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
             is_unclear = nodes is None and len(found) > 1
             if is_unclear:
                 await _refuse_different_copies(cluster, found)
             if is_unclear and not force and not _is_confirmed(found, confirm):
                 continue
-            parts.append(await _remove(chosen, found, force=force, names_copies=is_unclear and force))
+            removal = await _remove(chosen, found, force=force, names_copies=is_unclear and force)
+            parts.append(_joined([retired, removal]))
         except (NotFound, FailedPrecondition) as error:
             parts.append(VolumeRemoval(errors=(("", error),)))
         if done is not None:
             done(parts[-1])
     silent = _outcome(NodeAnswers((), copies.answers.problems))  # they may have these volumes, too
-    parts.append(_joined([silent, await _wait_for_reports(chosen, copies.answers.volumes, parts)]))
+    parts.append(_joined([silent, await _wait_for_reports(chosen, copies, parts)]))
     if done is not None:
         done(parts[-1])
     return _joined(parts)
@@ -132,31 +136,34 @@ async def remove_copies(
 ) -> VolumeRemoval:
     """Remove exactly these copies, as `remove_volumes` does with `force`."""
     node_ids, parts = {each.node_id for each in copies}, list[VolumeRemoval]()
-    listing = await find_volumes(chosen.channel, [each for each in chosen.nodes if each.id in node_ids])
-    for name in await removal_order(chosen, dict.fromkeys(each.name for each in copies), listing):
+    before = await ChosenNodes(
+        chosen.channel, [each for each in chosen.nodes if each.id in node_ids]
+    ).copies()
+    for name in await removal_order(chosen, dict.fromkeys(each.name for each in copies), before.answers):
         parts.append(await _remove(chosen, [each for each in copies if each.name == name], force=True))
         done(parts[-1])
-    parts.append(await _wait_for_reports(chosen, listing.volumes, parts))
+    parts.append(await _wait_for_reports(chosen, before, parts))
     done(parts[-1])
     return _joined(parts)
 
 
 async def _wait_for_reports(
-    chosen: ChosenNodes, before: Sequence[NodeVolume], parts: Sequence[VolumeRemoval]
+    chosen: ChosenNodes, before: VolumeCopies, parts: Sequence[VolumeRemoval]
 ) -> VolumeRemoval:
     """Wait until the managers know what was removed, so that the next command does not count on it. Returns notes."""
     removed, notes = set(_joined(parts).removed), list[str]()
     for node in chosen.nodes:
-        had = [each for each in before if each.node_id == node.id]
-        created_ns = {e.name: e.created_at_ns for e in had if RemovedVolume(e.node, e.name) in removed}
-        if created_ns and len(had) - len(created_ns) > limits.volumes_reported_max:
+        had = [each for each in before.answers.volumes if each.node_id == node.id]
+        names = [each.name for each in had if RemovedVolume(each.node, each.name) in removed]
+        known = list(filter(None, (before.records.get((node.id, name)) for name in names)))
+        if names and len(had) - len(names) > limits.volumes_reported_max:
             notes.append(
                 f"the managers track only {limits.volumes_reported_max} volumes of node {node_name(node)}, and may "
                 "miss this removal; remove more: covey volume prune"
             )
-        elif created_ns and (why := await wait_for_removal(ClusterClient(chosen.channel), node, created_ns)):
+        elif known and (why := await wait_for_removal(ClusterClient(chosen.channel), known)):
             notes.append(
-                f"the managers may still count on volume {first_few(list(created_ns))} on {node_name(node)}: {why}; "
+                f"the managers may still count on volume {first_few(names)} on {node_name(node)}: {why}; "
                 "see `covey cluster status`"
             )
     return VolumeRemoval(notes=tuple(notes))
@@ -242,6 +249,16 @@ async def _remove(
         note = f"removed {name} on {listed([where(each) for each in gone])}"
         return _joined([_outcome(answers), VolumeRemoval(notes=(note,))])
     return _outcome(answers)
+
+
+async def _remove_retired(chosen: ChosenNodes, copies: VolumeCopies, name: str) -> VolumeRemoval:
+    """Let the old copies of a volume expire that nodes keep in their trash, if they have no directory of that name."""
+    having = {each.node_id for each in copies.named(name)}
+    nodes = [node for node, _ in copies.answers.answers if node.id not in having]
+    asked = await ask_nodes(
+        chosen.channel, nodes, NodeCallRequest(remove_volumes=RemoveVolumes(names=[name]))
+    )
+    return _outcome(NodeAnswers(asked.answers, [e for e in asked.problems if not isinstance(e[1], NotFound)]))
 
 
 def _outcome(asked: NodeAnswers) -> VolumeRemoval:

@@ -1,16 +1,15 @@
 """Replaces the files of a volume, by an archive or by those that were set aside, and says what follows for tasks."""
 
 import time
-from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import NamedTuple
 
 from msgspec import Struct
 
+from covey.derived.lost_data import choice_after_restore
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
-from covey.io.waiting import Poll
-from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Task
+from covey.model.objects import Node, Volume
 from covey.model.quantity import ago, data_size
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import RestoreVolume, RevertVolume, VolumeList
@@ -18,8 +17,10 @@ from covey.v1.volumes_pb2 import RestoreVolume, RevertVolume, VolumeList
 from .chosen_nodes import ChosenNodes, checked
 from .cluster import ClusterClient
 from .node_calls import call_node
-from .volume_changes import REPORT_POLL_S, REPORT_WAIT_S, change_on_node, wait_for_report
-from .volume_copies import VolumeCopies, claimants, where
+from .stored_volumes import read_volumes
+from .volume_changes import change_on_node, wait_for_report
+from .volume_choices import use_volume
+from .volume_copies import VolumeCopies, where
 from .volumes import NodeVolume, SetAsideCopy, volume_from
 
 Warn = Callable[[Sequence[str]], None]
@@ -70,38 +71,65 @@ class PendingRestore:
             self.warnings = []
 
     async def outcome(
-        self, answer: VolumeList, *, force: bool, if_unclaimed: Sequence[str] = ()
+        self, answer: VolumeList, *, force: bool, if_unbound: Sequence[str] = ()
     ) -> VolumeRestore:
         """Return the outcome, given the node's answer, once the managers know of the new files.
 
-        The warnings `if_unclaimed` are left out if a note says what the tasks of the volume do now.
+        If tasks wait for a volume of that name which is lost on another node, they get these files. The warnings
+        `if_unbound` are left out if a note says what the tasks of the volume do now.
         """
         now = volume_from(answer.volumes[0], self.node)
         earlier = next((each for each in self._before.named(now.name) if each.node_id == now.node_id), None)
         notes, warnings = [*self._notes, *set_aside_notes(earlier, now)], [*answer.warnings, *self.warnings]
         try:
-            if why := await self._wait_for_report(now.name):
+            if why := await self._wait_for_report(now.name, answer.volumes[0].mark.stamp):
                 warnings.append(
                     f"volume {now.name} is restored, but tasks may not find it yet: {why}; "
                     "see `covey cluster status` before you start one"
                 )
-            of_tasks = await restore_notes(self._cluster, self._before, now.name, self.node)
-            notes, warnings = [*notes, *of_tasks], [*warnings, *(() if of_tasks else if_unclaimed)]
+            of_tasks = await self._hand_over(now.name)
+            notes, warnings = [*notes, *of_tasks], [*warnings, *(() if of_tasks else if_unbound)]
         except CoveyError as error:
-            warnings.append(f"the volume is restored, but it is not known whether tasks use it: {error}")
+            warnings.append(
+                f"the volume is restored, but its tasks may not get it: {error}; then run: {self._use_command(now.name)}"
+            )
         if force and now.used_by:  # without it, they came after the restore
             notes.append(
                 f"{listed(now.used_by)} may still be using the old files; `covey service restart` replaces tasks"
             )
         return VolumeRestore(now, tuple(notes), tuple(warnings))
 
-    async def _wait_for_report(self, name: str) -> str:
-        """See `wait_for_report`."""
-        known = self._before.locations
-        earlier = {0, *(each.restored_ns for each in known if each.node_id == self.node.id)}
-        return await wait_for_report(
-            self._cluster, name, self.node.id, lambda each: each.restored_ns not in earlier
+    async def _wait_for_report(self, name: str, stamp: int) -> str:
+        """See `wait_for_report`. Under a manager of the last release there are no stamps, and only generations rise."""
+        earlier = {(each.id, each.generation) for each in self._before.stored.all(Volume) if not stamp}
+
+        def is_restored(volume: Volume) -> bool:
+            is_new = volume.stamp >= stamp and (volume.id, volume.generation) not in earlier
+            return is_new and volume.is_written and not volume.fault
+
+        return await wait_for_report(self._cluster, name, self.node.id, is_restored)
+
+    async def _hand_over(self, name: str) -> list[str]:
+        """Give the files to the tasks whose own are lost. Say which files the tasks of other nodes have now."""
+        node, slots = (
+            self.node,
+            {id: each for (id, other), each in self._before.slots.items() if other == name},
         )
+        if choice := choice_after_restore(await read_volumes(self._cluster, name), name, node.id):
+            await use_volume(self._cluster, name, node, choice.source, alone=True)
+            who = slots.get(choice.source) or [slot for each in slots.values() for slot in each]
+            return [
+                f"{listed(who) if who else 'the next task'} gets the restored files on node {node_name(node)}"
+            ]
+        if slots.get(node.id) or not (others := sorted(slot for each in slots.values() for slot in each)):
+            return []
+        return [
+            f"the active data of {listed(others)} is still the copy on another node; to switch to the restored copy: "
+            f"{self._use_command(name)}"
+        ]
+
+    def _use_command(self, name: str) -> str:
+        return f"covey volume use {name} --node {node_name(self.node)}"
 
 
 async def restore_volume(
@@ -118,6 +146,7 @@ async def restore_volume(
     """Replace all files of a volume by those of a tar archive, which may be compressed.
 
     Of the copies on `nodes`, or on all nodes, that is the one which tasks use. A new volume needs exactly one node.
+    If the one that tasks use is lost on another node, they get the restored one.
     `force` does it while tasks use the volume. Without `keep`, the old files are deleted instead of being set aside.
     With the archive's `size_bytes`, one that cannot fit is refused at once.
     """
@@ -193,43 +222,6 @@ def restore_target(chosen: ChosenNodes, name: str, found: NodeVolume | None) -> 
             f"volume {name} is being moved to node {found.moving_to}; restore it afterwards"
         )
     return next(node for node in chosen.nodes if node.id == found.node_id)
-
-
-async def restore_notes(cluster: ClusterClient, before: VolumeCopies, name: str, node: Node) -> list[str]:
-    """Say whether a task that waited starts on the node of a restored volume, or else how to switch to it."""
-    claimed = [each for each in before.locations if each.name == name and each.claims]
-    if not claimed or any(each.node_id == node.id for each in claimed):
-        return []
-    slots = {slot for each in claimed for slot in claimants(each)}
-    services = {each.service.id: each.service.name for each in await cluster.services()}
-    services = {id: each for id, each in services.items() if any(s.startswith(f"{each}.") for s in slots)}
-    if not services:
-        return []
-    poll = Poll(REPORT_POLL_S, REPORT_WAIT_S)
-    while True:
-        tasks = [
-            (slot, task)
-            for id, service in services.items()
-            for task in await cluster.tasks(service_id=id)
-            if (slot := f"{service}.{task.slot}") in slots and task.desired_state.wants_up
-        ]
-        if arrived := [slot for slot, task in tasks if task.node_id == node.id]:
-            return [f"{listed(arrived)} starts on node {node_name(node)} now, with the restored files"]
-        waiting = [slot for slot, task in tasks if _waits(task)]
-        if not waiting or not await poll.again():
-            return [_switch_text(waiting, slots, name, node_name(node))]
-
-
-def _waits(task: Task) -> bool:
-    return not task.node_id or awaited_data(task) is not None
-
-
-def _switch_text(waiting: Sequence[str], slots: Collection[str], name: str, node: str) -> str:
-    switch = f"to switch to the restored copy: covey volume use {name} --node {node}"
-    if waiting:
-        service = waiting[0].rpartition(".")[0]
-        return f"{listed(waiting)} is still waiting; `covey service why {service}` shows why; {switch}"
-    return f"the active data of {listed(sorted(slots))} is still the copy on another node; {switch}"
 
 
 def set_aside_text(copy: SetAsideCopy, now_ns: int) -> str:

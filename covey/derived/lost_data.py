@@ -129,6 +129,17 @@ def backups_of(view: StoredObjects, volumes: Sequence[Volume]) -> VolumeBackups:
     )
 
 
+def choice_after_restore(view: StoredObjects, name: str, node_id: str) -> Advice | None:
+    """Return the `covey volume use` with which a restore on a node ends: if it is for a volume that is lost elsewhere."""
+    bindings = (each for each in view.all(Binding) if each.name == name and not is_of_node(each))
+    bound = list(filter(None, (view.get(Volume, each.volume_id) for each in bindings)))
+    homes = {each.home for each in bound}
+    lost = {each.home for each in bound if each.fault or is_lost_node(view, each.home)}
+    if len(lost) != 1 or node_id in homes:
+        return None
+    return Advice(AdviceKind.USE, volume=name, node_id=node_id, source=lost.pop() if len(homes) > 1 else "")
+
+
 def recover_advice(view: StoredObjects, volume: Volume, service: str = "") -> Advice:
     """Return the recovery of a volume: that of its node or, while that is up, of a `service` that needs it."""
     if service and not is_lost_node(view, volume.home):

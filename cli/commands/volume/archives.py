@@ -22,8 +22,11 @@ from covey.client.volume_restores import VolumeRestore, find_current, restore_vo
 from covey.errors import InvalidArgument, NotFound
 from covey.io.file_pieces import read_pieces
 from covey.model.names import listed
+from covey.model.volume_marks import mark_of
 from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.objects_pb2 import VolumeMark
 from covey.v1.volumes_pb2 import BackUpVolume
+from covey.wire.codec import to_message
 
 on_node = click.option(
     "--node", default="", metavar="NODE", help="Node of the volume. [default: the node whose copy tasks use]"
@@ -64,13 +67,18 @@ def backup(host: Host, name: str, output: Path | None, node: str) -> None:
 
     async def work() -> None:
         async with choose_nodes(host, [node] if node else []) as chosen:
-            _, found, notes = await find_current(chosen, name)
+            copies, found, notes = await find_current(chosen, name)
             print_notes(notes)
             if found is None:
                 raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
             if found.used_by:
                 print_notes([f"{listed(found.used_by)} may change files during the backup"])
-            request = NodeCallRequest(node_id=found.node_id, back_up_volume=BackUpVolume(name=name))
+            wanted, known = BackUpVolume(name=name), copies.records.get((found.node_id, name))
+            if (
+                not node and known is not None and known.is_marked
+            ):  # with --node, its files are meant as they are
+                wanted.expected.CopyFrom(to_message(mark_of(known), VolumeMark))
+            request = NodeCallRequest(node_id=found.node_id, back_up_volume=wanted)
             async with call_node(chosen.channel, request) as call:
                 with output_file(output) as file:
                     async for response in call.responses:
@@ -99,6 +107,8 @@ def restore(
 
     The volume is created if it does not exist. Its files are replaced only after the whole archive is received. A
     truncated or damaged archive is refused. It may be compressed with gzip, bzip2, xz or zstd.
+
+    If the volume that tasks use is lost or on a node that is down, they get the one that you restore with --node.
 
     Its previous files are set aside, unless it has options: `covey volume revert` brings them back.
     """
