@@ -41,7 +41,7 @@ class ChosenNodes:
 
 
 async def bound_slots(cluster: ClusterClient, name: str = "") -> dict[tuple[str, str], tuple[str, ...]]:
-    """Name the slots that get each volume, like `db.1`, by its node and name. Bindings alone do not tell their numbers."""
+    """Name the slots that get each volume, like `db.1`, by its node and name. Bindings do not tell their numbers."""
     return {
         (each.node_id, each.name): tuple(f"{claim.service}.{claim.slot}" for claim in each.claims)
         for each in await cluster.list_volume_locations(name)

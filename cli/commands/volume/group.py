@@ -31,6 +31,7 @@ from cli.undo import print_removal, undo_note
 from covey.client.backups import BackupClient
 from covey.client.chosen_nodes import checked
 from covey.client.cluster import ClusterClient
+from covey.client.created_volumes import wait_for_record
 from covey.client.host import Host
 from covey.client.volume_removal import prune_volumes, remove_volumes, several_copies_text
 from covey.client.volumes import NodeAnswers, NodeVolume
@@ -159,6 +160,7 @@ def create(
     async def work() -> None:
         async with choose_nodes(host, nodes) as chosen:
             done = await chosen.ask(NodeCallRequest(create_volume=wanted))
+            await wait_for_record(ClusterClient(chosen.channel), name)
         echo(name)
         _fail_if(done)
 
@@ -193,11 +195,12 @@ def ls(
     async def work() -> None:
         async with choose_nodes(host, nodes) as chosen:
             found = await chosen.copies(sizes=sizes)
-            has_backups = any(each.lineage for each in found.locations)
+            has_backups = bool(found.records) and not quiet
             series = await BackupClient(chosen.channel).known_series() if has_backups else []
             cluster = ClusterClient(chosen.channel)
             volumes = found.volumes if quiet else await _with_standbys(cluster, found.volumes)
-        backups = series_by_copy(series, found.locations)
+        by_id = series_by_copy(series, found.records.values())
+        backups = {location_id(*place): by_id[e.id] for place, e in found.records.items() if e.id in by_id}
         saved_at = {id: each.good_at_ns for id, each in backups.items()}
         shown = [
             replace(each, last_backup_at_ns=saved_at.get(location_id(each.node_id, each.name), 0))
@@ -217,7 +220,7 @@ def ls(
         else:
             echo(show.table(shown, time.time_ns(), sizes=sizes, whole=no_trunc, backups=backups))
             unsaved = (e.name for e in shown if saved_at.get(location_id(e.node_id, e.name)) == 0)
-            restored = {each.name for each in found.locations if each.restored_ns}
+            restored = {each.name for each in found.records.values() if each.generation}
             print_notes(earlier_backup_notes(unsaved, series, restored))
             print_warnings([*found.doubts({each.name for each in shown}), *show.standby_warnings(shown)])
         _warn(found.answers)
