@@ -44,6 +44,12 @@ def protections(
     return {each.id: each for each in stated if each.id in present and each.until_ns > now_ns}
 
 
+def kept_for_good(backups: Sequence[Backup]) -> set[str]:
+    """Return the ids of the backups that were made before their disk was found to have gone back in time."""
+    through = max((each.keeps_through for each in backups), default=0)
+    return {each.id for each in backups if through and _order(each) <= through}
+
+
 def next_backup(
     made: Backup,
     earlier: Sequence[Backup],
@@ -52,6 +58,7 @@ def next_backup(
     was_replaced: bool = False,
     dump_has_shrunk: bool = False,
     shrinking: BackupFinding | None = None,
+    gone_back: BackupFinding | None = None,
 ) -> Backup:
     """Return the new backup `made` with its `order` and `protects` filled in, given the `earlier` ones of its series.
 
@@ -64,6 +71,7 @@ def next_backup(
       volume's previous backup. The protected dump needs the files of its time.
 
     `shrinking` is the last one that the store knows. It keeps its protection if a user removes the smaller backup.
+    The backup that `gone_back` names, and all before it, are kept for good.
     """
     if not earlier:
         return replace(made, order=made.at_ns)
@@ -77,8 +85,12 @@ def next_backup(
         active[last.id] = Protection(last.id, until_ns, RESTORE)
     elif dump_has_shrunk:
         active[last.id] = Protection(last.id, until_ns, DUMP_SHRINKING)
+    named = (_order(each) for each in earlier if gone_back and each.id == gone_back.backup_id)
     return replace(
-        made, order=max(made.at_ns, _order(last) + 1), protects=tuple(active.values())[-_REPEATED_MAX:]
+        made,
+        order=max(made.at_ns, _order(last) + 1),
+        protects=tuple(active.values())[-_REPEATED_MAX:],
+        keeps_through=max([*named, *(each.keeps_through for each in earlier)]),
     )
 
 
@@ -105,7 +117,7 @@ def expired(backups: Iterable[Backup], keep: Retention, zone: tzinfo, newest_id:
         return []
     ordered = in_order(backups)[::-1]
     now_ns = next(each.at_ns for each in ordered if each.id == newest_id)
-    kept = {newest_id, *protections(ordered, now_ns)}
+    kept = {newest_id, *protections(ordered, now_ns), *kept_for_good(ordered)}
     task_id = ordered[0].task_id
     ordered = list(takewhile(lambda each: each.task_id == task_id, ordered))
     by_hand = [each for each in ordered if each.by_hand]

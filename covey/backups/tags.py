@@ -10,11 +10,14 @@ from itertools import islice
 from urllib.parse import quote, unquote
 
 from covey.model.backups import Backup, Protection
+from covey.model.objects import VolumeMark
 
 WHOLE = "whole"
 _WARNINGS_MAX, _WARNING_CHARS_MAX = 20, 400
 _NUMBER = re.compile(r"[0-9]{1,19}")
 _PROTECTION = re.compile(r"([0-9a-f]+):([0-9]{1,10}):([a-z-]+)")
+_MARK = re.compile(r"([0-9a-z]+):([0-9]{1,19}):([0-9]{1,19})")
+_COUNTER_MAX = 2**62  # a generation or a stamp must leave room for raising it
 
 
 def tags_of(backup: Backup) -> list[str]:
@@ -27,6 +30,8 @@ def tags_of(backup: Backup) -> list[str]:
         ("database", backup.database),
         ("path", backup.path),
         ("task", backup.task_id),
+        ("keeps-through", str(backup.keeps_through or "")),
+        *(("volume", f"{each.id}:{each.generation}:{each.stamp}") for each in backup.marks),
         *(("warning", each) for each in backup.warnings),
         *(("covers", each) for each in backup.covers),
         *(("beside", each) for each in backup.beside),
@@ -43,6 +48,8 @@ def backup_of(id: str, at_ns: int, tags: Sequence[str], repository: int = 0) -> 
     pairs = [(key, unquote(value)) for key, _, value in (tag.partition("=") for tag in tags)]
     facts = dict(pairs)
     protects = filter(None, (_PROTECTION.fullmatch(value) for key, value in pairs if key == "protects"))
+    found = filter(None, (_MARK.fullmatch(value) for key, value in pairs if key == "volume"))
+    marks = (VolumeMark(each[1], int(each[2]), int(each[3])) for each in found)
     return Backup(
         id,
         at_ns,
@@ -59,6 +66,8 @@ def backup_of(id: str, at_ns: int, tags: Sequence[str], repository: int = 0) -> 
         covers=tuple(value for key, value in pairs if key == "covers"),
         warnings=bounded_warnings(value for key, value in pairs if key == "warning"),
         task_id=facts.get("task", ""),
+        marks=tuple(each for each in marks if max(each.generation, each.stamp) < _COUNTER_MAX),
+        keeps_through=_number(facts.get("keeps-through", "")),
     )
 
 

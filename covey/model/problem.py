@@ -62,6 +62,7 @@ class ProblemKind(StrEnum):
     BACKUP_DAMAGED = "backup-damaged"
     BACKUP_OVERDUE = "backup-overdue"
     BACKUP_SHRUNK = "backup-shrunk"
+    BACKUP_NEWER = "backup-newer"
     BACKUP_INCOMPLETE = "backup-incomplete"
     BACKUP_UNCHECKED = "backup-unchecked"
     BACKUP_RETENTION = "backup-retention"

@@ -18,11 +18,13 @@ from covey.model.backups import (
     run_command,
     source_text,
 )
-from covey.model.objects import BackupSeries, Service
+from covey.model.node_names import NodeNames
+from covey.model.objects import Advice, BackupSeries, Service
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age
-from covey.model.states import TaskState
+from covey.model.states import AdviceKind, TaskState
 from covey.model.updates.stable_revision import stable_revision
+from covey.wording.advice import advice_command
 
 from .facts import ProblemFacts
 
@@ -72,7 +74,7 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
 
 
 def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the series that are damaged, have shrunk, leave something out, or cannot be checked."""
+    """Find the series that are damaged, have shrunk, are newer than their disk, leave something out, or cannot be checked."""
     since_ns = facts.now_ns - limits.problem_event_shown_s * 10**9
     for series in facts.series:
         what, name = source_text(series.source), series.id
@@ -100,6 +102,7 @@ def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 remedy="if data was lost, restore that backup; if this is expected, add shrink-guard=off to --backup",
                 began_at_ns=found.at_ns,
             )
+        yield from _gone_back(series, since_ns)
         yield from _omissions(series, since_ns)
         unchecked_ns = (series.checked_ns or series.meta.created_at_ns) + limits.backup_unchecked_s * 10**9
         if series.check_error and unchecked_ns <= facts.now_ns and not facts.cluster.is_paused:
@@ -110,6 +113,24 @@ def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 cause=series.check_error,
                 began_at_ns=unchecked_ns,
             )
+
+
+def _gone_back(series: BackupSeries, since_ns: int) -> Iterator[ClusterProblem]:
+    """Name the backups with data that the disk has lost, until a restore, or until the user removes the last of them."""
+    if found := series.gone_back:
+        name, service = f"{series.id}:{found.backup_id}", series.source.service
+        restore = advice_command(Advice(AdviceKind.RESTORE_BACKUP, source=f"--force {name}"), NodeNames(()))
+        yield ClusterProblem(
+            f"{ProblemKind.BACKUP_NEWER}:{name}",
+            ProblemKind.BACKUP_NEWER,
+            ProblemSeverity.CRITICAL if found.at_ns > since_ns else ProblemSeverity.ADVICE,
+            f"Backups of {source_text(series.source)} have data that its disk lacks",
+            f"the server has gone back in time, as when it is started from an earlier image of its disk. {found.text}; "
+            f"the last is {name}. They are kept until you remove them",
+            f"to get that data back, stop {service} and run: {restore}; to give it up: covey backup rm {name}",
+            began_at_ns=found.at_ns,
+            service=service,
+        )
 
 
 def _omissions(series: BackupSeries, since_ns: int) -> Iterator[ClusterProblem]:
@@ -169,8 +190,8 @@ def unloaded_dumps(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemKind.DUMP_NOT_LOADED,
                 ProblemSeverity.CRITICAL,
                 f"Service {service.name} accepts no connections",
-                "the restore of its dump is under way, or has not succeeded",
-                "if it has failed, stop the service and restore again with --force, or keep "
+                "the restore of its dump is under way, has not succeeded, or is due since the cluster was restored",
+                "unless it is under way, stop the service and restore with --force, or keep "
                 f"its current data: covey service start --empty {service.name}",
                 service=service.name,
             )

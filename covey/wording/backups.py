@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Sequence
 
 from covey.backups.dumped_files import saved_mounts
-from covey.backups.retention import protections
+from covey.backups.retention import kept_for_good, protections
 from covey.model.backups import Backup, SeriesEntry, is_overdue, series_name, time_text
 from covey.model.names import listed
 from covey.model.objects import BackupSeries
@@ -61,13 +61,15 @@ def backups_table(listed: Sequence[SeriesEntry], now_ns: int) -> str:
 
 
 def _notes(series: SeriesEntry, backup: Backup, now_ns: int) -> str:
-    kept = protections(series.backups, now_ns).get(backup.id)
+    is_for_good = backup.id in kept_for_good(series.backups)
+    kept = None if is_for_good else protections(series.backups, now_ns).get(backup.id)
     notes = (
         "manual" if backup.by_hand else "",
         "without the database" if backup.partial else "",
         f"last before a {kept.cause.replace('-', ' ')}, kept for {age((kept.until_ns - now_ns) / 1e9).lower()}"
         if kept
         else "",
+        "from before its disk went back in time, kept" if is_for_good else "",
         "from an earlier task, kept" if backup.task_id != series.backups[-1].task_id else "",
         "may be damaged" if backup.repository < series.damaged_repositories else "",
         "made while a clock was ahead" if backup.at_ns > now_ns + _CLOCKS_DIFFER_NS else "",
@@ -93,7 +95,7 @@ def status_text(series: BackupSeries | None, now_ns: int) -> str:
 
 
 def last_backup_text(series: BackupSeries | None, now_ns: int) -> str:
-    """Give the age of the last good backup of a copy; empty if it has no series."""
+    """Give the age of the last good backup of a volume; empty if it has no series."""
     if series is None:
         return ""
     notes = ([] if series.source.volume else ["dump"]) + (["overdue"] if is_overdue(series, now_ns) else [])

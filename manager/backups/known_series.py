@@ -7,14 +7,15 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.backups.selection import is_meant
-from covey.derived.copy_advice import ways_among
 from covey.derived.known_copies import KnownCopies
 from covey.errors import NotFound
 from covey.model.backups import SeriesEntry, awaits_whole_backup
-from covey.model.objects import BackupSeries, ScheduleState, VolumeLocation
+from covey.model.objects import BackupSeries, Binding, ScheduleState, Volume
+from covey.wording.ways_back import ways_among
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
-from manager.volumes.awaited_backups import awaited_backups
+
+from .restore_target import is_bound, is_in_doubt
 
 
 def end_series(draft: Draft, series: BackupSeries) -> None:
@@ -42,9 +43,12 @@ def naming_other_copies(view: View, names: Sequence[str]) -> Iterator[None]:
         yield
     except NotFound as error:
         known, services = KnownCopies(view), {name.partition(".")[0] for name in names}
-        claimed = (each for name in sorted(services) for each in view.find(VolumeLocation, BY_SERVICE, name))
+        ids = dict.fromkeys(
+            e.volume_id for name in sorted(services) for e in view.find(Binding, BY_SERVICE, name)
+        )
+        volumes = filter(None, (view.get(Volume, id) for id in ids))
         ways = (
-            f"for volume {each.name}, {text}" for each in claimed if (text := ways_among(known.beside(each)))
+            f"for volume {e.name}, {text}" for e in volumes if (text := ways_among(known, known.beside(e)))
         )
         raise NotFound("; ".join((str(error), *ways))) from None
 
@@ -99,20 +103,20 @@ def as_listed(live: Sequence[BackupSeries], listed: Sequence[SeriesEntry]) -> li
 def without_earlier_series(
     view: View, listed: Sequence[SeriesEntry], names: Sequence[str]
 ) -> list[SeriesEntry]:
-    """Leave out the series that are older than the one whose data a restored cluster waits for.
+    """Leave out the series that are older than the one of a slot's volume, if nobody has to choose among them.
 
-    A volume or dump of a slot has one series for each lineage that it has had. The restored state says which lineage
-    was in use when it was saved, so nobody has to choose among the earlier ones. A series that one of the `names` gives
-    in full always stays.
+    A slot has one series for each volume that it has had. The present one counts if a restored cluster knows it, or if
+    a user has restored files to it. A series that one of the `names` gives in full always stays.
     """
-    awaited = {(each.service, each.place, each.lineage) for each in awaited_backups(view) if each.lineage}
 
-    def is_awaited(series: SeriesEntry) -> bool:
-        source = series.source
-        return all((source.service, source.place, each) in awaited for each in source.lineages)
+    def counts(series: SeriesEntry) -> bool:
+        volumes = (view.get(Volume, id) for id in series.source.lineages)
+        return all(
+            each and is_bound(view, each) and (each.generation or is_in_doubt(each)) for each in volumes
+        )
 
     def is_earlier(series: SeriesEntry) -> bool:
-        """Tell whether the awaited series of the same volume or dump has a later backup than `series`.
+        """Tell whether a series that counts, of the same name or dump, has a later backup than `series`.
 
         If `series` has the later backup, it is kept: it may have begun after the state was saved.
         """
@@ -120,7 +124,7 @@ def without_earlier_series(
             replace(other.source, lineage="") == replace(series.source, lineage="")
             and other.backups[-1].at_ns > series.backups[-1].at_ns
             for other in listed
-            if other.backups and is_awaited(other)
+            if other.backups and counts(other)
         )
 
     named = {name.partition(":")[0] for name in names}

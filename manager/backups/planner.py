@@ -2,14 +2,12 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from random import Random
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import FailedPrecondition
-from covey.ids import new_id
 from covey.model.backups import (
     ONLY_SERVICES,
     Backup,
@@ -28,52 +26,51 @@ from covey.model.objects import (
     Node,
     Service,
     Task,
-    VolumeLocation,
+    Volume,
+    VolumeMark,
 )
 from covey.model.services.schedules import due_ns, following, past_due
 from covey.model.services.serving import is_healthy
 from covey.model.specs import BackupPolicy, ServiceSpec
-from covey.model.states import NodeState
+from covey.model.states import NodeState, VolumeState
 from covey.model.updates.stable_revision import stable_revision
-from covey.model.volume_doubts import copies_in_doubt
 from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster, get_cluster
-from manager.store.view import BY_NAME, BY_VOLUME, View
-from manager.volumes.awaited_backups import awaited_backups
-from manager.volumes.copies import with_lineage
-from manager.volumes.standby_records import needs_check
+from manager.store.view import BY_NAME, View
+from manager.volumes import records
+from manager.volumes.restores import is_restoring
+from manager.volumes.upgrade import is_migrated
 
 from .destination import check_not_paused, destination_secret
 from .known_series import end_series, forget_oldest_series
-from .sources import (
-    BackupItem,
-    cluster_items,
-    generation_of,
-    has_data,
-    is_doubtful,
-    items_of,
-    services_with_backups,
-    slots_of,
-)
+from .sources import BackupItem, cluster_items, is_doubtful, items_of, services_with_backups
+from .stamps import find_gone_back, next_marks, with_first_stamps, with_stamps
 
-_LINEAGE_CHARS = 12
 _CHECK_RETRY_MS = 3_600_000
-_UNCHECKED_MS = 30_000  # a backup waits so long for the check of its source's stamps, and then fails
+_UNCONFIRMED_MS = 30_000  # a backup waits so long for the node to confirm a new volume, and then fails
+_UNREADY = {
+    VolumeState.NEW: "has not been created yet",
+    VolumeState.BUSY: "is being moved",
+    VolumeState.MISSING: "is missing, or has older files than before",
+    VolumeState.IN_DOUBT: "may be an old copy since the cluster was restored",
+}
 
 
 class BackupAttempt(NamedTuple):
     """An attempt to make one backup of a series. `series` is as it was stored when the attempt began.
 
-    `obstacle`, if not empty, says why the backup cannot be made; the attempt then fails with that message. `generation`
-    is that of the item's data at the beginning (`generation_of`).
+    `obstacle`, if not empty, says why the backup cannot be made; the attempt then fails with that message.
     """
 
     series: BackupSeries
     item: BackupItem
     policy: BackupPolicy
     obstacle: str
-    generation: str = ""
+    marks: Sequence[VolumeMark] = ()
+    """What its backup will carry (`stamp_attempt`)."""
+    gone_back: BackupFinding | None = None
+    """The backups that its own has to keep for good."""
 
     @property
     def by_hand(self) -> bool:
@@ -87,10 +84,9 @@ class BackupPlanner:
     Each leader has its own planner. The delays before retries are not stored, so a new leader retries at once.
     """
 
-    def __init__(self, rng: Random) -> None:
-        self._rng = rng
+    def __init__(self) -> None:
         self._retry_at_ms = dict[str, int]()
-        self._unchecked_since_ms = dict[str, int]()  # of the due series whose copies await their check
+        self._new_since_ms = dict[str, int]()  # of the due series whose volumes are new
         # When checks began, by series and its `restore_error`. So damage that a restore meets is checked without delay.
         self._checked_at_ms = dict[tuple[str, str], int]()
         self._items: Mapping[str, BackupItem] = {}
@@ -108,7 +104,7 @@ class BackupPlanner:
             return []
         items = _update_series(draft, cluster, cluster_items(draft, cluster), now_ns)
         for service, spec in services_with_backups(draft):
-            items |= _update_service_series(draft, cluster, service, spec, self._rng, now_ns)
+            items |= _update_service_series(draft, cluster, service, spec, now_ns)
         for series in list(draft.all(BackupSeries)):
             is_saved = busy.get(series.id) is not None  # that backup has yet to be recorded
             if series.id not in items and not (is_saved or _is_being_loaded(draft, series)):
@@ -138,11 +134,11 @@ class BackupPlanner:
         taken = {items[name].source for name in busy if name in items}
         free = (each for each in draft.all(BackupSeries) if each.id in items and each.id not in busy)
         due = sorted(filter(self._is_due, free), key=_urgency)
-        unchecked = (e.id for e in due if any(needs_check(draft, copy) for copy in items[e.id].slot.copies))
-        self._unchecked_since_ms = {id: self._unchecked_since_ms.get(id, now_ms) for id in unchecked}
+        new = (e.id for e in due if any(v.state is VolumeState.NEW for v in items[e.id].slot.volumes))
+        self._new_since_ms = {id: self._new_since_ms.get(id, now_ms) for id in new}
         for series in due:
             item = items[series.id]
-            if now_ms - self._unchecked_since_ms.get(series.id, now_ms - _UNCHECKED_MS) < _UNCHECKED_MS:
+            if now_ms - self._new_since_ms.get(series.id, now_ms - _UNCONFIRMED_MS) < _UNCONFIRMED_MS:
                 continue
             # A dump and the volumes beside it are never saved at the same time. The dump goes first (`_urgency`), so
             # that the backups of the volumes have all the files that its rows refer to.
@@ -154,9 +150,7 @@ class BackupPlanner:
             draft.put(
                 series := replace(series, attempts=series.attempts + 1, ends_by_ns=min(ends_by_ns, 2**63 - 1))
             )
-            if not (obstacle := _obstacle(draft, item)):
-                _clear_lineage_of_unused(draft, item)
-            begun.append(BackupAttempt(series, item, item.spec.backup, obstacle, generation_of(draft, item)))
+            begun.append(BackupAttempt(series, item, item.spec.backup, _obstacle(draft, item)))
             running.append(item)
         return begun
 
@@ -229,26 +223,9 @@ def _has_passed(since_ns: int, period_s: int, now_ns: int) -> bool:
     return not since_ns or abs(now_ns - since_ns) >= period_s * 10**9
 
 
-def _clear_lineage_of_unused(draft: Draft, item: BackupItem) -> None:
-    """Clear the lineage of the copies that share it with an item, but that no slot claims. Restores leave such copies.
-
-    The backup that begins now is newer than their data. If the slot ever falls back to one of them, that copy begins
-    another series, so its old data cannot make newer backups expire.
-    """
-    if lineages := {each.lineage for each in item.copies if each.claims}:
-        for copy in list(draft.all(VolumeLocation)):
-            if copy.lineage in lineages and not (copy.claims or copy.move):
-                draft.put(with_lineage(copy, ""))
-
-
 def _update_service_series(
-    draft: Draft, cluster: Cluster, service: Service, spec: ServiceSpec, rng: Random, now_ns: int
+    draft: Draft, cluster: Cluster, service: Service, spec: ServiceSpec, now_ns: int
 ) -> dict[str, BackupItem]:
-    """Give a service's new copies a lineage, create and update its series, and return the items by series name."""
-    slots = (each for each in slots_of(draft, service, spec) if each.place not in service.unloaded)
-    for copy in {copy.id: copy for slot in slots for copy in slot.copies}.values():
-        if has_data(copy) and not copy.lineage:
-            draft.put(with_lineage(copy, new_id(rng)[:_LINEAGE_CHARS]))
     return _update_series(draft, cluster, items_of(draft, service, spec), now_ns, stopped=service.stopped)
 
 
@@ -262,12 +239,14 @@ def _update_series(
         assert spec.backup is not None, "it has backups"
         before = draft.get(BackupSeries, name)
         series = replace(before or _new_series(draft, name, item.source), node_id=item.node_id)
-        volumes = () if item.source.volume else tuple(each.name for each in item.copies)
+        volumes = () if item.source.volume else tuple(each.name for each in item.volumes)
         series = replace(series, volumes=volumes, has_ended=False, is_removed=False)
         # Release 0.4.0 could store fewer attempts than have finished.
         series = replace(series, attempts=max(series.attempts, series.finished))
         if series.address not in ("", cluster.backups.address):  # the good backups are at another destination
             series = _without_backups(series)
+        if cluster.volumes_migrated:
+            series = with_first_stamps(series, item.volumes)
         times = following(series.schedule, spec.backup.schedule, now_ns, stopped=stopped)
         owed_ns = 0 if stopped and has_dump(spec) else series.owed_ns  # no task runs that could make the dump
         if due := due_ns(times, now_ns):
@@ -280,7 +259,7 @@ def _update_series(
 def _without_backups(series: BackupSeries) -> BackupSeries:
     """Forget all that is known of a series' repository."""
     unchecked = replace(series, checked_ns=0, read_ns=0, check_error="", restore_error="")
-    unchecked = replace(unchecked, chosen_at_ns=0, chosen_id="")
+    unchecked = replace(unchecked, chosen_at_ns=0, chosen_id="", gone_back=None)
     return replace(unchecked, address="", good_id="", good_at_ns=0, damage=None, shrinking=None)
 
 
@@ -322,27 +301,15 @@ def _obstacle(view: View, item: BackupItem) -> str:
     node, task, service = view.get(Node, item.node_id), item.slot.task, item.source.service
     if not service:
         return ""
-    if any(
-        (each.service, each.place) == (service, item.slot.place) and not each.now_on
-        for each in awaited_backups(view)
-    ):
-        return f"{slot_name(item.source)} waits for its restore; see `covey service why {service}`"
-    if partial := next((each for each in item.slot.copies if each.unfinished_restore), None):
-        return f"the restore of volume {partial.name} has not finished; see `covey service why {service}`"
     no_task = f"{slot_name(item.source)} has no running task to dump; `covey service why {service}` shows why"
     if not item.node_id:
         return no_task
     if node is None or node.status.state is NodeState.DOWN:
         name = item.node_id if node is None else node_name(node)
         return f"node {name} is down; start it, or restore the last backup: covey backup restore {service}"
-    if moving := next((each for each in item.slot.copies if each.move), None):
-        return f"volume {moving.name} is being moved; a backup has to wait for that"
-    if older := next((each for each in item.slot.copies if each.gone_back), None):
-        return f"volume {older.name} has older files than before, so its backups pause; see `covey cluster status`"
-    if unchecked := next((each for each in item.slot.copies if needs_check(view, each)), None):
-        return f"volume {unchecked.name} has not been compared with its standby since its node was away; see its log"
-    if doubted := next((each for each in item.slot.copies if _is_in_doubt(view, each)), None):
-        return f"volume {doubted.name} may be an old copy since the cluster was restored; see `covey cluster status`"
+    if unready := next((each for each in item.slot.volumes if each.state is not VolumeState.READY), None):
+        state = "has an unfinished restore" if is_restoring(unready) else _UNREADY[unready.state]
+        return f"volume {unready.name} {state}, so its backups wait; see `covey service why {service}`"
     if not item.source.volume and (task is None or not _can_dump(task) or task.node_id != node.id):
         return no_task
     return ""
@@ -352,17 +319,6 @@ def _can_dump(task: Task) -> bool:
     """Tell whether a task may answer queries. One that is kept although its health check fails often does."""
     is_kept = task.status.kept_unhealthy and not task.status.state.terminal and task.desired_state.wants_up
     return is_kept or is_healthy(task)
-
-
-def _is_in_doubt(view: View, copy: VolumeLocation) -> bool:
-    """Tell whether a copy may be outdated: its slot may have moved on after the cluster's restored state was saved.
-
-    Such a copy is not saved, since backups of its old data could make newer backups expire.
-    """
-    is_unconfirmed = copy.from_backup and any(cluster.unheard_nodes for cluster in view.all(Cluster))
-    return bool(copy.claims) and (
-        is_unconfirmed or bool(copies_in_doubt([copy], view.find(VolumeLocation, BY_VOLUME, copy.name)))
-    )
 
 
 def _current_series(view: View, attempt: BackupAttempt) -> BackupSeries | None:
@@ -378,11 +334,40 @@ def _current_series(view: View, attempt: BackupAttempt) -> BackupSeries | None:
     )
 
 
+def stamp_attempt(
+    draft: Draft, attempt: BackupAttempt, backups: Sequence[Backup], now_ns: int
+) -> BackupAttempt:
+    """Choose and store the marks of a backup before it is made. `backups` are those that the destination lists.
+
+    If these show that the store has gone back, the marks are stored only with the backup, which keeps the others.
+    """
+    if not (attempt.item.volumes and is_migrated(draft)):
+        return attempt
+    if (series := _current_series(draft, attempt)) is None:
+        raise FailedPrecondition("its series has changed meanwhile, so it is tried again")
+    marks, found = next_marks(series, attempt.item.volumes, backups), find_gone_back(series, backups, now_ns)
+    if found is None:
+        draft.put(with_stamps(series, marks))
+    elif series.gone_back is None or series.gone_back.backup_id != found.backup_id:
+        draft.put(replace(series, gone_back=found))
+    return attempt._replace(marks=marks, gone_back=found or series.gone_back)
+
+
+def record_saved_marks(draft: Draft, item: BackupItem, marks: Iterable[VolumeMark]) -> None:
+    """Take the stamps that a node has raised for a backup. Its report may be lost, and an older disk be accepted."""
+    stamps = {(each.id, each.generation): each.stamp for each in marks}
+    for volume in filter(None, (draft.get(Volume, each.id) for each in item.volumes)):
+        stamp = stamps.get((volume.id, volume.generation), 0)
+        if stamp > volume.stamp and volume.home == item.node_id:
+            records.amend(draft, replace(volume, stamp=stamp))
+
+
 def record_success(
     draft: Draft, attempt: BackupAttempt, address: str, made: Backup, shrinking: BackupFinding | None = None
 ) -> None:
     """Record a whole backup. Due times that have passed during the attempt are skipped, as those of jobs are."""
     if (series := _current_series(draft, attempt)) is not None:
+        series = with_stamps(series, attempt.marks)
         good = replace(series, address=address, good_id=made.id, good_at_ns=made.at_ns)
         good = replace(good, chosen_at_ns=0, chosen_id="")
         good = replace(good, is_partial=made.partial, is_doubtful=is_doubtful(draft, attempt.item))
@@ -442,11 +427,13 @@ def record_removal(draft: Draft, name: str, left: Sequence[Backup]) -> None:
             series = replace(series, damage=replace(series.damage, backup_id=newest.id) if left else None)
         if series.chosen_id and all(each.id != series.chosen_id for each in left):
             series = replace(series, chosen_at_ns=0, chosen_id="")
+        if series.gone_back and all(each.id != series.gone_back.backup_id for each in left):
+            series = replace(series, gone_back=None)
         address = series.address if left else ""
         draft.put(replace(series, address=address, good_id=newest.id, good_at_ns=newest.at_ns))
 
 
-def request_backups(draft: Draft, service: Service, rng: Random, now_ns: int) -> list[BackupSeries]:
+def request_backups(draft: Draft, service: Service, now_ns: int) -> list[BackupSeries]:
     """Ask for a new attempt of each series of a service, and return the series. The service may be stopped."""
     spec, cluster = stable_revision(draft, service).spec, get_cluster(draft)
     if spec.one_off is not None:
@@ -458,7 +445,7 @@ def request_backups(draft: Draft, service: Service, rng: Random, now_ns: int) ->
             f"service {service.name} has no scheduled backups; add them: covey service update "
             f"--backup '@daily keep-daily=7' {service.name}"
         )
-    if not (asked := _ask(draft, _update_service_series(draft, cluster, service, spec, rng, now_ns))):
+    if not (asked := _ask(draft, _update_service_series(draft, cluster, service, spec, now_ns))):
         if service.unloaded:
             raise FailedPrecondition(unloaded_text(service.name))
         raise FailedPrecondition(

@@ -1,7 +1,9 @@
 """Decides where backups are restored, or refuses the restore.
 
-Volumes are written in the same way as by `covey volume restore`, so a task that waits for its data goes to their node
-(`manager.volumes`). Before a dump is loaded, the volumes that it stands for are emptied, also in that way. A dump that
+A restore keeps the id of the volume that it writes. That is the slot's own, which gets the node as its home if it is
+lost. If the slot has sound volumes elsewhere, it is the node's volume of that name, a spare copy.
+
+Before a dump is loaded, the volumes that it stands for are emptied. A dump that
 is a copy of its database's file needs no task: the node writes it together with the other files of its volume.
 """
 
@@ -18,24 +20,20 @@ from covey.backups.dumped_files import ALL_FILES, dumped_files, saved_mounts
 from covey.backups.selection import ChosenBackup
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import has_dump, time_text
-from covey.model.missing_data import awaits_lost_data
 from covey.model.names import listed, node_name
-from covey.model.objects import (
-    AwaitedBackup,
-    Node,
-    Service,
-    VolumeLocation,
-    location_id,
-)
+from covey.model.objects import Node, Service, Volume
 from covey.model.quantity import plural
 from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
 from covey.model.states import NodeState
 from manager.store.lookup import find_node
 from manager.store.view import BY_VOLUME, View
-from manager.volumes.inventory import mounted_volumes
+from manager.volumes.mounts import mounted_volumes
+from manager.volumes.records import at_place, unused_id
+from manager.volumes.restores import is_restoring
+from manager.volumes.upgrade import require_migrated, require_upgraded_node
 
-from .restore_target import RestoreTarget, choose_node, other_target, own_target, target_at
+from .restore_target import RestoreTarget, choose_node, is_bound, other_target, own_target, target_at
 from .restore_warnings import open_way, overwrite_warnings
 from .sources import has_data, mounts_on
 
@@ -43,22 +41,18 @@ from .sources import has_data, mounts_on
 class RestoredVolume(NamedTuple):
     """A volume that a restore writes: it gets the `chosen` backup or, if that is None, is emptied for a dump.
 
-    `lineage` is what its copy gets once it has all its data. `mount` is the service's mount of it, if there is one.
+    `mount` is the service's mount of it, if there is one.
     """
 
     name: str
     chosen: ChosenBackup | None
-    lineage: str
     mount: Mount | None
     is_dumped: bool = False
     """Whether the service's dump stands for any of its files."""
     dump_file: str = ""
     """Set if the dump is one of its files: `KIND:PATH`, as if the volume were mounted at `/`."""
-
-    @property
-    def is_whole(self) -> bool:
-        """Whether it has all of its data once it is written, without a dump."""
-        return self.chosen is not None and not self.chosen.backup.partial
+    former_id: str = ""
+    """The volume that the slot has at this mount, unless it stays with that on another node."""
 
 
 class RestorePlan(NamedTuple):
@@ -69,8 +63,8 @@ class RestorePlan(NamedTuple):
     place: str
     volumes: Sequence[RestoredVolume]
     dump: ChosenBackup | None
-    awaited: Sequence[AwaitedBackup] = ()
-    """What the slot has waited for since the cluster was restored."""
+    id: str = ""
+    """Of the operation that its volumes get."""
     load_limit_ns: int = limits.backup_time_limit_ns
     """The time limit for loading the dump. A service's `time-limit` can only raise it, as loading takes longer."""
     service: str = ""
@@ -93,6 +87,11 @@ class RestorePlan(NamedTuple):
     """How clients reach the slot even while it is unloaded; empty if they cannot."""
 
     @property
+    def chosen(self) -> list[ChosenBackup]:
+        """All its backups, the dump first."""
+        return list(filter(None, (self.dump, *(each.chosen for each in self.volumes))))
+
+    @property
     def defers_checks(self) -> bool:
         """Whether health checks begin only after the load. A database's script waits for the server by itself."""
         return bool(self.database)
@@ -113,6 +112,7 @@ def plan_restore(
     source = chosen[0].series.source
     assert source.service, "no node gets the key of one of the cluster's own series"
     dump, files = None if source.volume else chosen[0], [each for each in chosen if each.series.source.volume]
+    require_migrated(view, "restoring a backup")
     _check_command(chosen[0], command)
     original = own_target(view, source)
     target = other_target(view, source, into) if into else original
@@ -120,30 +120,28 @@ def plan_restore(
     node = find_node(view, node_text) if node_text else choose_node(view, target, names)
     place = node.id if is_global_place(target.slot.place) else target.slot.place
     mounts = mounts_on(target.spec, place, node) if target.service else {}
-    found = _by_path(view, original, target, files, mounts) if into else _by_name(view, target, files, mounts)
+    found = _by_path(original, target, files, mounts) if into else _by_name(target, files, mounts)
     there = target_at(view, target.name, target.service, place)
     spec = _as_dumped(target.spec, dump, is_own=not into)
     dumped = sorted(name for name, mount in mounts.items() if dumped_files(spec, mount.source))
-    is_spare = any(each.id != node.id for each in there.nodes_in_use(view))
-    volumes = [
-        RestoredVolume(name, each, "" if into else _lineage(each, is_spare), mounts.get(name), name in dumped)
-        for name, each in found.items()
-    ]
     absent = [name for name in mounts if name not in found and not _has_data(view, node, name)]
     if dump is not None:
         _check_dump(view, there, node, has_volumes=bool(dumped), force=force)
-        # The volumes get the lineages that the dump was made with, so that its series goes on.
-        lineages = source.lineages
-        marks = dict(zip(dumped, lineages, strict=True)) if len(lineages) == len(dumped) and not into else {}
-        emptied = sorted({*dumped, *absent} - set(found))
-        volumes += [RestoredVolume(n, None, marks.get(n, ""), mounts[n], n in dumped) for n in emptied]
+    former = {e.mount.source: e.volume.id for e in target.slot.bound if target.follows_to(view, node)}
+    formers = {name: former.get(mount.source, "") for name, mount in mounts.items()}
+    volumes = [
+        RestoredVolume(
+            name, found.get(name), mounts.get(name), name in dumped, former_id=formers.get(name, "")
+        )
+        for name in (*found, *(sorted({*dumped, *absent} - set(found)) if dump else ()))
+    ]
     plan = RestorePlan(
         node,
         target.service.id if target.service else "",
         place,
-        _lost_last(view, node, volumes),
+        volumes,
         dump,
-        target.awaited,
+        unused_id(view, node.id, chosen[0].series.name, chosen[0].backup.at_ns),
         load_limit_ns=max(limits.backup_time_limit_ns, spec.backup.time_limit_ns if spec.backup else 0),
         service=target.name,
         database="" if command or dump is None else spec.backup_database,
@@ -152,7 +150,7 @@ def plan_restore(
     if into:
         plan = _with_storage(plan, original, target, loads_outside=dump is not None and not dumped)
         check_no_shared_storage(plan, {})
-    _check_node(view, plan, force=force)
+    check_node(view, plan, force=force)
     return _with_load(view, plan, spec)._replace(warnings=_warnings(plan, spec, absent))
 
 
@@ -176,22 +174,6 @@ def _with_load(view: View, plan: RestorePlan, spec: ServiceSpec) -> RestorePlan:
             for each in plan.volumes
         ]
     )
-
-
-def _lost_last(view: View, node: Node, volumes: Sequence[RestoredVolume]) -> list[RestoredVolume]:
-    """Order volumes for writing. A task that waits for lost ones starts as soon as those are back."""
-    copies = (view.get(VolumeLocation, location_id(node.id, each.name)) for each in volumes)
-    lost = {each.name for each in copies if each is not None and each.lost}
-    return sorted(volumes, key=lambda each: each.name in lost)
-
-
-def _lineage(chosen: ChosenBackup, is_spare: bool) -> str:
-    """Return the lineage for the copy that gets a backup. `is_spare` says that the slot stays on another node.
-
-    A spare copy gets the lineage only with the newest backup. With an earlier one it must not continue the series,
-    since nobody has chosen that older data for the slot.
-    """
-    return "" if is_spare and chosen.series.backups[-1:] != (chosen.backup,) else chosen.series.source.lineage
 
 
 def _check_command(first: ChosenBackup, command: str) -> None:
@@ -233,45 +215,38 @@ def _as_dumped(spec: ServiceSpec, dump: ChosenBackup | None, *, is_own: bool) ->
 
 
 def _has_data(view: View, node: Node, name: str) -> bool:
-    copy = view.get(VolumeLocation, location_id(node.id, name))
-    return copy is not None and (has_data(copy) or copy.shared)
+    volume = at_place(view, node.id, name)
+    return volume is not None and (has_data(volume) or volume.is_remote)
 
 
-def _paths_before(view: View, target: RestoreTarget) -> dict[str, str]:
+def _paths_before(target: RestoreTarget) -> dict[str, str]:
     """Map the names that the volumes of a slot have had to their mount paths.
 
     A name may be a template that includes the node, so it may differ on the node of the restore.
     """
-    if target.service is None:
-        return {}
-    ids = {target.slot.place, *(copy.node_id for copy in target.slot.copies)}
-    nodes = [*filter(None, (view.get(Node, id) for id in ids))] or [Node()]
-    before = (mounts_on(target.spec, target.slot.place, node) for node in nodes)
-    paths = {name: mount.target for each in before for name, mount in each.items()}
-    by_source = {each.source: each.target for each in saved_mounts(target.spec)}
-    return paths | {
-        each.volume: by_source[each.source] for each in target.awaited if each.source in by_source
+    plain = mounts_on(target.spec, target.slot.place, Node())
+    return {name: mount.target for name, mount in plain.items()} | {
+        each.volume.name: each.mount.target for each in target.slot.bound
     }
 
 
 def _by_name(
-    view: View, target: RestoreTarget, files: Sequence[ChosenBackup], mounts: Mapping[str, Mount]
+    target: RestoreTarget, files: Sequence[ChosenBackup], mounts: Mapping[str, Mount]
 ) -> dict[str, ChosenBackup]:
     """Map the name of each volume on the node of the restore to its backup, for the service that the backups are of."""
-    paths, names = _paths_before(view, target), {mount.target: name for name, mount in mounts.items()}
+    paths, names = _paths_before(target), {mount.target: name for name, mount in mounts.items()}
     volumes = (each.series.source.volume for each in files)
     return {names.get(paths.get(old, ""), old): each for old, each in zip(volumes, files, strict=True)}
 
 
 def _by_path(
-    view: View,
     original: RestoreTarget,
     target: RestoreTarget,
     files: Sequence[ChosenBackup],
     mounts: Mapping[str, Mount],
 ) -> dict[str, ChosenBackup]:
     """Map the volumes of another service to the backups of the volumes that the original has at the same paths."""
-    paths, found = _paths_before(view, original), dict[str, ChosenBackup]()
+    paths, found = _paths_before(original), dict[str, ChosenBackup]()
     names = {mount.target.rstrip("/"): name for name, mount in mounts.items()}
     for each in files:
         volume = each.series.source.volume
@@ -343,7 +318,7 @@ def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: b
     is_to_start = (
         service is not None and service.stopped and slot_number(slot.place) <= target.spec.mode.replicas
     )
-    if service is None or not (slot.task or slot.copies or is_to_start):
+    if service is None or not (slot.task or slot.bound or is_to_start):
         what = f"service {target.name}" if service is None else f"task {target.shown} for {there}"
         raise NotFound(
             f"a dump is loaded by a task, and there is no {what}; create or scale the service first"
@@ -375,19 +350,23 @@ def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: b
         )
 
 
-def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
+def check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
     """Check that the node can write the volumes now: none is moved or in use, and only `force` replaces data."""
-    node, names = plan.node, [each.name for each in plan.volumes]
-    there = f"node {node_name(node)}"
-    if node.status.state is not NodeState.READY:
+    node, there = plan.node, f"node {node_name(plan.node)}"
+    if (view.get(Node, node.id) or Node()).status.state is not NodeState.READY:
         raise FailedPrecondition(f"{there} is not ready; choose another one with --node")
-    for name in names:
-        if any(each.move for each in view.find(VolumeLocation, BY_VOLUME, name)):
-            raise FailedPrecondition(f"volume {name} is being moved; restore it afterwards")
+    for each in plan.volumes:
+        require_upgraded_node(view, node.id, "restoring a backup")
+        _check_volume(view, plan, each)
+    present = [
+        e for each in plan.volumes for e in view.find(Volume, BY_VOLUME, each.name) if e.home == node.id
+    ]
+    # Tasks that are left on a volume with a fault are stopped when the restore begins.
+    names = {e.name for e in plan.volumes} - {e.name for e in present if e.fault and is_bound(view, e)}
     users = (
         view.get(Service, task.service_id)
         for name, task in mounted_volumes(view, node)
-        if name in names and task.desired_state.wants_up and not awaits_lost_data(task)
+        if name in names and task.desired_state.wants_up
     )
     if running := sorted({each.name for each in users if each is not None}):
         raise NodeHasData(
@@ -396,8 +375,7 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
             f"stop {plural(len(running), 'it', 'them')} first "
             f"(`covey service stop {' '.join(running)}`), then restore with --force",
         )
-    copies = filter(None, (view.get(VolumeLocation, location_id(node.id, name)) for name in names))
-    if not force and (filled := [each.name for each in copies if has_data(each)]):
+    if not force and (filled := [e.name for e in present if has_data(e) and e.retirement is None]):
         # The message must not advise `backup run`. That would make a new newest backup, and could make the one that
         # is to be restored expire.
         save = f"`covey volume backup --node {node_name(node)} -o FILE {filled[0]}` saves them first"
@@ -406,6 +384,23 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
             node,
             f"volume {listed(filled)} has data on {there}; --force replaces it, and {fate}"
             + ("" if plan.dump else ". Or choose another node with --node"),
+        )
+
+
+def _check_volume(view: View, plan: RestorePlan, volume: RestoredVolume) -> None:
+    former, present = view.get(Volume, volume.former_id), at_place(view, plan.node.id, volume.name)
+    if any(each and each.operation and not is_restoring(each) for each in (former, present)):
+        raise FailedPrecondition(f"volume {volume.name} is being moved; restore it afterwards")
+    if (
+        former
+        and present
+        and former != present
+        and is_bound(view, present)
+        and not is_global_place(plan.place)
+    ):
+        raise FailedPrecondition(
+            f"volume {volume.name} on node {node_name(plan.node)} belongs to other tasks; choose another node with "
+            f"--node, or remove it first: covey volume rm --node {node_name(plan.node)} {volume.name}"
         )
 
 

@@ -1,123 +1,248 @@
 """Notes in the store how far a planned restore has got, and reads that back.
 
-A slot is marked as `unloaded` before its volumes are emptied for a dump, and stays so until the load has succeeded.
+All its volumes are busy from `begin_restore` until the last is written (`manager.volumes.restores`). A slot is marked as
+`unloaded` before its volumes are emptied for a dump, and stays so until the load has succeeded.
 """
+
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from covey.errors import NotFound
-from covey.model.backups import SeriesEntry, series_name
-from covey.model.objects import BackupSeries, Node, Service, Task, VolumeClaim, VolumeLocation, location_id
-from covey.model.services.slot_key import is_global_place, slot_number
-from covey.model.states import TaskState
+from covey.backups.selection import ChosenBackup
+from covey.derived.bindings import binding_for, is_split, uses_own_node
+from covey.errors import FailedPrecondition, NotFound
+from covey.model.backups import series_name
+from covey.model.binding_owners import CLUSTER, node_owner, services_of, slot_owner
+from covey.model.chosen_backups import series_with
+from covey.model.names import node_name
+from covey.model.objects import (
+    Advice,
+    BackupSeries,
+    Binding,
+    Service,
+    Task,
+    Volume,
+    VolumeMark,
+    VolumeOperation,
+)
+from covey.model.services.slot_key import slot_number
+from covey.model.states import OperationKind, TaskState, VolumeFault, VolumeState
 from covey.model.updates.stable_revision import stable_revision
+from covey.model.volume_marks import mark_of
+from covey.model.volume_sharing import is_separate
+from covey.model.volume_states import has_directory
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
-from manager.store.view import BY_SLOT, View
-from manager.volumes.awaited_backups import end_waits
-from manager.volumes.claims import claim_before_start, claim_restored
-from manager.volumes.copies import confirmed, filled_from_backup, get_or_new, without_awaited_dump
-from manager.volumes.lost_data import note_recovered
-from manager.volumes.rewinds import note_rewind
-from manager.volumes.spares import note_chosen_backups, note_replaced, note_restored_backup
+from manager.store.view import BY_BOUND, BY_STATE, BY_VOLUME, View
+from manager.volumes import records
+from manager.volumes.doubts import settle_all
+from manager.volumes.restores import end_restore
+from manager.volumes.rewinds import note_rewind, note_rewound
+from manager.volumes.spares import keep_survivors, note_chosen_backups, note_new_files
 
-from .restore_plan import RestoredVolume, RestorePlan
-from .restore_target import target_at
+from .restore_plan import RestoredVolume, RestorePlan, check_node
+from .restore_target import is_bound, target_at
 from .sources import best_tasks
+from .stamps import highest, with_stamps
 
 
-def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_whole: bool) -> None:
-    """Note that a restore has replaced the data of a volume, and end a restored cluster's wait for that volume.
+class WrittenVolume(NamedTuple):
+    """The directory that a node has written for `volume`. `before` is that as `begin_restore` returned it."""
 
-    `is_whole` says that the volume has all its data now. Only then does its copy get the lineage of the series.
-    """
-    if draft.get(Node, plan.node.id) is not None:
-        before = get_or_new(draft, plan.node.id, volume.name)
-        replaced = "" if before.lost or before.gone_back else before.lineage or before.former_lineage
-        if is_whole and replaced not in ("", volume.lineage):
-            note_replaced(draft, replaced)
-        location = filled_from_backup(
-            before,
-            volume.lineage,
-            is_whole=is_whole,
-            awaits_dump=plan.dump is not None and plan.place in _service(draft, plan).unloaded,
+    volume: RestoredVolume
+    before: Volume
+    mark: VolumeMark
+    created_ns: int = 0
+    undo: Advice | None = None
+
+
+def begin_restore(
+    draft: Draft, plan: RestorePlan, finish: Advice, now_ns: int, *, force: bool
+) -> list[Volume]:
+    """Make the volumes of a plan busy, and return them in its order. It takes over from an unfinished restore."""
+    check_node(draft, plan, force=force)
+    if leaving := retiring_volumes(draft, plan):
+        raise FailedPrecondition(
+            f"node {node_name(plan.node)} has yet to put its old volume {leaving[0].name} into the trash; remove the "
+            "containers that have it, and try again"
         )
-        draft.put(location)
-        taken = list(filter(None, (volume.chosen, plan.dump) if location.lineage else ()))
-        for chosen in taken:
-            _continue_series(draft, chosen.series)
-            note_restored_backup(draft, location, chosen.series.name, chosen.backup.at_ns)
-        note_chosen_backups(draft, location, {each.series.name: each.backup for each in taken})
-        met = [each for each in plan.awaited if volume.mount and each.source == volume.mount.source]
-        for each in end_waits(draft, met.__contains__, plan.node.id):
-            if is_global_place(each.place):
-                draft.put(confirmed(location))
-            else:
-                claim_restored(draft, each, location)
-        service = draft.get(Service, plan.service_id)
-        if service and is_whole and volume == plan.volumes[-1] and plan.place not in service.unloaded:
-            _note_complete(draft, plan, service)
+    operation = VolumeOperation(plan.id, OperationKind.RESTORE, plan.node.id, finish=finish)
+    return [_begin(draft, plan, each, operation, now_ns) for each in plan.volumes]
 
 
-def _note_complete(draft: Draft, plan: RestorePlan, service: Service) -> None:
-    """Record that the slot has its data back, unless the restore has only made a spare copy."""
-    slot, names = slot_number(plan.place), [each.name for each in plan.volumes]
-    claimed = draft.find(VolumeLocation, BY_SLOT, (service.name, slot))
-    if all(plan.node.id in (each.node_id, each.restored_on) for each in claimed):
-        lost = {name for each in service.lost_data if each.slot == slot for name in each.volumes}
-        for name in () if claimed else sorted(lost.intersection(names)):
-            claim_before_start(draft, VolumeClaim(service.name, slot), plan.node.id, name)
-        chosen = (
-            filter(None, (plan.dump, *(each.chosen for each in plan.volumes))) if not plan.original else ()
+def retiring_volumes(view: View, plan: RestorePlan) -> list[Volume]:
+    """List the old volumes on the node of a plan for which it would put the restored ones into the trash."""
+    found = (volume for each in plan.volumes for volume in view.find(Volume, BY_VOLUME, each.name))
+    return [each for each in found if each.home == plan.node.id and each.retirement is not None]
+
+
+def _begin(
+    draft: Draft, plan: RestorePlan, volume: RestoredVolume, operation: VolumeOperation, now_ns: int
+) -> Volume:
+    """Make a volume busy, and also the one whose directory it will take."""
+    former = draft.get(Volume, volume.former_id)
+    if former and former.operation and former.operation.to_node_id != plan.node.id:
+        end_restore(draft, former, now_ns)
+    former, present = draft.get(Volume, volume.former_id), records.at_place(draft, plan.node.id, volume.name)
+    moves = former is not None and former.name == volume.name and not (present and is_bound(draft, present))
+    found = list(filter(None, (former if moves else None, present)))
+    found = found or [records.place(draft, plan.node, volume.name, now_ns)]
+    undo = found[0].operation.undo if found[0].operation else None
+    return [records.begin(draft, each, replace(operation, undo=undo)) for each in found][0]
+
+
+def mark_to_exceed(view: View, plan: RestorePlan, volume: Volume) -> VolumeMark:
+    """Return the highest generation and stamp that the store or a listed backup knows of a volume."""
+    stored = (mark for each in series_with(view.all(BackupSeries), volume.id) for mark in each.stamps)
+    backups = (backup for each in plan.chosen for backup in each.series.backups)
+    now = view.get(Volume, volume.id) or volume
+    return highest(volume.id, (mark_of(now), *stored, *(mark for each in backups for mark in each.marks)))
+
+
+def busy_volumes(view: View, plan: RestorePlan) -> list[Volume]:
+    """List the volumes that the restore of a plan has."""
+    return [
+        e for e in view.find(Volume, BY_STATE, VolumeState.BUSY) if e.operation and e.operation.id == plan.id
+    ]
+
+
+def call_off_restore(draft: Draft, plan: RestorePlan, now_ns: int, *, is_untouched: bool) -> None:
+    """End a restore that has left nothing half done. Unless `is_untouched`, the node may have written its volume."""
+    for volume in busy_volumes(draft, plan):
+        end_restore(draft, volume, now_ns, is_untouched=is_untouched)
+
+
+def note_written(draft: Draft, plan: RestorePlan, written: WrittenVolume, now_ns: int) -> None:
+    """Note that the node has replaced the files of a volume, and is its home. With the last one, all become ready."""
+    was = draft.get(Volume, written.before.id)
+    if was is None or was.operation is None or was.operation.id != plan.id:
+        raise FailedPrecondition(
+            f"another command has ended the restore of volume {written.volume.name}; to repeat it, add --force"
         )
-        note_recovered(draft, service, plan.place, names, [each.series.name for each in chosen])
+    volume = note_new_files(draft, replace(was, fault=written.before.fault), now_ns)
+    heirs = _make_room(draft, plan, volume)
+    mark = highest(volume.id, (mark_of(volume), written.mark))
+    volume = replace(volume, generation=mark.generation, stamp=mark.stamp, created_ns=written.created_ns)
+    volume = replace(volume, is_marked=True, origin="", is_written=True, copied_from="")
+    volume = records.finish(draft, replace(volume, awaits_dump=plan.dump is not None), plan.node)
+    if was.home != plan.node.id:
+        records.leave(draft, was, was.home, records.PINNED, now_ns)
+    for owner in (*heirs, *_owners(draft, plan, written.volume, volume)):
+        records.bind(draft, owner, volume)
+    _note_chosen(draft, plan, written.volume, volume)
+    note_rewound(draft, volume)
+    records.begin(draft, volume, replace(was.operation, undo=written.undo))
+    if written.volume.name == plan.volumes[-1].name:
+        ready = [records.finish(draft, each, plan.node) for each in busy_volumes(draft, plan)]
+        for each in ready if plan.dump is None else ():
+            _note_whole(draft, each)
+        settle_all(draft)
 
 
-def _continue_series(draft: Draft, entry: SeriesEntry) -> None:
-    """Store the newest backup of a restored series again, if the cluster has forgotten it.
+def _make_room(draft: Draft, plan: RestorePlan, volume: Volume) -> list[str]:
+    """Record that the node's other volumes of this name have lost their directory, and return who was bound to them."""
+    owners = list[str]()
+    for other in draft.find(Volume, BY_VOLUME, volume.name):
+        if other.home != plan.node.id or other.id == volume.id:
+            continue
+        for binding in draft.find(Binding, BY_BOUND, other.id):
+            owners.append(binding.owner)
+            records.unbind(draft, binding)
+        gone = replace(other, fault=VolumeFault.REPLACED if has_directory(other) else other.fault)
+        if other.state is VolumeState.OLD:
+            records.amend(draft, gone)
+        else:
+            records.supersede(draft, records.cancel(draft, gone) if other.operation else gone, None)
+    return owners
 
-    It does so once the slot claims a copy without the lineage. A waiting task may do that before `note_written`.
-    """
-    cluster = get_cluster(draft)
-    series = draft.get(BackupSeries, entry.name) or BackupSeries(entry.name, source=entry.source)
-    if entry.backups and not series.good_id and entry.name == series_name(cluster.id, entry.source):
-        newest = entry.backups[-1]
-        series = replace(series, is_partial=newest.partial)
-        draft.put(
-            replace(series, address=cluster.backups.address, good_id=newest.id, good_at_ns=newest.at_ns)
-        )
+
+def _owners(draft: Draft, plan: RestorePlan, restored: RestoredVolume, volume: Volume) -> list[str]:
+    """Name the owners to bind to a written volume. If it takes the place of one of another name or node, that ends."""
+    if (service := draft.get(Service, plan.service_id)) is None or restored.mount is None:
+        return []
+    spec, task = (
+        stable_revision(draft, service).spec,
+        Task(slot=slot_number(plan.place), node_id=plan.node.id),
+    )
+    former = draft.get(Volume, restored.former_id)
+    if former is not None and former.name != volume.name and former.operation is None:
+        for binding in draft.find(Binding, BY_BOUND, former.id):
+            records.unbind(draft, binding)
+        records.supersede(draft, keep_survivors(draft, former), records.PINNED)
+    if binding_for(draft, spec, task, volume.name) is not None:
+        return []
+    if uses_own_node(spec):
+        return [node_owner(plan.node.id)]
+    return [slot_owner(spec.name, task.slot) if is_separate(spec) or is_split(draft, spec) else CLUSTER]
+
+
+def _note_chosen(draft: Draft, plan: RestorePlan, restored: RestoredVolume, volume: Volume) -> None:
+    """Note which backups a volume goes on from."""
+    taken = list(filter(None, (restored.chosen, plan.dump)))
+    for chosen in taken:
+        if volume.id in chosen.series.source.lineages:
+            _continue_series(draft, chosen)
+    note_chosen_backups(draft, volume, {each.series.name: each.backup for each in taken})
+
+
+def _continue_series(draft: Draft, chosen: ChosenBackup) -> None:
+    """Store what a restore has learnt of its series: the store may be older than its backups."""
+    entry, cluster = chosen.series, get_cluster(draft)
+    if not entry.backups or entry.name != series_name(cluster.id, entry.source):
+        return
+    series, newest = (
+        draft.get(BackupSeries, entry.name) or BackupSeries(entry.name, source=entry.source),
+        entry.backups[-1],
+    )
+    if series.good_at_ns < newest.at_ns or not series.good_id:
+        series = replace(series, address=cluster.backups.address, is_partial=newest.partial)
+        series = replace(series, good_id=newest.id, good_at_ns=newest.at_ns)
+    # With the newest backup, the volume lacks nothing that a backup has.
+    draft.put(replace(with_stamps(series, newest.marks if chosen.backup == newest else ()), gone_back=None))
+
+
+def _note_whole(draft: Draft, volume: Volume) -> None:
+    """A volume has all its data, so what an empty start has left is no longer missed."""
+    records.amend(draft, replace(volume, awaits_dump=False))
+    for binding in draft.find(Binding, BY_BOUND, volume.id):
+        draft.put(replace(binding, replaced_id=""))
+
+
+def _written_volumes(view: View, plan: RestorePlan) -> list[Volume]:
+    return list(filter(None, (records.at_place(view, plan.node.id, each.name) for each in plan.volumes)))
 
 
 def set_awaits_dump(draft: Draft, plan: RestorePlan, awaits: bool) -> bool:
-    """Mark the slot of a restore as unloaded, which keeps clients from it, or remove the mark.
-
-    Returns whether clients were kept away before: the slot had the mark already, or it has no volumes and has waited
-    for this dump since the cluster was restored. Setting the mark ends that wait.
-    """
-    met = [each for each in plan.awaited if awaits and not each.source]
-    has_waited = bool(end_waits(draft, met.__contains__, plan.node.id))
+    """Mark the slot of a restore as unloaded, which keeps clients from it, or remove the mark. Tell whether it had it."""
     service = _service(draft, plan)
     others = tuple(each for each in service.unloaded if each != plan.place)
     if awaits and others == service.unloaded:
         # The slot was not unloaded, so it has been using whatever an earlier load has left. That is real data now,
         # and `failed_loads` must not name it.
-        written = (draft.get(VolumeLocation, location_id(plan.node.id, each.name)) for each in plan.volumes)
-        claimed = target_at(draft, service.name, service, plan.place).slot.copies
-        for copy in (*filter(None, written), *claimed):
-            draft.put(without_awaited_dump(copy))
+        bound = target_at(draft, service.name, service, plan.place).slot.volumes
+        for volume in (each for each in (*_written_volumes(draft, plan), *bound) if each.awaits_dump):
+            records.amend(draft, replace(volume, awaits_dump=False))
     now = (*others, plan.place) if awaits else others
     unchecked = tuple(e for e in now if (plan.defers_checks if e == plan.place else e in service.unchecked))
     loaded = service.dumps_loaded + (1 if awaits else 0)
     draft.put(replace(service, unloaded=now, unchecked=unchecked, dumps_loaded=loaded))
-    return has_waited or others != service.unloaded
+    return others != service.unloaded
 
 
 def note_loaded(draft: Draft, plan: RestorePlan) -> None:
     """Note that the dump has been loaded."""
     set_awaits_dump(draft, plan, False)
-    for volume in plan.volumes:
-        note_written(draft, plan, volume, is_whole=True)
+    for volume in _written_volumes(draft, plan):
+        _note_whole(draft, volume)
     note_rewind(draft, plan.service_id, slot_number(plan.place))
+
+
+def foresee_restore(draft: Draft, plan: RestorePlan) -> None:
+    """Write the volumes of a plan as its restore would leave them. The draft is not to be committed."""
+    operation = VolumeOperation(plan.id, OperationKind.RESTORE, plan.node.id)
+    begun = [_begin(draft, plan, each, operation, 0) for each in plan.volumes]
+    for volume, before in zip(plan.volumes, begun, strict=True):
+        note_written(draft, plan, WrittenVolume(volume, before, mark_of(before)), 0)
 
 
 def failed_loads(view: View, plan: RestorePlan) -> set[str]:
@@ -129,9 +254,11 @@ def failed_loads(view: View, plan: RestorePlan) -> set[str]:
     service = view.get(Service, plan.service_id)
     if service is None or plan.place not in service.unloaded:
         return set()
-    copies = filter(None, (view.get(VolumeLocation, location_id(plan.node.id, e.name)) for e in plan.volumes))
     return {
-        e.name for e in copies if e.awaits_dump and all(claim.service == service.name for claim in e.claims)
+        volume.name
+        for volume in _written_volumes(view, plan)
+        if volume.awaits_dump
+        and all(services_of(e) <= {service.name} for e in view.find(Binding, BY_BOUND, volume.id))
     }
 
 

@@ -4,35 +4,26 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from covey.derived.copy_state import OLD, copy_state
-from covey.derived.lost_data import is_scaled_away
+from covey.derived.bindings import bound_mounts
+from covey.derived.bindings import slots_of as slots_bound_to
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import series_name, slot_name
-from covey.model.missing_data import awaited_data, awaits_lost_data
+from covey.model.binding_owners import services_of
 from covey.model.names import listed, node_name
-from covey.model.objects import (
-    AwaitedBackup,
-    BackupSeries,
-    BackupSource,
-    Node,
-    Revision,
-    Service,
-    Task,
-    VolumeLocation,
-)
+from covey.model.objects import BackupSeries, BackupSource, Binding, Node, Revision, Service, Task, Volume
 from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.specs import ServiceSpec
-from covey.model.states import NodeState
+from covey.model.states import NodeState, VolumeState
 from covey.model.updates.stable_revision import stable_revision
 from manager.scheduler.feasibility import fits_once_stopped
-from manager.scheduler.sidecars import owner_service, sidecar_services, sidecars_of
+from manager.scheduler.sidecars import owner_service, sidecar_services
 from manager.scheduler.task_group import read_group
 from manager.store.lookup import find_service, get_cluster
-from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
-from manager.volumes.awaited_backups import awaited_backups
-from manager.volumes.spares import current_copies
+from manager.store.view import BY_BOUND, BY_NAME, BY_NODE, BY_REPLACED, BY_VOLUME, View
+from manager.volumes.restores import is_restoring
+from manager.volumes.upgrade import VOLUMES_SINCE
 
-from .sources import SlotCopies, database_volumes, slots_of
+from .sources import SlotVolumes, database_volumes, has_data, slot_at, slots_of
 
 
 class NoEmptyNode(FailedPrecondition):
@@ -49,26 +40,30 @@ class RestoreTarget(NamedTuple):
     name: str
     service: Service | None
     spec: ServiceSpec
-    slot: SlotCopies
-    awaited: Sequence[AwaitedBackup]
-    """What the slot has waited for since the cluster was restored."""
+    slot: SlotVolumes
 
     @property
     def shown(self) -> str:
         """The name of the slot."""
         return slot_name(BackupSource(self.name, self.slot.place)) if self.slot.place else self.name
 
-    @property
-    def waits(self) -> bool:
-        """Whether its task waits for its data."""
-        return self.slot.task is not None and awaited_data(self.slot.task) is not None
-
     def nodes_in_use(self, view: View) -> list[Node]:
-        """List the ready nodes that have the slot's task or its copies; none while the task waits for its data."""
-        task = self.slot.task
-        runs_on = [task.node_id] if task and task.desired_state.wants_up else []
-        nodes = (view.get(Node, id) for id in (*runs_on, *(copy.node_id for copy in self.slot.copies)))
-        return [each for each in nodes if each and each.status.state is NodeState.READY and not self.waits]
+        """List the ready nodes that have a sound volume of the slot or, if it has no volumes, its task."""
+        task, volumes = self.slot.task, self.slot.volumes
+        runs_on = [task.node_id] if task and task.desired_state.wants_up and not volumes else []
+        nodes = (view.get(Node, id) for id in (*runs_on, *(each.home for each in volumes if not each.fault)))
+        return [each for each in nodes if each and each.status.state is NodeState.READY]
+
+    def follows_to(self, view: View, node: Node) -> bool:
+        """Tell whether a restore on a node takes the slot's volumes there. Otherwise, it leaves them as they are.
+
+        A global task stays with its node, so its volume goes on elsewhere only if that is removed or unconfirmed.
+        """
+        if any(each.id != node.id for each in self.nodes_in_use(view)):
+            return False
+        if is_global_place(self.slot.place) and view.get(Node, self.slot.place) not in (None, node):
+            return any(map(is_in_doubt, self.slot.volumes))
+        return True
 
     def fits(self, view: View, node: Node) -> bool:
         """Tell whether a node could take the slot's task."""
@@ -82,7 +77,7 @@ class RestoreTarget(NamedTuple):
         stable, own = stable_revision(view, self.service), view.get(Revision, revision_id)
         # A change of placement replaces no task, but holds for the next one. A task that waits gets a successor.
         is_like_next = own is not None and own.restart_generation == stable.restart_generation
-        if self.slot.task and not self.service.stopped and (is_like_next or self.waits):
+        if self.slot.task and not self.service.stopped and (is_like_next or not self.nodes_in_use(view)):
             revision_id = stable.id
         group = read_group(view, (self.service.id, revision_id))
         groups = [(group, task)]
@@ -96,27 +91,35 @@ class RestoreTarget(NamedTuple):
 
     def partner_obstacle(self, view: View, node: Node) -> str:
         """Say why its owner or a sidecar would keep the slot's task from running on a node; empty if none would."""
-        for each in sidecars_of(view, self.name):
-            if each.waits_for_data and node.id not in (each.data_nodes or ()):
-                name = each.service.name
+        for each in sidecar_services(view, self.name):
+            if not each.stopped and _homes(view, each) - {node.id}:
+                name = each.name
                 return f"its sidecar {name} has its data elsewhere; `covey service stop {name}`, and restore that last"
         if not (name := self.spec.task.network_of):
             return ""
         owner = owner_service(view, self.spec)
-        group = None if owner is None or owner.stopped else read_group(view, (owner.id, owner.revision_id))
-        if group is None or not group.revision.spec.mode.replicas:
+        if owner is None or owner.stopped or not stable_revision(view, owner).spec.mode.replicas:
             return f"its main service {name} is not running; start that first"
-        data = group.volumes and group.volumes.find(Task(service_id=group.service.id, slot=1))
-        if data and data.copies and node.id not in data.nodes | data.restored_nodes:
+        if _homes(view, owner) - {node.id}:
             return f"its main service {name} has its data elsewhere; restore that first"
         return ""
 
-    def nodes_of_partners(self, view: View) -> list[str]:
+    def nodes_of_partners(self, view: View) -> set[str]:
         """List the nodes that have data of the services which share a network with this one."""
         owner = self.spec.task.network_of or self.name
-        names = sorted({owner, *(each.name for each in sidecar_services(view, owner))} - {self.name})
-        copies = (each for name in names for each in view.find(VolumeLocation, BY_SERVICE, name))
-        return [each.restored_on or each.node_id for each in copies]
+        partners = (*view.find(Service, BY_NAME, owner), *sidecar_services(view, owner))
+        return {id for each in partners if each.name != self.name for id in _homes(view, each)}
+
+
+def _homes(view: View, service: Service) -> set[str]:
+    """List the homes of the written volumes of a service's first slot."""
+    bound = bound_mounts(view, stable_revision(view, service).spec, Task(service_id=service.id, slot=1))
+    return {each.volume.home for each in bound if each.volume.is_written}
+
+
+def is_in_doubt(volume: Volume) -> bool:
+    """Tell whether a volume is in doubt, or was when its restore began."""
+    return (volume.operation.before if volume.operation else volume.state) is VolumeState.IN_DOUBT
 
 
 def own_target(view: View, source: BackupSource) -> RestoreTarget:
@@ -134,21 +137,22 @@ def _heir(view: View, source: BackupSource) -> tuple[Service, int] | None:
 
     Of several, a dump goes to a database, and else the one with the same number is first.
     """
-    name, lineages = series_name(get_cluster(view).id, source), source.lineages
-    known = view.get(BackupSeries, name) or BackupSeries()
-    copies = [each for volume in known.volumes or [source.volume] for each in current_copies(view, volume)]
-    copies = [each for each in copies if each.lineage and each.lineage in lineages] or copies
-    claims = (claim for each in copies for claim in each.claims)
-    slots = [(each, claim.slot) for claim in claims for each in view.find(Service, BY_NAME, claim.service)]
-    losing = (each for each in view.all(Service) if each.lost_data and not each.pending_delete)
-    slots = [(each, loss.slot) for each in losing for loss in each.lost_data if name in loss.series] or slots
+    known = view.get(BackupSeries, series_name(get_cluster(view).id, source)) or BackupSeries()
+    successors = [e.volume_id for id in source.lineages for e in view.find(Binding, BY_REPLACED, id)]
+    named = [
+        e.volume_id for name in known.volumes or [source.volume] for e in view.find(Binding, BY_VOLUME, name)
+    ]
+
+    def slots(ids: Sequence[str]) -> list[tuple[Service, int]]:
+        volumes = filter(None, (view.get(Volume, id) for id in ids))
+        return [slot for each in volumes for slot in slots_bound_to(view, each) if slot[1]]
 
     def rank(slot: tuple[Service, int]) -> tuple[bool, bool, str, int]:
         service, number = slot
         is_unfit = not source.volume and not database_volumes(view, service, number)
         return is_unfit, str(number) != source.place, service.name, number
 
-    return min((each for each in slots if not is_scaled_away(view, *each)), key=rank, default=None)
+    return min(slots(successors) or slots(source.lineages) or slots(named), key=rank, default=None)
 
 
 def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:
@@ -180,12 +184,14 @@ def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:
 
 
 def target_at(view: View, name: str, service: Service | None, place: str) -> RestoreTarget:
-    """Return the slot of a service at a place. If it has no such slot now, the result has no task and no copies."""
-    spec = stable_revision(view, service).spec if service else ServiceSpec()
-    slots = slots_of(view, service, spec) if service else []
-    slot = next((each for each in slots if each.place == place), SlotCopies(place, None, ()))
-    awaited = [each for each in awaited_backups(view) if (each.service, each.place) == (name, place)]
-    return RestoreTarget(name, service, spec, slot, awaited)
+    """Return the slot of a service at a place. If it has no such number now, the result has no task and no volumes."""
+    if service is None:
+        return RestoreTarget(name, None, ServiceSpec(), SlotVolumes(place, None))
+    spec = stable_revision(view, service).spec
+    absent = slot_at(view, spec, place, None) if is_global_place(place) else SlotVolumes(place, None)
+    return RestoreTarget(
+        name, service, spec, next((e for e in slots_of(view, service, spec) if e.place == place), absent)
+    )
 
 
 def choose_node(view: View, target: RestoreTarget, volumes: Collection[str]) -> Node:
@@ -197,31 +203,32 @@ def choose_node(view: View, target: RestoreTarget, volumes: Collection[str]) -> 
     """
     ready = {node.id: node for node in view.all(Node) if node.status.state is NodeState.READY}
     slot = target.slot
-    if slot.task is not None and awaits_lost_data(slot.task) and slot.task.node_id in ready:
-        return ready[slot.task.node_id]
-    had = (*(each.now_on for each in target.awaited), *(copy.node_id for copy in slot.copies))
-    for id in (*had, slot.task.node_id if slot.task else "", slot.place):
-        # A slot whose task waits for its data needs a new node. But if it has waited since the cluster was restored,
-        # an earlier restore may have written its other volumes to this node.
-        if id in ready and (target.awaited or not target.waits):
+    begun = (each.operation.to_node_id for each in slot.volumes if each.operation and is_restoring(each))
+    homes = [each.home for each in slot.volumes] or [slot.task.node_id if slot.task else ""]
+    for id in (*(each.id for each in target.nodes_in_use(view)), *begun, *homes, slot.place):
+        if id in ready:
             return ready[id]
     if target.service is not None and not is_global_place(slot.place):
-        names = {*(copy.name for copy in slot.copies), *volumes}
-        copies = [each for name in sorted(names) for each in view.find(VolumeLocation, BY_VOLUME, name)]
-        for each in copies:
-            if each.unfinished_restore is not None and not each.claims and each.node_id in ready:
-                return ready[each.node_id]  # an interrupted restore has chosen it
-        return _empty_node(view, target, ready.values(), [each for each in copies if each.used])
+        names = {*(each.name for each in slot.volumes), *volumes}
+        found = [each for name in sorted(names) for each in view.find(Volume, BY_VOLUME, name)]
+        for each in found:
+            if is_restoring(each) and not is_bound(view, each) and each.home in ready:
+                return ready[each.home]  # an interrupted restore has chosen it
+        taken = [e for e in found if is_bound(view, e) or (has_data(e) and e.retirement is None)]
+        return _empty_node(view, target, ready.values(), taken)
     if len(ready) == 1:
         return next(iter(ready.values()))
     why = "the service does not exist" if target.service is None else "its own node is not ready"
     raise FailedPrecondition(f"cannot choose a node for {target.shown}, as {why}; specify one with --node")
 
 
-def _empty_node(
-    view: View, target: RestoreTarget, ready: Collection[Node], filled: Sequence[VolumeLocation]
-) -> Node:
-    """Choose the best node that can run a slot and has none of the `filled` copies, or say why there is none."""
+def is_bound(view: View, volume: Volume) -> bool:
+    """Tell whether a binding names a volume."""
+    return bool(view.find(Binding, BY_BOUND, volume.id))
+
+
+def _empty_node(view: View, target: RestoreTarget, ready: Collection[Node], filled: Sequence[Volume]) -> Node:
+    """Choose the best node that can run a slot and has none of the `filled` volumes, or say why there is none."""
     near, begin = target.nodes_of_partners(view), f"cannot choose a node for {target.shown}"
     ranked = sorted(ready, key=lambda each: (each.id not in near, _node_rank(view, target, each)))
     able = [e for e in ranked if target.fits(view, e)]
@@ -230,11 +237,11 @@ def _empty_node(
             f"{begin}, as no node that is up can run it; `covey service why {target.name}` shows why. Add a node, or "
             "change the service's constraints or reservations"
         )
-    if empty := [node for node in able if all(each.node_id != node.id for each in filled)]:
+    if empty := [node for node in able if all(each.home != node.id for each in filled)]:
         return empty[0]
     for node in able:
-        if not any(each.claims for each in filled if each.node_id == node.id):
-            names = listed([each.name for each in filled if each.node_id == node.id])
+        if not any(is_bound(view, each) for each in filled if each.home == node.id):
+            names = listed([each.name for each in filled if each.home == node.id])
             raise NoEmptyNode(
                 node,
                 f"{begin}, as each one that can run it has files in its volumes; node {node_name(node)} has an unused "
@@ -245,9 +252,12 @@ def _empty_node(
     )
 
 
-def _node_rank(view: View, target: RestoreTarget, node: Node) -> tuple[int, int, int, str]:
-    """Return a node's sort key, to spread as the scheduler does: fewest slots of the service, then copies, then tasks."""
+def _node_rank(view: View, target: RestoreTarget, node: Node) -> tuple[bool, int, int, int, str]:
+    """Return a node's sort key, to spread as the scheduler does: fewest slots of the service, then volumes, then tasks."""
     tasks = [each for each in view.find(Task, BY_NODE, node.id) if each.desired_state.wants_up]
-    copies = [e for e in view.find(VolumeLocation, BY_NODE, node.id) if e.used and copy_state(e) not in OLD]
-    own = sum(claim.service == target.name for copy in copies for claim in copy.claims)
-    return own, sum(not each.shared for each in copies), len(tasks), node_name(node)
+    volumes = [
+        e for e in view.find(Volume, BY_NODE, node.id) if has_data(e) and e.state is not VolumeState.OLD
+    ]
+    own = sum(target.name in services_of(b) for e in volumes for b in view.find(Binding, BY_BOUND, e.id))
+    is_refused = node.description.feature_level < VOLUMES_SINCE
+    return is_refused, own, sum(not each.is_remote for each in volumes), len(tasks), node_name(node)

@@ -1,50 +1,57 @@
-"""Finds what is to be saved: the copies that slots use now, the dumps of tasks, and the cluster's state and images."""
+"""Finds what is to be saved: the volumes that slots are bound to, the dumps of tasks, and the cluster's state and images."""
 
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from covey.backups.dumped_files import ALL_FILES, dumped_files, dumped_mounts, saved_mounts
+from covey.derived.bindings import BoundMount, bound_mounts
+from covey.derived.bindings import slots_of as slots_bound_to
 from covey.derived.database_servers import database_server, writable_mounts
 from covey.model.backups import IMAGES, STATE, has_dump, series_name
+from covey.model.binding_owners import owning_service, owning_slot
 from covey.model.names import listed, place_name
 from covey.model.objects import (
     BackupSeries,
     BackupSource,
+    Binding,
     Cluster,
     Node,
     Revision,
     Service,
     Task,
-    VolumeLocation,
-    location_id,
+    Volume,
 )
 from covey.model.services.serving import is_healthy, serves
-from covey.model.services.slot_key import slot_number
+from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import MountKind, TaskState
 from covey.model.updates.stable_revision import stable_revision
-from covey.model.volume_doubts import is_gone
+from covey.model.volume_states import has_directory
 from covey.model.volumes import volume_name
 from manager.images.catalog import images_in_use
 from manager.store.lookup import get_cluster
-from manager.store.view import BY_BACKUP, BY_NAME, BY_SERVICE, View
-from manager.volumes.standby_records import needs_check
+from manager.store.view import BY_BACKUP, BY_SERVICE, View
+from manager.volumes.records import at_place
 
 
-class SlotCopies(NamedTuple):
-    """A slot, with the task that `best_tasks` chooses for it, and the copies that it writes to, sorted by name."""
+class SlotVolumes(NamedTuple):
+    """A slot, with the task that `best_tasks` chooses for it, and the volumes that it writes to, sorted by name."""
 
     place: str
     task: Task | None
-    copies: Sequence[VolumeLocation]
+    bound: Sequence[BoundMount] = ()
+
+    @property
+    def volumes(self) -> list[Volume]:
+        """The volumes alone."""
+        return [each.volume for each in self.bound]
 
 
 class BackupItem(NamedTuple):
-    """What one series saves: a copy of a volume, the dump of a slot's task, or the cluster's state or images.
+    """What one series saves: a volume, the dump of a slot's task, or the cluster's state or images.
 
-    `copies` are the copies that have the data. `node_id` is empty for the cluster's items, and for the dump of a task
+    `volumes` have the data. `node_id` is empty for the cluster's items, and for the dump of a task
     that has no node yet.
 
     For a volume: it is mounted at `path`, and saved `without` the files that the slot's dump stands for. `dump` is the
@@ -54,12 +61,14 @@ class BackupItem(NamedTuple):
     source: BackupSource
     spec: ServiceSpec
     node_id: str
-    slot: SlotCopies
-    copies: Sequence[VolumeLocation] = ()
+    slot: SlotVolumes
+    volumes: Sequence[Volume] = ()
     path: str = ""
     without: Sequence[str] = ()
     beside: Sequence[BackupSource] = ()
     dump: BackupSource | None = None
+    generation: str = ""
+    """Changes whenever a restore has replaced the data. The last backup before is protected (`covey.backups.retention`)."""
 
 
 def services_with_backups(view: View) -> Iterator[tuple[Service, ServiceSpec]]:
@@ -95,77 +104,68 @@ def mounts_on(spec: ServiceSpec, place: str, node: Node) -> dict[str, Mount]:
     return {volume_name(mount, spec, task, node): mount for mount in saved_mounts(spec)}
 
 
-def slots_of(view: View, service: Service, spec: ServiceSpec) -> list[SlotCopies]:
-    """List the slots of a service, each with its task and its copies.
-
-    Slots that scaling has removed are left out, although they keep their claims.
-    """
-    tasks, copies = best_tasks(view, service, spec), defaultdict[str, list[VolumeLocation]](list)
-    if spec.mode.kind.everywhere:
-        for node in filter(None, (view.get(Node, id) for id in tasks)):
-            found = (
-                view.get(VolumeLocation, location_id(node.id, name))
-                for name in mounts_on(spec, node.id, node)
-            )
-            copies[node.id] = [each for each in found if each is not None and not each.shared]
-    else:
-        for copy in view.find(VolumeLocation, BY_SERVICE, service.name):
-            on = view.get(Node, copy.node_id) or Node(id=copy.node_id)
-            for place in (str(claim.slot) for claim in copy.claims if claim.service == service.name):
-                # A slot without a task still exists if it belongs to a job, or to a stopped service.
-                counts = (
-                    place in tasks
-                    or spec.mode.kind.job
-                    or (service.stopped and slot_number(place) <= spec.mode.replicas)
-                )
-                if counts and copy.name in mounts_on(spec, place, on):
-                    copies[place].append(copy)
-    return [
-        SlotCopies(place, tasks.get(place), sorted(copies[place], key=lambda each: each.name))
-        for place in sorted({*tasks, *copies})
-    ]
+def slots_of(view: View, service: Service, spec: ServiceSpec) -> list[SlotVolumes]:
+    """List the slots of a service, each with its task and its volumes. Those that scaling has removed are left out."""
+    tasks, mode, idle = best_tasks(view, service, spec), spec.mode, set[int | None]()
+    # A slot without a task still exists if it belongs to a job, or to a stopped service.
+    if mode.kind.job and not mode.kind.everywhere:
+        own = (e for e in view.find(Binding, BY_SERVICE, service.name) if owning_service(e) == service.name)
+        idle = set(map(owning_slot, own)) - {None} or (set() if tasks else {1})
+    elif service.stopped and not mode.kind.everywhere:
+        idle = set(range(1, mode.replicas + 1))
+    slots = (slot_at(view, spec, place, tasks.get(place)) for place in sorted({*tasks, *map(str, idle)}))
+    return [each for each in slots if each.task or each.bound]
 
 
-def has_data(copy: VolumeLocation) -> bool:
-    """Tell whether a copy has been written to, and is still there."""
-    return copy.used and not (is_gone(copy) or copy.lost)
+def slot_at(view: View, spec: ServiceSpec, place: str, task: Task | None) -> SlotVolumes:
+    """Return a slot with the volumes that its backups are of."""
+    node_id = place if is_global_place(place) else task.node_id if task else ""
+    saved, bound = (
+        saved_mounts(spec),
+        bound_mounts(view, spec, Task(slot=slot_number(place), node_id=node_id)),
+    )
+    by_name = {each.volume.name: each for each in bound if each.mount in saved and not each.volume.is_remote}
+    return SlotVolumes(place, task, [by_name[name] for name in sorted(by_name)])
+
+
+def has_data(volume: Volume) -> bool:
+    """Tell whether a volume has been written to, and is still there."""
+    return volume.is_written and has_directory(volume)
 
 
 def items_of(view: View, service: Service, spec: ServiceSpec) -> Iterator[BackupItem]:
-    """Yield the items of a service, one for each series.
-
-    A copy has no item until the planner has given it a lineage. An unloaded slot has no items.
-    """
+    """Yield the items of a service, one for each series. An unloaded slot has none."""
     for slot in slots_of(view, service, spec):
         if slot.place not in service.unloaded:
             yield from _items_of_slot(view, service, spec, slot)
 
 
-def _items_of_slot(view: View, service: Service, spec: ServiceSpec, slot: SlotCopies) -> list[BackupItem]:
-    """List the items of a slot: each volume that the dump does not stand for entirely, and then the dump.
-
-    The dump's lineage is made of those of the copies that it stands for, so it has no item until they all have one.
-    """
-    items, dumped = list[BackupItem](), list[VolumeLocation]()
-    for copy in slot.copies:
-        node = view.get(Node, copy.node_id) or Node(id=copy.node_id)
-        mount = mounts_on(spec, slot.place, node)[copy.name]
+def _items_of_slot(view: View, service: Service, spec: ServiceSpec, slot: SlotVolumes) -> list[BackupItem]:
+    """List the items of a slot: each volume that the dump does not stand for entirely, and then the dump."""
+    items, dumped = list[BackupItem](), list[Volume]()
+    for mount, _, volume in slot.bound:
         if without := dumped_files(spec, mount.source):
-            dumped.append(copy)
-        if ALL_FILES not in without and _has_lineage(copy):
-            source = BackupSource(service.name, slot.place, copy.name, copy.lineage)
-            items.append(BackupItem(source, spec, copy.node_id, slot, (copy,), mount.target, without))
-    if dumped and all(map(_has_lineage, dumped)):
-        lineage, node_id = "+".join(each.lineage for each in dumped), dumped[0].node_id
-    elif has_dump(spec) and slot.task is not None and not dumped and not _needs_copies(view, spec, slot):
+            dumped.append(volume)
+        if ALL_FILES not in without:
+            source = BackupSource(service.name, slot.place, volume.name, volume.id)
+            item = BackupItem(source, spec, volume.home, slot, (volume,), mount.target, without)
+            items.append(item._replace(generation=_generations([volume])))
+    if dumped:
+        lineage, node_id, generation = "+".join(e.id for e in dumped), dumped[0].home, _generations(dumped)
+    elif has_dump(spec) and slot.task is not None and not _needs_volumes(view, spec, slot):
         lineage, node_id = _lineage_without_volumes(spec, slot.task), slot.task.node_id
+        generation = str(service.dumps_loaded or "")
     else:
         return items
     source, beside = BackupSource(service.name, slot.place, "", lineage), [each.source for each in items]
     return [
         *(each._replace(dump=source) for each in items),
-        BackupItem(source, spec, node_id, slot, dumped, beside=beside),
+        BackupItem(source, spec, node_id, slot, dumped, beside=beside, generation=generation),
     ]
+
+
+def _generations(volumes: Sequence[Volume]) -> str:
+    return "-".join(str(each.generation) for each in volumes if each.generation)
 
 
 def dump_series(view: View, item: BackupItem) -> BackupSeries | None:
@@ -201,7 +201,7 @@ def ephemeral_data_warnings(item: BackupItem, paths: Sequence[str]) -> list[str]
     Only the node sees that, because an image can declare an anonymous volume inside a named one.
     """
     spec = item.spec
-    if spec.backup is None or spec.backup.external_data or not item.copies:
+    if spec.backup is None or spec.backup.external_data or not item.volumes:
         return []
     if spec.backup_command and (covers := spec.backup.dump_covers):
         paths = [path for path in paths if any(map(PurePosixPath(path).is_relative_to, covers))]
@@ -214,49 +214,17 @@ def ephemeral_data_warnings(item: BackupItem, paths: Sequence[str]) -> list[str]
     ]
 
 
-def _has_lineage(copy: VolumeLocation) -> bool:
-    return has_data(copy) and bool(copy.lineage)
-
-
-def generation_of(view: View, item: BackupItem) -> str:
-    """Return a text that changes whenever a restore has replaced an item's data. It is empty before the first restore.
-
-    The last backup before such a change is protected (`covey.backups.retention`).
-    """
-    if not item.source.service:
-        epoch = get_cluster(view).epoch
-        return str(epoch) if epoch > 1 and item.source == STATE else ""
-    if not item.copies:
-        services = view.find(Service, BY_NAME, item.source.service)
-        return next((str(each.dumps_loaded) for each in services if each.dumps_loaded), "")
-    now = (view.get(VolumeLocation, each.id) or each for each in item.copies)
-    return "-".join(str(at_ns) for each in now if (at_ns := max(each.restored_ns, each.generation)))
-
-
-def was_replaced(view: View, item: BackupItem, generation: str) -> bool:
-    """Tell whether an item's data was restored or has vanished since an attempt began with this `generation`.
-
-    So it may have been if its node has booted: an attempt can begin before the leader knows that.
-    """
-    now = list(filter(None, (view.get(VolumeLocation, each.id) for each in item.copies)))
-    if any(each.gone_back or needs_check(view, each) for each in now):
-        return True
-    was_emptied = {each.emptied_ns for each in now} - {each.emptied_ns for each in item.copies}
-    return bool(was_emptied) or generation_of(view, item) != generation
+def was_replaced(view: View, item: BackupItem) -> bool:
+    """Tell whether an item's volumes were restored or lost since it was read. Agents of 0.8.0 save them all the same."""
+    pairs = ((each, view.get(Volume, each.id)) for each in item.volumes)
+    return any(now is None or now.fault or now.generation != was.generation for was, now in pairs)
 
 
 def is_doubtful(view: View, item: BackupItem) -> bool:
-    """Tell whether a backup that has just been made may lack earlier writes, and so outranks no standby.
-
-    That is so for the files of a database that runs, whichever service saves them, and for a copy that has gone back.
-    """
-    now = [view.get(VolumeLocation, each.id) or each for each in item.copies]
-    if any(each.gone_back for each in now):
-        return True
+    """Tell whether a backup may lack earlier writes: it has the files of a database that runs, whoever saves them."""
     if not item.source.volume or item.without:
         return False
-    claims = (claim for each in now for claim in each.claims)
-    slots = ((each, claim.slot) for claim in claims for each in view.find(Service, BY_NAME, claim.service))
+    slots = (slot for each in item.volumes for slot in slots_bound_to(view, each))
     return any(
         item.source.volume in database_volumes(view, each, slot) for each, slot in slots if not each.stopped
     )
@@ -278,25 +246,27 @@ def cluster_items(view: View, cluster: Cluster) -> list[BackupItem]:
     """List the items of the cluster's own series: its state and its images. They have no node: the leader saves them."""
     if cluster.spec.backup is None:
         return []
-    sources, spec = (
-        (STATE, IMAGES) if images_in_use(view) else (STATE,),
-        ServiceSpec(backup=cluster.spec.backup),
+    spec, epoch = ServiceSpec(backup=cluster.spec.backup), str(cluster.epoch) if cluster.epoch > 1 else ""
+    state = BackupItem(STATE, spec, "", SlotVolumes(STATE.place, None), generation=epoch)
+    return (
+        [state, BackupItem(IMAGES, spec, "", SlotVolumes(IMAGES.place, None))]
+        if images_in_use(view)
+        else [state]
     )
-    return [BackupItem(each, spec, "", SlotCopies(each.place, None, ())) for each in sources]
 
 
-def _needs_copies(view: View, spec: ServiceSpec, slot: SlotCopies) -> bool:
-    """Tell whether the dump of a slot stands for local volumes, even if their copies do not exist yet.
+def _needs_volumes(view: View, spec: ServiceSpec, slot: SlotVolumes) -> bool:
+    """Tell whether the dump of a slot stands for local volumes, even if it is not bound to them yet.
 
-    A volume on a file server is not local, but only its node can tell. Until the node has reported it as `shared`, it
-    counts as local.
+    A volume on a file server is not local, but only its node can tell. Until the node has reported that, it counts.
     """
     node, dumped = view.get(Node, slot.task.node_id) if slot.task else None, dumped_mounts(spec)
     if node is None:
         return bool(dumped)
     names = (name for name, mount in mounts_on(spec, slot.place, node).items() if mount in dumped)
-    found = (view.get(VolumeLocation, location_id(node.id, name)) for name in names)
-    return not all(each is not None and each.shared for each in found)
+    return not all(
+        each is not None and each.is_remote for each in (at_place(view, node.id, e) for e in names)
+    )
 
 
 def _lineage_without_volumes(spec: ServiceSpec, task: Task) -> str:

@@ -31,13 +31,15 @@ from covey.errors import (
 )
 from covey.io import call_errors
 from covey.model.backups import IMAGES, Backup, SeriesEntry, attempt_limit_ns, series_name, slot_name
-from covey.model.objects import BackupFinding, BackupSeries, Cluster
+from covey.model.objects import BackupFinding, BackupSeries, Cluster, VolumeMark
 from covey.model.quantity import data_size, duration_text
 from covey.model.services.cron import zone_of
 from covey.model.specs import BackupPolicy
+from covey.model.volume_marks import mark_of
 from covey.v1 import backups_pb2 as pb
+from covey.v1 import objects_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.wire.codec import to_message
+from covey.wire.codec import from_message, to_message
 from manager.backups.known_series import unknown_loss
 from manager.backups.planner import (
     BackupAttempt,
@@ -45,7 +47,9 @@ from manager.backups.planner import (
     record_check,
     record_damage,
     record_end,
+    record_saved_marks,
     record_success,
+    stamp_attempt,
 )
 from manager.backups.sources import (
     dump_series,
@@ -92,6 +96,10 @@ class Attempts:
                 raise FailedPrecondition(attempt.obstacle)
             own = None if source.service else self._own.data(source)
             contents = await self._open(attempt.series, is_ready=bool(attempt.series.address))
+            backups, now_ns = contents.series.backups, time.time_ns()
+            attempt = await self._store.update(
+                partial(stamp_attempt, attempt=attempt, backups=backups, now_ns=now_ns)
+            )
             made, contents = await self._save_whole(attempt, contents, own)
         except Exception as error:  # noqa: BLE001  whatever restic or a node has said, only this attempt fails
             log.warning("the backup of %s has failed: %s", name, text := _text(name, error))
@@ -207,6 +215,7 @@ class Attempts:
             raise Unavailable(
                 f"it exceeded its time limit of {duration_text(limit_ns)}; check the storage, or raise time-limit="
             ) from None
+        await self._store.update(partial(record_saved_marks, item=attempt.item, marks=_marks_in(saved)))
         # Check before the snapshot is marked as whole: restic deduplicates, so it may refer to damaged data.
         if attempt.by_hand and not self._cluster().is_paused:
             await self._check(attempt.series, attempt.policy, series)
@@ -215,11 +224,12 @@ class Attempts:
             self._described(attempt, saved, at_ns),
             series.backups,
             guards_size=not attempt.policy.no_shrink_guard and series.source != IMAGES,
-            was_replaced=was_replaced(self._store, attempt.item, attempt.generation),
+            was_replaced=was_replaced(self._store, attempt.item),
             dump_has_shrunk=bool(
                 dump and dump.shrinking and dump.shrinking.at_ns > attempt.series.good_at_ns
             ),
             shrinking=attempt.series.shrinking,
+            gone_back=attempt.gone_back,
         )
         made, contents = await catalog.commit(series, planned)
         if not series.source.volume:
@@ -242,7 +252,8 @@ class Attempts:
             warnings=bounded_warnings([*ephemeral, *saved.warnings]),
             task_id=item.slot.task.id if ephemeral and item.slot.task else "",
             by_hand=attempt.by_hand,
-            generation=attempt.generation,
+            generation=item.generation,
+            marks=tuple(attempt.marks),
             database="" if item.source.volume else item.spec.backup_database,
             path=item.path if item.source.volume else "",
             covers=() if item.source.volume else attempt.policy.dump_covers,
@@ -267,6 +278,9 @@ class Attempts:
     async def _write_on_node(self, attempt: BackupAttempt, save: pb.SaveBackup) -> pb.SavedBackup:
         item, node = attempt.item, name_of_node(self._store, attempt.item.node_id)
         request = NodeCallRequest(node_id=item.node_id, save_backup=save)
+        if attempt.marks:
+            expected = {each.name: to_message(mark_of(each), objects_pb2.VolumeMark) for each in item.volumes}
+            request.save_backup.MergeFrom(pb.SaveBackup(expected=expected, stamp=attempt.marks[0].stamp))
         if item.source.volume:
             request.save_backup.MergeFrom(pb.SaveBackup(volume=item.source.volume, without=item.without))
         else:
@@ -316,6 +330,10 @@ class Attempts:
             log.warning(
                 "%s: cannot remove the data of a failed attempt: %s", series.name, _text(series.name, error)
             )
+
+
+def _marks_in(saved: pb.SavedBackup) -> list[VolumeMark]:
+    return [from_message(each, VolumeMark) for each in saved.marks]
 
 
 def _text(name: str, error: Exception) -> str:

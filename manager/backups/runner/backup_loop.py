@@ -7,7 +7,6 @@ import logging
 import time
 from collections.abc import Coroutine
 from functools import partial
-from random import Random
 from typing import Any
 
 from covey.errors import Refused, Unavailable
@@ -29,12 +28,12 @@ class BackupLoop:
     """Makes backups while this manager leads. Each term has a new loop. Setting the event `due` makes it plan at once."""
 
     def __init__(
-        self, store: Store, access: DestinationAccess, attempts: Attempts, rng: Random, due: asyncio.Event
+        self, store: Store, access: DestinationAccess, attempts: Attempts, due: asyncio.Event
     ) -> None:
         self._store = store
         self._access = access
         self._attempts = attempts
-        self._planner = BackupPlanner(rng)
+        self._planner = BackupPlanner()
         self._due = due
 
     async def run(self) -> None:

@@ -36,7 +36,7 @@ class BackupServer:
 
 async def state_pieces(store: Store) -> AsyncGenerator[bytes, None]:
     """Yield a backup file of the state at one index."""
-    index, objects = store.objects()
+    index, objects = store.stored_objects()
     cluster = next(iter(objects[Cluster].values()), None)
     if not isinstance(cluster, Cluster):
         raise Unavailable("the cluster is still being set up; try again in a moment")

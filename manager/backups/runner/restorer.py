@@ -3,6 +3,7 @@
 # shell: calls the node, and waits for the task
 
 import asyncio
+import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from functools import partial
@@ -16,39 +17,47 @@ from covey.client.volumes import NodeVolume, volume_from
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll
 from covey.model.backups import time_text
-from covey.model.missing_data import awaited_data, awaits_lost_data
 from covey.model.names import listed, node_name
-from covey.model.objects import Service, Task, UnfinishedRestore, VolumeLocation, location_id
+from covey.model.node_names import NodeNames
+from covey.model.objects import Advice, Node, Service, Task, Volume, VolumeMark
 from covey.model.quantity import counted, duration_text
 from covey.model.services.serving import is_healthy
-from covey.model.states import TaskState
+from covey.model.states import AdviceKind, TaskState
 from covey.trash.entries import entry_id
 from covey.v1 import backups_pb2 as pb
+from covey.v1 import objects_pb2, volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes
-from covey.wire.codec import to_message
+from covey.wire.codec import from_message, to_message
+from covey.wording.advice import advice_command
 from manager.backups.planner import record_restore_error
 from manager.backups.restore_plan import RestoredVolume, RestorePlan, check_no_shared_storage
 from manager.backups.restore_progress import (
+    WrittenVolume,
+    begin_restore,
+    busy_volumes,
+    call_off_restore,
     failed_loads,
+    mark_to_exceed,
     note_loaded,
     note_written,
     replace_task,
+    retiring_volumes,
     set_awaits_dump,
     task_of,
 )
-from manager.backups.sources import has_data
+from manager.backups.restore_target import is_bound
 from manager.control.services.changes import start_service
 from manager.dispatcher.call_node import CallNode, last_response
 from manager.store.draft import Draft
 from manager.store.store import Store
-from manager.volumes.inventory import mounted_volumes
-from manager.volumes.unfinished_restores import clear_unfinished, mark_unfinished, unfinished_text
+from manager.volumes.mounts import mounted_volumes
+from manager.volumes.records import at_place
+from manager.volumes.restores import is_restoring, restoring_text
 
 TASK_POLL_S = 0.2
-# For the node to report a restored volume, and for a waiting task to be assigned there.
-TAKEOVER_WAIT_S = 15.0
-STOP_WAIT_S = 60.0  # for tasks that were told to stop before the restore began
+TAKEOVER_WAIT_S = 15.0  # for a waiting task to be assigned to the restored volumes
+STOP_WAIT_S = 60.0  # for tasks to stop, and for old volumes to go to the trash
 
 
 class Restorer:
@@ -77,7 +86,7 @@ class Restorer:
         self._before = dict[str, NodeVolume]()  # the volumes as they were before
         self._keep = keep
         self._undo = dict[str, str]()  # by volume: the command that brings back its earlier files
-        self._is_changed = False  # some data may have been replaced
+        self._may_be_written = False  # some data may have been replaced
         self._is_placed = False  # the node has written the dump as a file of a volume
         self._target = plan.service if plan.place == plan.node.id else f"{plan.service}.{plan.place}"
         self._slot = f"{plan.service}.{plan.place[:12]}"
@@ -108,10 +117,10 @@ class Restorer:
         """Say whether the slot uses the restored volumes, or how to switch to them. Waits a while for its task."""
         plan = self._plan
         slot, poll = self._slot, Poll(TASK_POLL_S, TAKEOVER_WAIT_S)
-        switch = f"covey volume use {plan.volumes[0].name} --node {node_name(plan.node)}"
+        switch = self._command(Advice(AdviceKind.USE, volume=plan.volumes[0].name, node_id=plan.node.id))
         if service.stopped:
-            copy = self._store.get(VolumeLocation, location_id(plan.node.id, plan.volumes[0].name))
-            is_its_own = plan.place == plan.node.id or (copy is not None and bool(copy.claims))
+            volume = at_place(self._store, plan.node.id, plan.volumes[0].name)
+            is_its_own = volume is not None and is_bound(self._store, volume)
             first = (
                 "" if is_its_own else f" To use the restored copy even if the original still exists: {switch}"
             )
@@ -146,7 +155,7 @@ class Restorer:
                     async for step in steps:
                         yield step
         except CoveyError as error:
-            if not (was_closed or self._is_changed):
+            if not (was_closed or self._may_be_written):
                 await self._store.update(partial(set_awaits_dump, plan=plan, awaits=False))
                 raise
             raise FailedPrecondition(
@@ -186,7 +195,7 @@ class Restorer:
         yield pb.BackupProgress(note=f"waiting for {slot} to run on {self._there}{clients}")
         task = await self._wait_for_task(healthy=not plan.defers_checks)
         yield pb.BackupProgress(note=f"loading the dump of {time_text(dump.backup)} into {slot}")
-        self._is_changed = True
+        self._may_be_written = True
         answer = await self._load_in_time(task, dump, command)
         loaded = answer.loaded_dump
         for step in (*_warnings_of(answer), *(pb.BackupProgress(note=each) for each in loaded.notes)):
@@ -223,22 +232,23 @@ class Restorer:
 
     def _unfinished_remedy(self) -> str:
         """Say how to go on if only some volumes were written; empty otherwise."""
-        copies = (self._copy(each.name) for each in self._plan.volumes)
-        marked = [each for each in copies if each.unfinished_restore is not None]
-        return unfinished_text(self._store, self._plan.service, marked) if marked else ""
+        busy = busy_volumes(self._store, self._plan)
+        return restoring_text(self._store, self._plan.service, busy) if busy else ""
 
-    def _finish_command(self) -> str:
-        """Return the command that repeats this restore. The value of `--command` may have a password."""
+    def _finish_advice(self) -> Advice:
+        """Say how to repeat this restore. The value of `--command` may have a password."""
         plan = self._plan
-        chosen = filter(None, (plan.dump, *(each.chosen for each in plan.volumes)))
         words = (
-            f"covey backup restore --force --node {node_name(plan.node)}",
             "" if self._keep else "--no-keep",
             f"--into {self._target}" if plan.original else "",
             "--command COMMAND" if plan.dump and not plan.database else "",
-            *(f"{each.series.name}:{each.backup.id}" for each in chosen),
+            *(f"{each.series.name}:{each.backup.id}" for each in plan.chosen),
         )
-        return " ".join(filter(None, words))
+        source = " ".join(filter(None, words))
+        return Advice(AdviceKind.RESTORE_BACKUP, node_id=plan.node.id, source=source, force=True)
+
+    def _command(self, advice: Advice) -> str:
+        return advice_command(advice, NodeNames(self._store.all(Node)))
 
     def _has_dumped_volumes(self) -> bool:
         return any(each.is_dumped for each in self._plan.volumes)
@@ -275,17 +285,9 @@ class Restorer:
             ) from None
 
     async def _prepare(self) -> list[pb.BackupProgress]:
-        """Wait until stopping tasks have released the volumes, and return the warnings to show before any is written."""
-        plan, poll = self._plan, Poll(TASK_POLL_S, STOP_WAIT_S)
-        names, warnings = {each.name for each in plan.volumes}, list(plan.warnings)
-        # If tasks still use a volume after the wait, the node refuses to write it, and names them.
-        while (
-            any(
-                name in names and not awaits_lost_data(task)
-                for name, task in mounted_volumes(self._store, plan.node)
-            )
-            and await poll.again()
-        ):
+        """Read the volumes as they are, and return the warnings to show before any is written."""
+        plan, poll, warnings = self._plan, Poll(TASK_POLL_S, STOP_WAIT_S), list(self._plan.warnings)
+        while retiring_volumes(self._store, plan) and await poll.again():
             pass
         if self._failed_loads:
             warnings.append(
@@ -293,24 +295,25 @@ class Restorer:
             )
         if plan.of_original:  # only the node knows the options of volumes that were created by hand
             request = NodeCallRequest(node_id=plan.node.id, list_volumes=ListVolumes())
-            present = (await last_response(self._call_node, request)).volumes.volumes
-            check_no_shared_storage(plan, {each.name: each.options.get("device", "") for each in present})
+            all_there = (await last_response(self._call_node, request)).volumes.volumes
+            check_no_shared_storage(plan, {each.name: each.options.get("device", "") for each in all_there})
         for volume in plan.volumes if self._force else ():
-            if (found := await self._find_volume(volume.name)) is not None:
-                self._before[volume.name] = found
+            found = None
+            if (present := await self._find_volume(volume.name)) is not None:
+                found = self._before[volume.name] = volume_from(present, plan.node)
             elif volume.mount and volume.mount.volume_options:  # its directory or disk may have files already
                 found = NodeVolume(volume.name, options=volume.mount.volume_options)
             if found is not None and volume.name not in self._failed_loads:
                 warnings += not_kept_warnings(found, plan.node)
         return [pb.BackupProgress(warning=each) for each in warnings]
 
-    async def _find_volume(self, name: str) -> NodeVolume | None:
+    async def _find_volume(self, name: str) -> volumes_pb2.Volume | None:
         request = NodeCallRequest(node_id=self._plan.node.id, list_volumes=ListVolumes(name=name))
         try:
             answer = await last_response(self._call_node, request)
         except NotFound:
             return None
-        return volume_from(answer.volumes.volumes[0], self._plan.node)
+        return answer.volumes.volumes[0]
 
     def _announce(self, volume: RestoredVolume) -> pb.BackupProgress:
         if volume.chosen is None:
@@ -319,91 +322,93 @@ class Restorer:
         return pb.BackupProgress(note=f"restoring volume {volume.name} on {self._there}, as it was at {made}")
 
     async def _write_all(self) -> AsyncGenerator[pb.BackupProgress, None]:
-        """Write the volumes. No task starts on them until all are written (`manager.volumes.unfinished_restores`)."""
-        ids = [location_id(self._plan.node.id, each.name) for each in self._plan.volumes]
-        was_unfinished = bool(self._unfinished_remedy())
+        """Write the volumes. No task starts on them until all are written (`manager.volumes.restores`)."""
+        plan, store = self._plan, self._store
+        earlier = (
+            e
+            for v in plan.volumes
+            for e in (store.get(Volume, v.former_id), at_place(store, plan.node.id, v.name))
+        )
+        is_takeover = any(map(is_restoring, filter(None, earlier)))
+        begin = partial(begin_restore, plan=plan, finish=self._finish_advice(), now_ns=time.time_ns())
         try:
-            for volume in self._plan.volumes:
+            begun = await store.update(partial(begin, force=self._force))
+            await self._wait_until_unused()
+            for volume, before in zip(plan.volumes, begun, strict=True):
                 yield self._announce(volume)
-                for step in await self._write(volume):
+                for step in await self._write(volume, before):
                     yield step
-        except CoveyError:
-            if not (was_unfinished or self._is_changed):
-                await self._store.update(partial(clear_unfinished, ids=ids))
-            raise
-        await self._store.update(partial(clear_unfinished, ids=ids))
+        finally:
+            # One volume is replaced all or nothing.
+            is_whole = not self._may_be_written or len(plan.volumes) == 1
+            if is_whole and not is_takeover and busy_volumes(store, plan):
+                end = partial(call_off_restore, plan=plan, now_ns=time.time_ns())
+                await store.update(partial(end, is_untouched=not self._may_be_written))
 
-    async def _mark(self, name: str, undo: str, pending_undo: str = "") -> None:
-        if len(self._plan.volumes) > 1:  # one volume is replaced all or nothing
-            mark = UnfinishedRestore(self._finish_command(), undo, pending_undo)
-            await self._store.update(
-                partial(mark_unfinished, node_id=self._plan.node.id, name=name, mark=mark)
-            )
+    async def _wait_until_unused(self) -> None:
+        """Wait for tasks to release the volumes. If some still use one then, the node refuses it, and names them."""
+        names, poll = {each.name for each in self._plan.volumes}, Poll(TASK_POLL_S, STOP_WAIT_S)
+        while (
+            any(name in names for name, _ in mounted_volumes(self._store, self._plan.node))
+            and await poll.again()
+        ):
+            pass
 
-    def _earlier_undo(self, name: str) -> str:
-        """Return the command that brings back the files which an earlier, unsuccessful attempt has set aside."""
-        undo = (self._copy(name).unfinished_restore or UnfinishedRestore()).undo
-        if name not in self._before or not (aside := self._before[name].set_aside):
-            return ""
-        if not undo and name in self._failed_loads:
-            return self._revert_command(name)
-        if undo != self._revert_command(name) or name not in self._to_set_aside:
-            return undo
-        # This attempt sets files aside too, so the real ones will no longer be the newest.
-        return f"covey trash restore {entry_id(int(aside[-1].id))}"
+    def _earlier_undo(self, volume: Volume) -> Advice | None:
+        """Say how to bring back the files that an earlier, unsuccessful attempt has set aside."""
+        aside = self._before[volume.name].set_aside if volume.name in self._before else ()
+        ways = [self._from_trash(each.id) for each in aside]
+        if volume.operation is not None and volume.operation.undo in ways:
+            return volume.operation.undo
+        return ways[-1] if ways and volume.name in self._failed_loads else None
 
-    def _revert_command(self, name: str) -> str:
-        return f"covey volume revert --node {node_name(self._plan.node)} --newest {name}"
+    def _from_trash(self, set_aside_id: str) -> Advice:
+        return Advice(
+            AdviceKind.RESTORE_TRASH, node_id=self._plan.node.id, source=entry_id(int(set_aside_id))
+        )
 
-    def _will_keep(self, name: str) -> bool:
-        before = self._before.get(name)
-        can_keep = before is not None and not not_kept_warnings(before, self._plan.node)
-        return can_keep and name in self._to_set_aside and has_data(self._copy(name))
-
-    async def _write(self, volume: RestoredVolume) -> list[pb.BackupProgress]:
+    async def _write(self, volume: RestoredVolume, before: Volume) -> list[pb.BackupProgress]:
         """Have the node restore or empty a volume, note that in the store, and return the progress to show."""
-        name = volume.name
-        earlier, undo = (0, self._copy(name).restored_ns), self._earlier_undo(name)
-        await self._mark(name, undo, undo or (self._revert_command(name) if self._will_keep(name) else ""))
-        steps = _warnings_of(await self._replace_files(volume))
-        # Wait for the node to report the restored volume, since that report decides whether a task goes there.
-        poll = Poll(TASK_POLL_S, limits.volume_report_wait_s)
-        note = partial(note_written, plan=self._plan, volume=volume, is_whole=volume.is_whole)
-        await self._store.update(note)
-        if self._copy(name).restored_ns in earlier:
-            while self._copy(name).restored_ns in earlier and await poll.again():
-                pass
-            await self._store.update(note)  # again, because the report has cleared `awaits_dump`
-        if self._copy(name).restored_ns in earlier:
-            late = f"{self._there} has not reported volume {name}, so tasks may not find it yet"
-            steps.append(pb.BackupProgress(warning=f"{late}; see `covey cluster status`"))
-        if undo:
-            steps.append(
-                pb.BackupProgress(note=f"to get back the files from before the first attempt: {undo}")
+        name, undo = volume.name, self._earlier_undo(before)
+        steps = _warnings_of(
+            await self._replace_files(volume, mark_to_exceed(self._store, self._plan, before))
+        )
+        if (directory := await self._find_volume(name)) is None or directory.mark.id != before.id:
+            raise FailedPrecondition(
+                f"volume {name} was removed from {self._there} during its restore; repeat that"
             )
-        elif name in self._before and (after := await self._find_volume(name)) is not None:
-            notes = set_aside_notes(self._before[name], after)
-            steps += [pb.BackupProgress(note=each) for each in notes]
-            undo = self._revert_command(name) if notes else ""
+        after = volume_from(directory, self._plan.node)
         if undo:
-            self._undo[name] = undo
-        else:
-            await self._mark(name, "")  # the volume was empty, or the node keeps no files
+            back = f"to get back the files from before the first attempt: {self._command(undo)}"
+            steps.append(pb.BackupProgress(note=back))
+        elif notes := set_aside_notes(self._before.get(name), after):
+            steps += [pb.BackupProgress(note=each) for each in notes]
+            undo = self._from_trash(after.set_aside[-1].id)
+        if undo:
+            self._undo[name] = self._command(undo)
+        written = WrittenVolume(
+            volume, before, from_message(directory.mark, VolumeMark), after.created_at_ns, undo
+        )
+        await self._store.update(
+            partial(note_written, plan=self._plan, written=written, now_ns=time.time_ns())
+        )
         if volume.chosen is not None:
             steps.append(pb.BackupProgress(result=f"{volume.chosen.series.name}:{volume.chosen.backup.id}"))
         return steps
 
-    async def _replace_files(self, volume: RestoredVolume) -> NodeCallResponse:
+    async def _replace_files(self, volume: RestoredVolume, mark: VolumeMark) -> NodeCallResponse:
         node_id, mount = self._plan.node.id, volume.mount
         chosen = volume.chosen or self._plan.dump
         assert chosen is not None, "a volume is emptied only for a dump"
         load = await self._load_request(chosen)
         load.only_empty, load.no_keep = volume.chosen is None, volume.name not in self._to_set_aside
         load.volume, load.overwrite = volume.name, self._force
+        load.mark.CopyFrom(to_message(mark, objects_pb2.VolumeMark))
         if volume.dump_file and self._plan.dump is not None:
             dump = await self._load_request(self._plan.dump)
             load.dump_file.repository.CopyFrom(dump.repository)
             load.dump_file.snapshot_id, load.dump_file.database = dump.snapshot_id, volume.dump_file
+        was_written, self._may_be_written = self._may_be_written, True
         try:
             if mount is not None:  # create the volume with the labels and options that its task would give it
                 create = CreateVolume(name=volume.name, labels=mount.labels, options=mount.volume_options)
@@ -411,14 +416,10 @@ class Restorer:
             answer = await self._load(NodeCallRequest(node_id=node_id, load_backup=load), chosen)
         except CoveyError as error:
             # Without an answer, the node may have replaced the files, or may do so when it is back.
-            self._is_changed |= isinstance(error, Unavailable)
+            self._may_be_written = was_written or isinstance(error, Unavailable)
             raise type(error)(f"on {self._there}: {error}") from None
-        self._is_changed = True
         self._is_placed |= answer.HasField("loaded_dump")
         return answer
-
-    def _copy(self, name: str) -> VolumeLocation:
-        return self._store.get(VolumeLocation, location_id(self._plan.node.id, name)) or VolumeLocation()
 
     async def _load_request(self, chosen: ChosenBackup) -> pb.LoadBackup:
         repository = await self._catalog.repository(chosen.series, chosen.backup.repository)
@@ -457,5 +458,6 @@ def _has_started(task: Task) -> bool:
 
 
 def _is_waiting(task: Task) -> bool:
-    """Tell whether a slot has yet to get its node: its task has none, is silent, waits for its data, or is to stop."""
-    return not (task.node_id and task.desired_state.wants_up) or bool(task.silence or awaited_data(task))
+    """Tell whether a slot has yet to get its node: its task has none, is silent, or is to stop."""
+    is_pending = task.status.state < TaskState.ASSIGNED
+    return is_pending or not (task.node_id and task.desired_state.wants_up) or bool(task.silence)

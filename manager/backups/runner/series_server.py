@@ -101,7 +101,7 @@ class SeriesServer:
     async def make_backups(self) -> None:
         """Make the backups that are due, until cancelled. For the leader."""
         attempts = Attempts(self._store, self._access, self._call_node, self._own)
-        await BackupLoop(self._store, self._access, attempts, self._rng, self._due).run()
+        await BackupLoop(self._store, self._access, attempts, self._due).run()
 
     async def _list_series(
         self, request: pb.ListBackupSeriesRequest, caller: Caller
@@ -209,7 +209,7 @@ class SeriesServer:
             lambda draft: (
                 request_cluster_backups(draft, time.time_ns())
                 if request.cluster
-                else request_backups(draft, find_service(draft, request.service), self._rng, time.time_ns())
+                else request_backups(draft, find_service(draft, request.service), time.time_ns())
             )
         )
         self._due.set()

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from covey.backups.dumped_files import dumped_mounts, saved_mounts
 from covey.model.backups import has_dump
 from covey.model.names import listed
-from covey.model.objects import VolumeLocation
+from covey.model.objects import Volume
 from covey.model.project_data import anonymous_targets
 from covey.model.specs import Mount, ServiceSpec
 from manager.backups.destination import settings_of
@@ -86,5 +86,5 @@ def _of_volumes(view: View, spec: ServiceSpec, image_volumes: Iterable[str]) -> 
 
 def _nodes_without_files(view: View, mount: Mount) -> list[str]:
     """Name the nodes on which the volume of a mount was created for a file server, or in memory."""
-    copies = view.find(VolumeLocation, BY_VOLUME, mount.source)
-    return sorted(name_of_node(view, each.node_id) for each in copies if each.shared)
+    volumes = view.find(Volume, BY_VOLUME, mount.source)
+    return sorted({name_of_node(view, each.home) for each in volumes if each.is_remote})
