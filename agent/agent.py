@@ -40,6 +40,7 @@ from agent.tasks import table_queue
 from agent.tasks.container_files import NodeFacts
 from agent.tasks.io.action_runner import ActionRunner
 from agent.tasks.io.database import KEPT_VOLUMES, SavedAgentState, SavedSession
+from agent.tasks.io.write_watcher import WriteWatcher
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate, UpdateRequested
@@ -102,6 +103,7 @@ class Agent:
             post,
             self._cluster_blobs.pull if self._cluster_blobs else parts.images.ensure,
             self._forwarder,
+            WriteWatcher(tasks, parts.runtime.volumes),
         )
         self._streams = ManagerStreams(parts.connect, self._spawn, post)
         self._logs = LogPublisher(
@@ -117,6 +119,7 @@ class Agent:
         parts.runtime.trash.on_evicted = self._events.trash_evicted
         parts.runtime.trash.collect_images = self.collector.try_collect
         parts.runtime.volumes.on_event = self._events.publish_volume
+        parts.runtime.volumes.told = lambda: tasks.assignments.told
         self._observer = ContainerObserver(tasks, self._events)
         self._health_ports, self._active_tasks = HealthPortServer(), ActiveTasks(tasks.node.node_id)
         self._reporters = Reporters(
@@ -151,6 +154,7 @@ class Agent:
             if self._cluster_blobs:
                 self._spawn(self._cluster_blobs.run(self._is_connected), "blobs of the cluster's images")
             self._spawn(self._health_ports.run(), "health ports")
+            self._spawn(self._action_runner.writes.run(self._inbox.put_nowait), "writes of tasks")
             self._reporters.start(self._is_connected)
             while True:
                 await self._process_events()

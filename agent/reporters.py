@@ -68,7 +68,9 @@ class Reporters:
         if self._parts.needs_reboot is not None:
             self._spawn(report_reboot_need(self._parts.needs_reboot, post), "need of a reboot")
         self._spawn(self._report_tunnel_keys(), "keys of tunnels")
-        self._spawn(report_volumes(self._parts.runtime.volumes, post, lambda: self._session.epoch), "volumes")
+        self._spawn(
+            report_volumes(self._parts.runtime.volumes, post, lambda: self._session.listing_round), "volumes"
+        )
         self._spawn(UsageSampler(self._tasks, post).run(), "samples")
         self._spawn(StarvationWatcher(self._tasks, usage_reader()).run(post), "limits")
         self._spawn(report_resolv_conf(self._parts.resolv_conf, post), "resolv.conf")

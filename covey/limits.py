@@ -517,6 +517,11 @@ database_start_ms = (
 )
 database_scan_depth = 3  # how many directories below a mount point they look
 volume_scan_period_s = 30.0  # how soon the managers learn of files that were copied into a volume by hand
+volume_stamp_period_s = 60.0  # while a task can write to a volume; a disk that is no older is not noticed
+write_scan_period_s = 10.0  # how often a node looks whether a task has begun to write to a volume or folder
+write_scan_entries_max = 5_000  # one with more files counts as written
+write_scan_s = 2.0  # and so does one whose scan takes longer
+write_scan_wait_s = 5.0  # for all scans of a task, even if a disk hangs
 volume_report_wait_s = 120.0  # how long a command waits for a node to report a restored or removed volume
 volume_move_lease_ms = 20_000  # a move is called off if its command is silent for so long
 copy_moments_apart_ns = 2_000_000_000  # of two copies whose moments are closer, neither counts as newer

@@ -13,16 +13,19 @@ from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
 
 from agent.tasks.lifecycle import ContainerPhase
+from agent.volumes.node_volumes import marks_in
 from covey import limits
 from covey.backups.destination import Repository
 from covey.backups.io.restic import Restic
 from covey.errors import Corrupt, FailedPrecondition, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait
 from covey.model.backups import DUMP_FILE, VOLUME_FILE
+from covey.model.objects import VolumeMark
+from covey.v1 import objects_pb2
 from covey.v1.backups_pb2 import DumpFile, LoadBackup, LoadedDump, SaveBackup, SavedBackup
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import VolumeList
-from covey.wire.codec import from_message
+from covey.wire.codec import from_message, to_message
 
 from .dump_file import place_dump
 from .dumps import load_dump, make_dump
@@ -89,8 +92,9 @@ class BackupOperations:
     async def save(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Write a dump or a volume to a snapshot. Answers with the snapshot's id only if all the data was written."""
         request = call.request.save_backup
+        marks = await self._volumes.require_marks(marks_in(request.expected), stamp=request.stamp)
+        found = SavedBackup(marks=[to_message(each, objects_pb2.VolumeMark) for each in marks])
         if request.command or request.database:
-            found = SavedBackup()
             saved = await _save(request, DUMP_FILE, make_dump(self._node, call, found))
             saved.MergeFrom(found)
             yield NodeCallResponse(saved_backup=saved)
@@ -110,7 +114,8 @@ class BackupOperations:
             await cancel_and_wait(saving)
         if saving.cancelled():
             raise preempted
-        yield NodeCallResponse(saved_backup=saving.result())
+        found.MergeFrom(saving.result())
+        yield NodeCallResponse(saved_backup=found)
 
     async def load(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Replace the files of a volume, or pass a dump to a command."""
@@ -172,6 +177,7 @@ class BackupOperations:
                     keep=not request.no_keep,
                     amend=amend,
                     size=0 if request.only_empty else request.bytes,
+                    mark=from_message(request.mark, VolumeMark) if request.HasField("mark") else None,
                 )
         if is_placed:
             return NodeCallResponse(loaded_dump=LoadedDump(warnings=warnings))

@@ -10,17 +10,20 @@ from uuid import uuid4
 
 from agent.images.selection import has_labels
 from agent.volumes.node_trash import Disposal, Eviction
-from agent.volumes.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeLost, VolumeRecord, check_receives
+from agent.volumes.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeRecord, check_receives
+from agent.volumes.volume_errors import VolumeLost
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound
 from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
+from covey.model.objects import VolumeMark
 from covey.model.quantity import plural
 from covey.model.released_texts import OLD_COPY
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.trash.entries import OLD_COPY_CAUSE
-from covey.v1 import volumes_pb2
+from covey.v1 import objects_pb2, volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeDigest, VolumeList, VolumeUser
+from covey.wire.codec import from_message, to_message
 
 from .backup_operations import BackupOperations
 from .folder_copy import copy_folder
@@ -110,12 +113,17 @@ class VolumeOperations:
         if fault := options_fault(request.options):
             value, problem = fault
             raise InvalidArgument(f"option: {value!r} {problem}")
+        if request.accept_files and not request.will_choose and self._volumes.told().is_current:
+            raise FailedPrecondition(
+                f"this command is older than the cluster, and cannot accept the files of volume {request.name}; upgrade it"
+            )
         anonymous = {} if request.name else {ANONYMOUS_LABEL: ""}
         name = request.name or uuid4().hex * 2  # as long as Docker's
         volume = VolumeRecord(name, {**request.labels, **anonymous}, dict(request.options))
         made = await self._volumes.create(volume)
         if request.accept_files:
             await self._volumes.accept_files(name)
+            made = await self._record(name)
         if request.move_id:
             check_receives(name, made)
             self._moves[name] = request.move_id, self._volumes.uses(name)
@@ -137,7 +145,10 @@ class VolumeOperations:
                     removed.trashed.append(trash_message(self._node, disposal))
                 removed.names.append(name)
             except NotFound as error:
-                problems += [] if request.force else [error]
+                old = await self._node.runtime.trash.release_old_copies(name)
+                removed.names.extend([name] if old else [])
+                removed.trashed.extend(trash_message(self._node, Disposal(e.note, entry=e)) for e in old)
+                problems += [] if request.force or old else [error]
             except CoveyError as error:
                 problems.append(error)
         if problems:
@@ -225,13 +236,18 @@ class VolumeOperations:
 
     async def back_up(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send a volume's files."""
+        request = call.request.back_up_volume
         try:
-            async with aclosing(self._volumes.back_up(call.request.back_up_volume.name)) as pieces:
+            if request.HasField("expected"):
+                await self._volumes.require_marks(
+                    {request.name: from_message(request.expected, VolumeMark)}, stamp=0
+                )
+            async with aclosing(self._volumes.back_up(request.name)) as pieces:
                 async for piece in pieces:
                     yield NodeCallResponse(data=piece)
         except VolumeLost as error:  # the runtime does not know the node's name
             node = next(map(node_name, self._node.tasks.assignments.nodes.values()), "NODE")
-            raise VolumeLost(error.name, error.copy, node) from None
+            raise VolumeLost(error.name, error.copy, node, error.problem) from None
 
     async def restore(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Replace a volume's files."""
@@ -301,7 +317,10 @@ class VolumeOperations:
                 f"volume {request.name} is no longer the target of this move: the agent has restarted, or another move "
                 "has begun"
             )
-        return await self._volumes.receive(request.name, _archive(call), uses, request.labels, request.bytes)
+        mark = from_message(request.mark, VolumeMark) if request.HasField("mark") else None
+        return await self._volumes.receive(
+            request.name, _archive(call), uses, request.labels, request.bytes, mark
+        )
 
     async def digest(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send the digest of a volume's files, and the progress before it."""
@@ -322,6 +341,7 @@ class VolumeOperations:
             bytes=size,
             users=users.get(volume.name, ()),
             anonymous=volume.anonymous,
+            mark=to_message(volume.mark or VolumeMark(), objects_pb2.VolumeMark),
             trash_off=not self._node.runtime.trash.policy.retention_ns,
             set_aside=[
                 volumes_pb2.SetAside(id=each.id, at_ns=each.at_ns, cause=each.cause, bytes=each.bytes)

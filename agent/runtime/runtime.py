@@ -79,7 +79,8 @@ class Container(VolumeUser, frozen=True, kw_only=True):
     - `service`: the name of its service or one-off task, by which users find its files in the trash.
     - `owner`: set if its files and log outlive it (`KeptFiles`).
     - `made_sources`: sources of bind mounts that are created as directories if they are missing.
-    - `starts_empty`: volumes whose files have vanished are created anew. Otherwise they raise `VolumeLost`.
+    - `volume_ids`: those of its task. It is not created unless the node has these volumes (`told_volumes.py`).
+    - `starts_empty`: a manager of 0.8.0 lets volumes whose files have vanished be created anew.
     - `has_standby`: the volumes to which it can write become subvolumes, if they are on Btrfs.
     - `strict_confinement`: the default profiles of seccomp and AppArmor refuse what Docker's refuse.
     """

@@ -14,7 +14,8 @@ The agent sends heartbeats, numbered reports of task statuses, which tables are 
 * `membership_sync.py`: tells coveyd the node's role and the managers' addresses.
 * `messages.py`: the messages as structs, field for field as in the proto.
 * `description.py`: what a node tells about itself; `description_changes.py` keeps that current.
-* `volume_reporter.py`: lists the node's volumes whenever they may have changed.
+* `volume_reporter.py`: lists the node's volumes whenever they may have changed; `volume_outbox.py` says which
+  listings are sent.
 * `manager_streams.py`: the gRPC streams. It translates messages and decides nothing.
 
 Rules:

@@ -144,10 +144,10 @@ class KeysChanged(Struct, frozen=True):
 
 
 class VolumesListed(Struct, frozen=True):
-    """The node's volumes are these. `epoch` was that of the session when the listing began; None: the present one."""
+    """The node's volumes are these. `round` was the `listing_round` when the listing began; None: the present one."""
 
     report: VolumeReport
-    epoch: int | None = None
+    round: int | None = None
 
 
 class UsageSampled(Struct, frozen=True):

@@ -83,6 +83,7 @@ from .messages import (
 )
 from .status_outbox import StatusOutbox
 from .tables import apply_delta
+from .volume_outbox import VolumeOutbox
 
 # An agent gives a silent session up after so many periods, and the time that its check-ins may take.
 MANAGER_GRACE_PERIODS = 2
@@ -143,8 +144,7 @@ class ManagerSession:
     spread_ms: int = 0
     outbox: StatusOutbox = field(default_factory=StatusOutbox)
     manager_timeout_at_ms: int | None = None  # when to give the manager up unless it sends something
-    epoch: int = field(default=1, init=False)  # of the last session that was started
-    volumes: VolumeReport | None = None  # None until they have been listed in that epoch
+    volumes: VolumeOutbox = field(default_factory=VolumeOutbox)
     samples: tuple[UsageSample, ...] = ()  # for the next heartbeat
     answers: tuple[RouteAnswers, ...] = ()  # likewise; without a session, only the last reading
     certificates: ProxyCertificates = field(default_factory=ProxyCertificates)  # only ever in memory
@@ -165,6 +165,11 @@ class ManagerSession:
     def in_force(self) -> dict[str, ClusterVersion]:
         """The versions of the tables that the kernel and the DNS server use, by network id."""
         return self.applied.in_force
+
+    @property
+    def listing_round(self) -> int:
+        """Read this before listing the volumes, for `VolumesListed`."""
+        return self.volumes.round
 
     @property
     def wake_ms(self) -> int | None:
@@ -204,8 +209,8 @@ class ManagerSession:
                 return ()
             case TableInForce(network_id, version):
                 return self._table_in_force(network_id, version)
-            case VolumesListed(volumes, epoch):
-                return self._volumes_listed(volumes, epoch)
+            case VolumesListed(volumes, round):
+                return self._volumes_listed(volumes, round)
             case UsageSampled(samples):
                 self.samples = samples
                 return ()
@@ -457,7 +462,6 @@ class ManagerSession:
         return (
             *self._update_managers(message.managers),
             *description,
-            *self._first_volumes(message.version.epoch),
             *self._send_due(),
         )
 
@@ -486,6 +490,7 @@ class ManagerSession:
         return (
             ApplyAssignments(message),
             *[DropTable(id) for id in dropped],
+            *([RelistVolumes()] if self.volumes.follow(message) else []),
             *self._update_last_seen(message.version),
         )
 
@@ -543,23 +548,9 @@ class ManagerSession:
         off_ms = (self.clock.now_ns // 1_000_000 + self.period_ms + slot_ms // 2) % slot_ms - slot_ms // 2
         return self.now_ms + self.period_ms - off_ms
 
-    def _first_volumes(self, epoch: int) -> Sequence[Effect]:
-        """A restored cluster decides by the first report which copies are newest, so an earlier listing will not do."""
-        if epoch == self.epoch:
-            return self._send_volumes()
-        self.epoch, self.volumes = epoch, None
-        return (RelistVolumes(),)
-
-    def _volumes_listed(self, volumes: VolumeReport, epoch: int | None) -> Sequence[Effect]:
-        if epoch not in (None, self.epoch) or volumes == self.volumes:
-            return ()
-        self.volumes = volumes
-        return self._send_volumes()
-
-    def _send_volumes(self) -> Sequence[Effect]:
-        if self.phase is not SessionPhase.OPEN or self.volumes is None:
-            return ()
-        return (SendToManager(self.number, self.volumes),)
+    def _volumes_listed(self, volumes: VolumeReport, round: int | None) -> Sequence[Effect]:
+        is_due = self.assigned is not None and self.volumes.take(volumes, round)
+        return (SendToManager(self.number, volumes),) if is_due else ()
 
     def _table_in_force(self, network_id: str, version: ClusterVersion) -> Sequence[Effect]:
         if network_id not in self.tables:

@@ -23,16 +23,16 @@ log = logging.getLogger(__name__)
 async def report_volumes(
     volumes: NodeVolumes,
     post: Callable[[VolumesListed], None],
-    read_epoch: Callable[[], int | None] = lambda: None,
+    read_round: Callable[[], int | None] = lambda: None,
 ) -> None:
     """Run until cancelled. While the volumes cannot be listed, the managers go on with what they know."""
     errors = RepeatFilter()
     while True:
         volumes.changed.clear()
         begun_s, period_s = time.monotonic(), limits.volume_scan_period_s
-        epoch = read_epoch()
+        round = read_round()
         try:
-            post(VolumesListed(await volumes.report(), epoch))
+            post(VolumesListed(await volumes.report(), round))
         except Unavailable as error:
             period_s = limits.task_retry_delay_ms / 1000
             if errors.is_new(str(error)):

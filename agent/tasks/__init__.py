@@ -26,6 +26,7 @@ Also here:
 * `volume_exclusion.py`: when a task has to wait for another one that has its files; `server_files.py` compares those.
 * `volume_inspections.py`: when containers are searched for database servers; `io/database_scan.py` does it, and
   `server_commands.py` reads their commands.
+* `io/write_watcher.py`: which volumes and folders tasks have not written to, and when stamps are raised.
 * `one_offs.py`: the tasks of a one-off share their files, and follow changes of their networks and limits.
 * `sidecars.py`: tasks in the network of another start after it, and end before it.
 * `fixed_addresses.py`: when a task may use its fixed addresses.

@@ -1,4 +1,4 @@
-"""The tasks, revisions, networks and endpoints that the managers assigned to this node."""
+"""The tasks, revisions, networks, endpoints and volumes that the managers assigned to this node."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -7,24 +7,26 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from agent.network.networks import Attachment, Sandbox
+from agent.volumes.told_volumes import ToldVolumes, without_stamp
 from covey.errors import Unavailable
 from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.networks import predefined
-from covey.model.objects import Endpoint, Network, Node, Revision, Task
+from covey.model.objects import Endpoint, Network, Node, Revision, Task, Volume
 from covey.model.specs import RegistryAuth
 from covey.model.states import PublishMode
 from covey.model.templates import expansion, template
 
 from .events import SaveRow
 
-AssignedT = TypeVar("AssignedT", Task, Revision, Network, Endpoint, Node)
+AssignedT = TypeVar("AssignedT", Task, Revision, Network, Endpoint, Node, Volume)
 
-KINDS: dict[str, type[Task] | type[Revision] | type[Network] | type[Endpoint] | type[Node]] = {
+KINDS: dict[str, type[Task] | type[Revision] | type[Network] | type[Endpoint] | type[Node] | type[Volume]] = {
     "task": Task,
     "revision": Revision,
     "network": Network,
     "endpoint": Endpoint,
     "node": Node,
+    "volume": Volume,
 }
 REDACTED = RegistryAuth()  # reendpoints registry credentials on disk, where they must never be
 
@@ -38,6 +40,7 @@ class AssignmentCache:
     networks: dict[str, Network] = field(default_factory=dict[str, Network])
     endpoints: dict[str, Endpoint] = field(default_factory=dict[str, Endpoint])
     nodes: dict[str, Node] = field(default_factory=dict[str, Node])  # only this node
+    told: ToldVolumes = field(default_factory=ToldVolumes)
     endpoints_by_task: dict[str, dict[str, Endpoint]] = field(default_factory=dict[str, dict[str, Endpoint]])
 
     def load(self, stored: AssignmentSet) -> None:
@@ -52,10 +55,25 @@ class AssignmentCache:
         saves += _merge("network", self.networks, changed.networks, message.removed_networks, full)
         saves += _merge("endpoint", self.endpoints, changed.endpoints, message.removed_endpoints, full)
         saves += _merge("node", self.nodes, changed.nodes, message.removed_nodes, full)
+        saves += self._follow_volumes(message)
         self.endpoints_by_task = {}
         for endpoint in self.endpoints.values():
             self.endpoints_by_task.setdefault(endpoint.task_id, {})[endpoint.network_id] = endpoint
         return saves
+
+    def _follow_volumes(self, message: Assignments) -> list[SaveRow]:
+        """A change of only the stamp is not saved: nothing is compared with what is on disk."""
+        before, changed, removed = self.told, message.changed.volumes, message.removed_volumes
+        if not (message.full or changed or removed or message.has_volumes != before.is_current):
+            return []
+        saves = _merge("volume", volumes := dict(before.by_id), changed, removed, message.full)
+        self.told = ToldVolumes(volumes.values(), is_current=message.has_volumes)
+        both = before.by_id.keys() & volumes.keys()
+        return [
+            e
+            for e in saves
+            if e.id not in both or without_stamp(before.by_id[e.id]) != without_stamp(volumes[e.id])
+        ]
 
     def revision_of(self, task: Task) -> Revision:
         """The task's revision. Raises `Unavailable` if the managers have not sent it."""

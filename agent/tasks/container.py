@@ -22,7 +22,6 @@ from covey.model.containers.swarm_labels import swarm_labels
 from covey.model.logs.log_drivers import with_node_default
 from covey.model.logs.log_limits import log_limits
 from covey.model.logs.log_origin import LogOrigin, described
-from covey.model.missing_data import gave_up_lost_data
 from covey.model.names import container_id, container_name, task_name
 from covey.model.networks import predefined
 from covey.model.objects import Revision, Task
@@ -30,7 +29,7 @@ from covey.model.one_offs import anonymous_volume_name, follows_docker
 from covey.model.placement import generic
 from covey.model.placement.sidecars import OWNERS_PROCESSES
 from covey.model.specs import FORWARDING_DRIVERS, ContainerSpec, Device, LogConfig, Mount
-from covey.model.states import MountKind
+from covey.model.states import DataState, MountKind
 from covey.model.templates.secret_variables import variables_of
 from covey.model.volumes import ANONYMOUS_LABEL
 
@@ -91,7 +90,8 @@ def build_container(
         image_id=image.id,
         exposed_ports=image.config.exposed_ports,
         entrypoint=_entrypoint(spec, image.config),
-        starts_empty=gave_up_lost_data(task),
+        volume_ids=task.volume_ids,
+        starts_empty=_gave_up_lost_data(task),
         service=revision.spec.name,
         has_standby=revision.spec.standby_ns > 0,
         strict_confinement=task.strict_confinement,
@@ -99,6 +99,13 @@ def build_container(
     origin = _log_origin(container, log, task, revision, node)
     container = _with_dockers_hosts(replace(container, log_origin=origin), revision, node)
     return _with_owner(_joining(container, joined, node) if joined else container, revision)
+
+
+def _gave_up_lost_data(task: Task) -> bool:
+    """Tell whether a manager of 0.8.0 lets a task start although its files have vanished from its node."""
+    missing = task.missing_data
+    is_given_up = missing is not None and missing.is_lost and missing.state >= DataState.EMPTY
+    return is_given_up and not task.volume_ids
 
 
 def _capabilities(spec: ContainerSpec) -> tuple[str, ...]:

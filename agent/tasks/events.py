@@ -112,7 +112,7 @@ class ActionFailure(Struct, frozen=True):
     kind: FailureKind
     text: str
     denied: bool = False  # the registry wants other credentials
-    reason: TaskReason = TaskReason.NOT_STARTED  # of the task, if it ends for this
+    reason: str = TaskReason.NOT_STARTED  # of the task, if it ends for this
 
 
 class AttachedNetwork(Struct, frozen=True):
@@ -162,10 +162,11 @@ class PullDelayed(Struct, frozen=True):
 
 
 class ContainerExited(Struct, frozen=True):
-    """A task's container has ended."""
+    """A task's container has ended. Nothing was written to the mounts whose targets are `unwritten`."""
 
     task_id: str
     exit: Exit
+    unwritten: tuple[str, ...] = ()
 
 
 class MonitorEnded(Struct, frozen=True):
@@ -218,6 +219,13 @@ class VolumesInspected(Struct, frozen=True):
     servers: tuple[ServerFiles, ...] = ()
 
 
+class WritesScanned(Struct, frozen=True):
+    """Of the targets in the status of a running task, only these are still unwritten."""
+
+    task_id: str
+    unwritten: tuple[str, ...]
+
+
 class StopPlanned(Struct, frozen=True):
     """Somebody has chosen how a container is to be stopped, once the managers ask for that."""
 
@@ -262,6 +270,7 @@ Event = (
     | Starvation
     | StopPlanned
     | VolumesInspected
+    | WritesScanned
     | NetworkReady
     | TasksWithdrawn
     | ProbeFinished

@@ -57,6 +57,7 @@ from .events import (
     VolumesInspected,
     WallClock,
     WatchContainer,
+    WritesScanned,
 )
 from .fixed_addresses import address_phase
 from .lifecycle import (
@@ -72,19 +73,12 @@ from .lifecycle import (
 from .one_offs import files_are_in_use, may_be_changed_by, new_run
 from .restore import grace_period_ms, recover_records
 from .sidecars import NodeSidecars
-from .task_record import NO_MONITOR, TaskRecord
+from .task_record import NO_MONITOR, START_STAGES, TaskRecord
 from .volume_exclusion import VolumeWaits
 
 TASK_PROGRESS_REPORT_MS = 1_000  # after which an agent reports a step of a task that has led to no new state
 
 S = TaskState
-_STAGES_OF_ACTIONS = {
-    ActionKind.PULL: Stage.IMAGE,
-    ActionKind.ATTACH: Stage.NETWORK,
-    ActionKind.FETCH: Stage.FILES,
-    ActionKind.CREATE: Stage.CONTAINER,
-    ActionKind.START: Stage.STARTED,
-}
 
 
 @dataclass(slots=True)
@@ -153,8 +147,8 @@ class NodeTasks:
                 self._container_removed(task_id)
             case PauseChanged():
                 self._pause_changed(event)
-            case ProcessesKilled() | ThrottlingChanged():
-                self._starved(event)
+            case ProcessesKilled() | ThrottlingChanged() | WritesScanned():
+                self._observed(event)
             case StopPlanned(task_id, signal, grace_ms):
                 if (record := self.records.get(task_id)) is not None:
                     record.stop_signal, record.grace_ms = signal, grace_ms
@@ -456,8 +450,8 @@ class NodeTasks:
             record.cancelled = False
             record.attempts = 0
             record.apply_success(event, self.now_ms)
-            if event.kind in _STAGES_OF_ACTIONS:
-                self._reach(record, _STAGES_OF_ACTIONS[event.kind])
+            if event.kind in START_STAGES:
+                self._reach(record, START_STAGES[event.kind])
             if event.kind in (ActionKind.ATTACH, ActionKind.UPDATE):
                 self._effects.append(SaveRow("local", record.task.id, record.saved_state))
                 self._follow_allow_list(record)
@@ -475,7 +469,11 @@ class NodeTasks:
         record = self.records.get(event.task_id)
         if record is None or record.container is not ContainerPhase.RUNNING:
             return
-        record.container, record.exit = ContainerPhase.EXITED, event.exit
+        record.container, record.exit, record.unwritten_at_exit = (
+            ContainerPhase.EXITED,
+            event.exit,
+            event.unwritten,
+        )
         by_itself = record.action is not ActionKind.SIGNAL and not record.kill_at_ms
         record.job_done = by_itself and event.exit.code == 0 and self.assignments.is_job(record.task)
         self.checks.end(event.task_id)
@@ -495,9 +493,9 @@ class NodeTasks:
             record.status = replace(record.status, paused=event.paused)
             self._report(record)
 
-    def _starved(self, event: ProcessesKilled | ThrottlingChanged) -> None:
+    def _observed(self, event: ProcessesKilled | ThrottlingChanged | WritesScanned) -> None:
         if not self.has_ended(event.task_id):
-            self.records[event.task_id].note_starvation(event, self.now_ns)
+            self.records[event.task_id].note_observed(event, self.now_ns)
             self._save_and_report(self.records[event.task_id])
 
     def _watch(self, record: TaskRecord, *, taken_over: bool = False) -> None:

@@ -12,7 +12,7 @@ from agent.network.networks import Sandbox
 from agent.runtime.runtime import HOST_NETNS, Exit
 from covey import limits
 from covey.model.networks.fixed_addresses import AddressKey
-from covey.model.objects import LimitsHit, Revision, Task, TaskStatus, Timeline
+from covey.model.objects import LimitsHit, MountInspection, Revision, Task, TaskStatus, Timeline
 from covey.model.reasons import TaskReason, pending_check
 from covey.model.services.timeline import Stage
 from covey.model.states import HealthState, TaskState
@@ -29,6 +29,7 @@ from .events import (
     SavedTaskState,
     Starvation,
     VolumeUse,
+    WritesScanned,
 )
 from .lifecycle import ActionKind, AddressPhase, ContainerPhase, DrainPhase, Goal, Situation, StopPhase
 from .task_files import FetchedFile
@@ -53,13 +54,14 @@ _NO_LIMITS_HIT = LimitsHit()
 _KILLED = 128 + 9  # by SIGKILL
 LOST = "the container is gone from this node, and its exit status is unknown"
 NO_MONITOR = "conmon, the process that writes its log, was killed or has crashed"
-_START_ACTIONS = (
-    ActionKind.PULL,
-    ActionKind.ATTACH,
-    ActionKind.FETCH,
-    ActionKind.CREATE,
-    ActionKind.START,
-)
+START_STAGES = {
+    ActionKind.PULL: Stage.IMAGE,
+    ActionKind.ATTACH: Stage.NETWORK,
+    ActionKind.FETCH: Stage.FILES,
+    ActionKind.CREATE: Stage.CONTAINER,
+    ActionKind.START: Stage.STARTED,
+}
+"""The actions that lead to the start, with the stage that each reaches."""
 _DRAIN_ACTIONS = (ActionKind.CLOSE_PORTS, ActionKind.DRAIN)
 
 
@@ -79,6 +81,7 @@ class TaskRecord:
     image: LocalImage | None = None
     job_done: bool = False  # a job's container exited with code 0 before it was asked to stop
     volumes: VolumeUse | None = None  # None if it has neither named ones nor writable bind mounts
+    unwritten_at_exit: tuple[str, ...] = ()  # of its targets; none unless this agent has seen the exit
 
     # A one-off task
     one_off: OneOffRun | None = None
@@ -179,6 +182,16 @@ class TaskRecord:
         return (self.status.database, self.status.inspection) != (stored.database, stored.inspection)
 
     @property
+    def unwritten_targets(self) -> tuple[str, ...]:
+        """The targets of the mounts to which nothing was written, as in its status."""
+        return self.status.inspection.unwritten_targets if self.status.inspection else ()
+
+    def _inspection_with(self, unwritten: tuple[str, ...]) -> MountInspection | None:
+        if self.status.inspection is None and not unwritten:
+            return None
+        return replace(self.status.inspection or MountInspection(), unwritten_targets=unwritten)
+
+    @property
     def has_own_network(self) -> bool:
         """Whether its network namespace is neither the node's nor another task's."""
         return self.netns != HOST_NETNS and not self.task.owner_id
@@ -204,9 +217,12 @@ class TaskRecord:
     def limits_hit(self, value: LimitsHit) -> None:
         self.status = replace(self.status, limits_hit=None if value == _NO_LIMITS_HIT else value)
 
-    def note_starvation(self, event: Starvation, now_ns: int) -> None:
-        """Put into the status that the container lacks memory or CPU time."""
-        if isinstance(event, ProcessesKilled):
+    def note_observed(self, event: Starvation | WritesScanned, now_ns: int) -> None:
+        """Put into the status that the container lacks memory or CPU time, or has written to some of its mounts."""
+        if isinstance(event, WritesScanned):
+            left = tuple(each for each in self.unwritten_targets if each in event.unwritten)
+            self.status = replace(self.status, inspection=self._inspection_with(left))
+        elif isinstance(event, ProcessesKilled):
             self.limits_hit = replace(self.limits_hit, oom_kills=event.total, oom_at_ns=now_ns)
         else:
             self.limits_hit = replace(self.limits_hit, throttled=event.throttled)
@@ -280,7 +296,7 @@ class TaskRecord:
         if kind in _DRAIN_ACTIONS:
             self._finish_drain_action(kind)
             return False
-        if kind not in _START_ACTIONS or (failure.denied and awaits_credentials):
+        if kind not in START_STAGES or (failure.denied and awaits_credentials):
             return True
         begun = failure.kind not in (FailureKind.NOT_ATTEMPTED, FailureKind.BLOCKED)
         if begun:
@@ -412,7 +428,9 @@ class TaskRecord:
             paused=self.status.paused and not state.terminal,
             limits_hit=hit,
             database=self.status.database,
-            inspection=self.status.inspection,
+            inspection=self._inspection_with(self.unwritten_at_exit)
+            if state.terminal
+            else self.status.inspection,
         )
 
     def _ending(self, state: TaskState) -> tuple[str, str]:

@@ -4,8 +4,11 @@
 containers use a volume. This package starts no container.
 
 * `volumes.py` has the directories under `STATE/volumes`, and `volume_records.py` what is known of each volume.
-  `used_volumes.py` remembers which have had data, `volume_losses.py` notices their loss, and `volume_stamps.py` has
-  the stamps by which older files are noticed.
+  `used_volumes.py` remembers which have had data, `volume_losses.py` notices their loss, and `volume_errors.py` says
+  why a task waits.
+* `checked_volumes.py` marks, stamps, compares and retires directories as the managers have told (`told_volumes.py`).
+  `removed_volumes.py` remembers removals for them. `io/change_times.py` finds out whether anything was written.
+* `old_managers.py` and `volume_stamps.py` have what managers of 0.8.0 need instead.
 * `stored_volumes.py` creates, removes, backs up and restores volumes for people, and `stages.py` replaces their files.
   `io/volume_files.py` reads and writes those in a process of its own.
 * `copying_volumes.py` adds copies of folders, and `folder_copies.py` remembers which of those are current.
@@ -18,6 +21,7 @@ containers use a volume. This package starts no container.
 
 Rules:
 
+* A directory is mounted, saved or sent only with the id that the managers expect, and no lower generation or stamp.
 * Only the trash deletes a user's data.
 * The agent may be killed after any step, and the next one finishes or undoes it.
 """

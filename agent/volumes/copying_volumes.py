@@ -49,6 +49,7 @@ class CopyingVolumes(StoredVolumes):
     ) -> Sequence[str]:
         """See `NodeVolumes.copy_folder`."""
         source = parse_folder(folder)
+        await self._prepare_restore(name)
         with self._as_busy(name, _COPYING), ExitStack() as stack:
             if source.volume:
                 stack.enter_context(self._as_busy(source.volume, "copied"))
@@ -83,7 +84,7 @@ class CopyingVolumes(StoredVolumes):
         return await asyncio.to_thread(_folder_within, self._volumes.named(name), folder)
 
     async def _require_replaceable(self, name: str) -> None:
-        report = await self.report()
+        report = await StoredVolumes.report(self)
         if (volume := await asyncio.to_thread(self._records.read, name)) is None:
             return
         if volume.options:

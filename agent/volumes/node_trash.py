@@ -81,6 +81,10 @@ class NodeTrash(Protocol):
         """See `PinTrash` in trash.proto. Raises `ResourceExhausted` if the disk has no room for a mark."""
         ...
 
+    async def release_old_copies(self, name: str) -> Sequence[TrashedFiles]:
+        """Let the entries expire that have the retired directories of a name for good. Returns them."""
+        ...
+
     async def is_short(self) -> bool:
         """Whether the disk of the volumes is above the threshold, or almost full."""
         ...
@@ -158,7 +162,13 @@ def _reported(entry: TrashedFiles) -> ReportedTrash:
     note = entry.note
     times = note.created_ns, note.at_ns, note.files_ns
     return ReportedTrash(
-        entry.id, note.name, note.cause, *times, is_pinned=note.is_marked, is_permanent=note.pinned
+        entry.id,
+        note.name,
+        note.cause,
+        *times,
+        is_pinned=note.is_marked,
+        is_permanent=note.pinned,
+        volume_id=note.volume_id,
     )
 
 

@@ -14,15 +14,19 @@ from collections.abc import (
 from pathlib import Path, PurePosixPath
 from typing import Protocol, TypeVar
 
+from google.protobuf.message import Message
 from msgspec import Struct
 
-from covey.errors import AlreadyExists, NotFound, Unavailable
+from covey.errors import AlreadyExists, NotFound
 from covey.model.assignments import VolumeReport
+from covey.model.objects import VolumeMark
 from covey.model.specs import Mount
 from covey.model.states import MountKind
-from covey.model.volumes import ANONYMOUS_LABEL, REPLACED, VANISHED, bound_directory
+from covey.model.volumes import ANONYMOUS_LABEL, bound_directory
+from covey.wire.codec import from_message
 
 from .node_trash import Disposal
+from .told_volumes import ToldVolumes
 
 
 class VolumeUser(Struct, frozen=True, kw_only=True):
@@ -31,6 +35,7 @@ class VolumeUser(Struct, frozen=True, kw_only=True):
     id: str
     mounts: tuple[Mount, ...] = ()
     service: str = ""
+    volume_ids: tuple[str, ...] = ()
     starts_empty: bool = False
     has_standby: bool = False
 
@@ -41,22 +46,6 @@ IMPORT = "import"
 """The cause of a restore whose files come from a swarm."""
 
 
-class VolumeLost(Unavailable):
-    """A volume has had data, its directory is gone or replaced by `copy`, and nobody has removed it through Covey."""
-
-    def __init__(self, name: str, copy: Path | None = None, node: str = "NODE") -> None:
-        self.name, self.copy = name, copy
-        self.fault = REPLACED if copy else VANISHED
-        accept = f"covey volume use {name} --node {node}"
-        super().__init__(
-            f"the directory of volume {name} was replaced, and the files in {copy} may be incomplete or old; accept "
-            f"them ({accept}), mount the original or unmount what hides it, or move them away to start empty"
-            if copy
-            else f"the files of volume {name} have vanished from the node; mount their disk, restore a backup, copy "
-            f"them back and accept them ({accept}), or discard them (covey volume rm --force --node {node} {name})"
-        )
-
-
 class VolumeRecord(Struct, frozen=True):
     """What a node knows of a volume. `options` are those of Docker's driver `local`; without any, it is a directory.
 
@@ -64,6 +53,8 @@ class VolumeRecord(Struct, frozen=True):
     `restored_ns` is of the last restore that was completed. While it is `restoring`, its files are being exchanged.
     `emptied_ns` is when it last began anew because its directory had vanished. It was no longer `used` then.
     `generation_ns` is when it last got another directory, and always rises. Those that it has left keep a lower one.
+    It has a `mark` once the managers have told its id, and gets `next_mark` if the restore under way is completed.
+    While it is `used`, but nothing was written to it, `untouched` is the fingerprint of its files (`io/change_times.py`).
     `made_for` is SERVICE:PATH of the mount for which an anonymous volume was created.
 
     The last fields count only in the copy that outlives the volume's disk. `is_mount`: its directory was a mount point.
@@ -80,6 +71,9 @@ class VolumeRecord(Struct, frozen=True):
     emptied_ns: int = 0
     generation_ns: int = 0
     made_for: str = ""
+    mark: VolumeMark | None = None
+    next_mark: VolumeMark | None = None
+    untouched: str = ""
     is_mount: bool = False
     identity: str = ""
     is_lost: bool = False
@@ -116,8 +110,28 @@ class NodeVolumes(Protocol):
     on_event: Callable[[str, str, str], None]
     """Set by the agent. Called with `create` or `destroy`, a volume's name, and why its files were deleted at once."""
 
+    told: Callable[[], ToldVolumes]
+    """Set by the agent. Returns the volumes of its assignments, in any thread."""
+
     async def report(self) -> VolumeReport:
-        """All volumes, as the managers are told of them. No file server is asked."""
+        """Mark, stamp and retire what is due. Then list all volumes with the verdicts. No file server is asked."""
+        ...
+
+    async def require_marks(
+        self, expected: Mapping[str, VolumeMark], *, stamp: int | None = None
+    ) -> Sequence[VolumeMark]:
+        """Refuse directories that lack the id or generation that a call expects of their names, or have a lower stamp.
+
+        With a `stamp`, raise theirs to at least that, durably, unless the disk is full. Returns their marks.
+        """
+        ...
+
+    def note_writers(self, names: Collection[str]) -> None:
+        """Have the next report raise the stamps of these volumes, as tasks could write to them."""
+        ...
+
+    async def find_unwritten(self, names: Collection[str]) -> Collection[str]:
+        """Select the volumes to which nothing was written since their first writer got them."""
         ...
 
     async def list(self) -> Sequence[VolumeRecord]:
@@ -152,9 +166,9 @@ class NodeVolumes(Protocol):
         ...
 
     async def accept_files(self, name: str) -> None:
-        """Take the present files of a volume as its newest data, if it is lost or has gone back in time.
+        """Take the present files of a lost volume as its data. They may be of any age, so it loses its id.
 
-        Raises `FailedPrecondition` if a lost volume has none.
+        Raises `FailedPrecondition` if it has none.
         """
         ...
 
@@ -194,8 +208,11 @@ class NodeVolumes(Protocol):
         keep: bool = True,
         amend: Callable[[Path], Awaitable[None]] | None = None,
         size: int = 0,
+        mark: VolumeMark | None = None,
     ) -> Sequence[str]:
         """Replace the volume's files by those of a tar archive, or leave them as they are if that fails.
+
+        It gets the id of `mark`, or else of the told volume, and a generation and a stamp above those and its own.
 
         The volume is created if it is not there. With `uses` None, containers may use it meanwhile. Returns warnings.
         `amend` may change the unpacked files, in the directory that it gets, before they replace the old ones.
@@ -222,7 +239,10 @@ class NodeVolumes(Protocol):
         ...
 
     async def restore_trashed(self, name: str, number: int, uses: int) -> Sequence[str]:
-        """Do as `revert` with any entry of the trash. A removed volume gets its labels back if it gets its name."""
+        """Do as `revert` with any entry of the trash. A removed volume gets its labels back if it gets its name.
+
+        It also gets its mark back, unless a volume of that name is in use on this node.
+        """
         ...
 
     async def set_aside(self, names: Collection[str], *, sizes: bool = False) -> Sequence[SetAside]:
@@ -238,9 +258,15 @@ class NodeVolumes(Protocol):
         ...
 
     async def receive(
-        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str], size: int = 0
+        self,
+        name: str,
+        archive: AsyncIterator[bytes],
+        uses: int,
+        labels: Mapping[str, str],
+        size: int = 0,
+        mark: VolumeMark | None = None,
     ) -> Sequence[str]:
-        """Do as `restore` for the target of a move, which gets these labels. It is not noted as restored, nor as `used`.
+        """Do as `restore` for the target of a move, which gets these labels and this mark. It is not noted as `used`.
 
         Raises what `check_receives` does.
         """
@@ -260,6 +286,11 @@ def check_receives(name: str, volume: VolumeRecord | None) -> VolumeRecord:
             f"this node has a volume {name} already; remove it first (covey volume rm --node)"
         )
     return volume
+
+
+def marks_in(messages: Mapping[str, Message]) -> dict[str, VolumeMark]:
+    """Return the marks that a call has by name."""
+    return {name: from_message(each, VolumeMark) for name, each in messages.items()}
 
 
 def is_named(mount: Mount) -> bool:

@@ -1,4 +1,4 @@
-"""Adds to `CopyingVolumes` what snapshots need of volumes: to be subvolumes, an identity of their data, and stamps.
+"""Adds to `CheckedVolumes` what snapshots need of volumes: to be subvolumes, and an identity of their blocks.
 
 Only `NAME/data` becomes a subvolume, so that snapshots have neither the record nor the stage of a restore.
 """
@@ -21,9 +21,10 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.call_errors import uncancelled
 from covey.io.files import write_atomic
+from covey.model.objects import VolumeMark
 from covey.trash.folders import is_same_mount
 
-from .copying_volumes import CopyingVolumes
+from .checked_volumes import CheckedVolumes
 from .holders import Holders
 from .io import subvolumes
 from .io.snapshot_folders import SnapshotNote
@@ -31,7 +32,8 @@ from .io.trash import Trash
 from .io.volume_files import needs_copy
 from .io.volume_mounts import VolumeMounts
 from .io.volume_program import work_on_files
-from .node_volumes import VolumeLost, VolumeRecord, VolumeUser, is_named, volume_names
+from .node_volumes import VolumeRecord, VolumeUser, is_named, volume_names
+from .volume_errors import VolumeLost
 from .volume_records import VolumeRecords
 from .volumes import DATA_ID, Volumes
 
@@ -46,7 +48,7 @@ class _DataId(msgspec.Struct, frozen=True):
     is_promoted: bool = False
 
 
-class SnapshotVolumes(CopyingVolumes):
+class SnapshotVolumes(CheckedVolumes):
     """See `NodeVolumes`. The methods that are not coroutines block."""
 
     def __init__(
@@ -57,8 +59,7 @@ class SnapshotVolumes(CopyingVolumes):
         trash: Trash,
         holders: Holders,
     ) -> None:
-        super().__init__(volumes, records, mounts, trash)
-        self.holders = holders
+        super().__init__(volumes, records, mounts, trash, holders)
         self.directory = records.directory
         self._converting = defaultdict[str, asyncio.Lock](asyncio.Lock)
 
@@ -66,8 +67,11 @@ class SnapshotVolumes(CopyingVolumes):
 
     @asynccontextmanager
     async def starting(self, container: VolumeUser) -> AsyncIterator[None]:
-        """Create a container in this block. Before it, its volumes become subvolumes if they should and can."""
+        """Create a container in this block. Before it, old volumes make way, and its own become subvolumes if need be."""
         names, counted = volume_names(container.mounts), Counter[str]()
+        self.told().require_known(container.volume_ids)
+        for name in names:
+            await self.make_way(name)
         written = {
             m.source for m in container.mounts if is_named(m) and not (m.read_only or m.volume_options)
         }
@@ -176,21 +180,23 @@ class SnapshotVolumes(CopyingVolumes):
 
     # --- stamps ---
 
-    async def has_gone_back(self, name: str, sent_ns: int) -> bool:
-        """Tell whether a volume's stamp is below one that was sent. Raises `NotFound` and `VolumeLost`."""
+    async def stamp_after(self, name: str, sent_ns: int) -> int:
+        """Return the stamp of a volume, and keep its next ones above `sent_ns`. Only `old_managers.py` needs it."""
 
-        def compare() -> bool:
+        def compare() -> int:
             self._records.require_data(name)
-            if (volume := self._records.read(name)) is None:
+            if (directory := self._records.identify(name)) is None or directory.mark is None:
                 raise NotFound(f"volume {name} has no files on this node yet")
             self._records.stamps.note_sent(name, sent_ns)
-            return self._records.stamps.read(self.data(name).parent, volume) < sent_ns
+            return directory.mark.stamp
 
         await self._resume(name)
         return await self._change(compare)
 
     async def stamp_to_send(self, name: str) -> int:
-        """See `VolumeRecords.stamp_to_send`."""
+        """Give a volume a new stamp after its snapshot, and return it. That causes no report."""
+        if (mark := await self.raise_stamp(name)).id:
+            return mark.stamp
         return await self._change(partial(self._records.stamp_to_send, name))
 
     # --- promotion ---
@@ -204,7 +210,7 @@ class SnapshotVolumes(CopyingVolumes):
         volume, found = self.record(name), self._read_id(name)
         return bool(volume and not volume.used and found and found.is_promoted and found.id == data_id)
 
-    async def promote(self, name: str, snapshot: Path, note: SnapshotNote) -> None:
+    async def promote(self, name: str, snapshot: Path, note: SnapshotNote, mark: VolumeMark | None) -> None:
         """Create a volume with the files of a snapshot, all or nothing. Like the target of a move, it is not `used`."""
 
         def fill(data: Path) -> None:
@@ -213,8 +219,10 @@ class SnapshotVolumes(CopyingVolumes):
 
         await self._resume(name)
         self._records.stamps.note_sent(name, note.stamp_ns)  # the source's clock may be ahead
+        mark = mark and msgspec.structs.replace(mark, stamp=max(mark.stamp, note.stamp_ns))
         with self._as_busy(name, "promoted"):
-            await self._change(partial(self._records.create_filled, VolumeRecord(name, note.labels), fill))
+            volume = VolumeRecord(name, note.labels, mark=mark)
+            await self._change(partial(self._records.create_filled, volume, fill))
 
 
 def _write_id(data: Path, id: str, *, is_promoted: bool) -> _DataId:

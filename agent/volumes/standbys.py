@@ -39,10 +39,11 @@ from covey.io.waiting import aligned_s
 from covey.model.names import listed
 from covey.model.quantity import data_size
 from covey.model.volumes import is_volume_name
-from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, TrashKind, TrashNote, check_entry_id
+from covey.trash.entries import TrashKind, TrashNote, check_entry_id
 from covey.trash.folders import FILES, is_disk_full
 from covey.v1 import standbys_pb2 as pb
 
+from . import old_managers
 from .disk_forecast import DiskForecast, fixed_reserve
 from .io import subvolumes
 from .io.snapshot_folders import DATA, CommittedSnapshot, SnapshotFolders, SnapshotNote, delete_folder
@@ -50,7 +51,7 @@ from .io.snapshot_streams import SnapshotStreams
 from .io.trash import Trash
 from .io.volume_trash import RemovalTerms
 from .node_trash import Disposal
-from .node_volumes import check_receives
+from .node_volumes import check_receives, marks_in
 from .second_copy import SecondCopyCheck
 from .snapshot_volumes import SnapshotVolumes
 
@@ -77,6 +78,7 @@ class Standbys:
         self._is_open = False
         self._images = frozenset[str]()
         self._failures = RepeatFilter()
+        volumes.is_spare = self._is_spare
 
     def images(self) -> frozenset[str]:
         """The references of the images that the standbys need."""
@@ -114,9 +116,9 @@ class Standbys:
         """See `TakeSnapshot`."""
         names = _some(request.names)
         _check_names(names)
-        compared = names if request.only_check else [name for name in names if name in request.sent_ns]
-        if (gone_back := await self._gone_back(compared, request.sent_ns)) or request.only_check:
+        if (gone_back := await old_managers.gone_back(self._volumes, request)) or request.only_check:
             return pb.TakenSnapshot(gone_back=gone_back)
+        await self._volumes.require_marks(marks_in(request.expected))
         await self._check(names)
         self.second_copy.note_asked(names)
         await self._require_room()
@@ -127,20 +129,6 @@ class Standbys:
             await asyncio.to_thread(subvolumes.flush, self._volumes.directory)
             async with self._changing:
                 return await uncancelled(self._take(names, {each.name: each for each in request.standbys}))
-
-    async def _gone_back(self, names: Sequence[str], sent_ns: Mapping[str, int]) -> Sequence[str]:
-        """Select the volumes that have gone back in time. The error of one does not hide that of another."""
-        found, errors = list[str](), list[CoveyError]()
-        for name in names:
-            try:
-                with _disk_errors():
-                    if await self._volumes.has_gone_back(name, sent_ns.get(name, 0)):
-                        found.append(name)
-            except CoveyError as error:
-                errors.append(error)
-        if errors and not found:
-            raise errors[0]
-        return found
 
     async def _take(self, names: Sequence[str], there: Mapping[str, pb.HeldStandby]) -> pb.TakenSnapshot:
         notes = {name: await self._volumes.identify(name) for name in names}
@@ -356,6 +344,8 @@ class Standbys:
         """See `PromoteStandbys`. `uses` are those of the volumes when no task had them."""
         names = _some(request.names)
         await self._check(names)
+        for name in names:
+            await self._volumes.make_way(name)
         async with self._changing:
             with _disk_errors():
                 await uncancelled(self._promote(names, request, uses))
@@ -377,25 +367,22 @@ class Standbys:
         for name in [check_receives(each.name, each).name for each in found]:
             is_spare = await asyncio.to_thread(self._volumes.is_promoted, name, standbys[name].note.data_id)
             await self._volumes.remove_as(name, uses[name], RemovalTerms(None if is_spare else "move"))
+        marks = marks_in(request.marks)
         for name in names:
-            await self._volumes.promote(name, self._folders.data(name, id), standbys[name].note)
+            await self._volumes.promote(
+                name, self._folders.data(name, id), standbys[name].note, marks.get(name)
+            )
         promoted = {name: replace(standbys[name], is_promoted=True) for name in names}
         await asyncio.to_thread(self._save, {**standbys, **promoted})
+
+    def _is_spare(self, name: str) -> bool:
+        standby = self._standbys([name]).get(name)
+        return standby is not None and self._volumes.is_promoted(name, standby.note.data_id)
 
     async def demote(self, request: pb.DemoteVolume, uses: int) -> Disposal | None:
         """See `DemoteVolume`. `uses` is that of the volume when no task had it."""
         (held,) = await self.read([request.name])
-        if not held.has_volume:
-            return None
-        if request.only_promoted and not held.promoted:
-            raise AlreadyExists(f"volume {request.name} has data of its own on this node, so it stays")
-        cause = UNSENT_CAUSE if request.unsent else OLD_COPY_CAUSE
-        how = (
-            RemovalTerms()
-            if held.promoted
-            else RemovalTerms(cause, files_ns=request.files_ns, is_marked=request.pin)
-        )
-        return await self._volumes.remove_as(request.name, uses, how)
+        return await old_managers.demote(self._volumes, request, held, uses)
 
     # --- space ---
 

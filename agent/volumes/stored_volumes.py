@@ -32,6 +32,7 @@ from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFou
 from covey.io.call_errors import uncancelled
 from covey.io.host_mounts import HostMounts, NotMounted
 from covey.model.assignments import VolumeReport
+from covey.model.objects import VolumeMark
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.model.volumes import bound_directory, mounted_type
@@ -44,17 +45,9 @@ from .io.volume_mounts import VolumeMounts
 from .io.volume_program import VolumeFault, digest, measure, pack
 from .io.volume_trash import RemovalTerms, plan_exchange, removal_note, replaced_note, take_away
 from .node_trash import Disposal
-from .node_volumes import (
-    IMPORT,
-    SetAside,
-    User,
-    VolumeLost,
-    VolumeRecord,
-    VolumeUser,
-    check_receives,
-    volume_names,
-)
+from .node_volumes import IMPORT, SetAside, User, VolumeRecord, VolumeUser, check_receives, volume_names
 from .stages import Stages, disk_errors
+from .volume_errors import VolumeLost
 from .volume_records import VolumeRecords
 from .volumes import Volumes
 
@@ -297,8 +290,10 @@ class StoredVolumes:
         keep: bool = True,
         amend: Callable[[Path], Awaitable[None]] | None = None,
         size: int = 0,
+        mark: VolumeMark | None = None,
     ) -> Sequence[str]:
         """See `NodeVolumes.restore`."""
+        await self._prepare_restore(name)
         with self._as_busy(name, "restored"):
             await asyncio.to_thread(self._records.read, name)  # fails early for a missing disk
             archive = await _after_first_piece(archive)
@@ -311,11 +306,20 @@ class StoredVolumes:
                     return said
 
                 warnings = await self._replace_files(
-                    volume, fill, uses, cause if keep else None, unwritten=True
+                    volume, fill, uses, cause if keep else None, unwritten=True, mark=mark
                 )
             for warning in warnings:
                 _log.warning("volume %s: %s", name, warning)
             return warnings
+
+    async def _prepare_restore(self, name: str) -> None:
+        """`CheckedVolumes` first retires the directory that has the name, if it was told to."""
+
+    def _restored_mark(
+        self, name: str, wanted: VolumeMark | None, trashed: VolumeMark | None
+    ) -> VolumeMark | None:
+        """Return the mark of restored files; None leaves it. `trashed` is what they had in the trash. It may block."""
+        return wanted or trashed
 
     @asynccontextmanager
     async def _restore_target(self, new: VolumeRecord) -> AsyncIterator[VolumeRecord]:
@@ -347,13 +351,22 @@ class StoredVolumes:
             _log.warning("volume %s stays after its failed restore: %s", name, error)
 
     async def receive(
-        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str], size: int = 0
+        self,
+        name: str,
+        archive: AsyncIterator[bytes],
+        uses: int,
+        labels: Mapping[str, str],
+        size: int = 0,
+        mark: VolumeMark | None = None,
     ) -> Sequence[str]:
         """See `NodeVolumes.receive`."""
         with self._as_busy(name, "copied"):
             volume = check_receives(name, await asyncio.to_thread(self._records.read, name))
             fill = partial(self._stages.fill_from_archive, volume, archive, size=size)
-            return await self._replace_files(volume, fill, uses, "move", is_backup=False, labels=labels)
+            warnings = await self._replace_files(volume, fill, uses, "move", is_backup=False, labels=labels)
+            if mark and await self._change(partial(self._records.change_mark, name, lambda _: mark)) != mark:
+                raise Unavailable(f"volume {name} cannot be given its id; check the disk of the node")
+            return warnings
 
     async def revert(self, name: str, id: int, uses: int | None, *, keep: bool = True) -> Sequence[str]:
         """See `NodeVolumes.revert`."""
@@ -370,6 +383,7 @@ class StoredVolumes:
         return await self._take_back(name, number, uses, "trash-restore")
 
     async def _take_back(self, name: str, number: int, uses: int | None, cause: str | None) -> Sequence[str]:
+        await self._prepare_restore(name)
         with self._as_busy(name, "restored"), disk_errors(name, "restored"):
             async with self._trash.holding(number) as entry:
                 note = entry.note
@@ -384,9 +398,9 @@ class StoredVolumes:
                             "moved to the trash; restore into another volume"
                         )
                     fill = partial(self._stages.fill_from_trash, volume, entry)
-                    labels = note.labels if is_same else None
+                    labels, mark = (note.labels, note.mark) if is_same else (None, None)
                     warnings = await self._replace_files(
-                        volume, fill, uses, cause, unwritten=note.unwritten, labels=labels
+                        volume, fill, uses, cause, unwritten=note.unwritten, labels=labels, trashed=mark
                     )
                 await self._trash.delete(entry, f"copied to volume {name}")  # unless it was renamed
                 return warnings
@@ -401,16 +415,20 @@ class StoredVolumes:
         is_backup: bool = True,
         unwritten: bool = False,
         labels: Mapping[str, str] | None = None,
+        mark: VolumeMark | None = None,
+        trashed: VolumeMark | None = None,
     ) -> Sequence[str]:
         """Replace a volume's files by those that `fill` puts into the stage. Returns warnings.
 
         The old files go to the trash if there is a `cause` and the volume has no options. With `is_backup`, the record of
         the volume notes a restore; the target of a move gets no such note. `unwritten`: the new files are a backup's.
-        `labels` come with the files.
+        `labels` come with the files. For the marks, see `_restored_mark`.
         """
         name = volume.name
 
         def plan() -> str:
+            if is_backup:
+                self._records.begin_restore(name, self._restored_mark(name, mark, trashed))
             return plan_exchange(self._trash, self._volumes, self._records.read(name) or volume, cause)
 
         await self._resume(name)
@@ -423,8 +441,6 @@ class StoredVolumes:
                 warnings = await fill(stage)
                 async with self._closed(name, uses):
                     with disk_errors(name, "restored"):
-                        if is_backup:
-                            await self._change(partial(self._records.begin_restore, name))
                         warning = await self._change(plan)
                     is_marked = unwritten and uses is not None and not volume.options
                     await uncancelled(self._exchange(name, directory, stage, labels, unwritten=is_marked))

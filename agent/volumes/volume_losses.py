@@ -16,8 +16,9 @@ from covey.io.host_mounts import file_system_of, mounted_types
 from covey.io.syscalls import file_identity
 from covey.model.volumes import is_in_memory, mounted_type
 
-from .node_volumes import VolumeLost, VolumeRecord
+from .node_volumes import VolumeRecord
 from .used_volumes import UsedVolumes
+from .volume_errors import VolumeLost
 from .volumes import Volumes
 
 

@@ -30,9 +30,11 @@ from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArg
 from covey.io import files
 from covey.io.files import sync_directory, write_atomic
 from covey.io.host_mounts import HostMounts, NotMounted, file_system_of, mounted_types
+from covey.io.logs import RepeatFilter
 from covey.io.syscalls import swap_paths
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.containers.compose_client import OWNER_LABEL, owned_volume_text
+from covey.model.objects import VolumeMark
 from covey.model.specs import Mount
 from covey.model.stacks import stack_of
 from covey.model.volumes import (
@@ -45,15 +47,20 @@ from covey.model.volumes import (
 )
 
 from .io.bind_sources import require_mounted
+from .io.change_times import fingerprint
 from .io.volume_files import STAGE
 from .node_trash import Disposal
-from .node_volumes import User, VolumeLost, VolumeRecord, is_named
+from .node_volumes import User, VolumeRecord, is_named
 from .used_volumes import UsedVolumes
+from .volume_errors import VolumeLost
 from .volume_losses import VolumeLosses
 from .volume_stamps import VolumeStamps
 from .volumes import DATA_ID, UNFILLED, UNWRITTEN, Volumes
 
 _FILE = "volume.json"
+_UNMOUNTED_YET = "-"  # in place of a fingerprint, until the image has filled the volume
+MarkChoice = Callable[[ReportedVolume | None], VolumeMark | None]
+Admission = Callable[[str, ReportedVolume | None], VolumeMark | None]
 _log = logging.getLogger(__name__)
 
 
@@ -74,6 +81,7 @@ class VolumeRecords:
         self._uses = Counter[str]()
         self._closed = set[str]()
         self._warned = set[str]()
+        self._failures = RepeatFilter()
         self.changes = 0
         self.events = deque[tuple[str, str, str]]()  # for `NodeVolumes.on_event`; `StoredVolumes` takes them
 
@@ -124,7 +132,7 @@ class VolumeRecords:
                     if (volume := self.read(name, host)) is not None:
                         if (reported := self._examine(name, volume, host, types)).lost:
                             losses.append(str(self._losses.error(name)))
-                        found.append((volume.anonymous, replace(reported, created_ns=volume.created_ns)))
+                        found.append((volume.anonymous, reported))
             except (Unavailable, OSError) as error:
                 unreadable[name] = f"cannot update the managers' record of volume {name}: {error}"
         self._lost = {each.name for _, each in found if each.lost}
@@ -146,25 +154,77 @@ class VolumeRecords:
     ) -> ReportedVolume:
         """Describe a volume for the managers, and remember it if it has data."""
         if self._losses.is_lost(name, volume):
-            return ReportedVolume(name, True, False, volume.restored_ns, volume.emptied_ns, lost=True)
+            return replace(self._identify(volume), used=True, is_written=not volume.untouched, lost=True)
         if (directory := bound_directory(volume.options)) and (missing := host.find_missing(directory)):
             raise NotMounted(missing[1])
         if self._used.read(name) is None:  # a report never gives data up
             volume = self._note_vanished(name, volume)
         reported = self._reported(name, volume, types)
         if reported.used:
-            self._losses.remember(name, volume, types)
-        return reported
+            volume = self._losses.remember(name, volume, types)
+        return replace(reported, is_written=reported.used and not self._is_untouched(volume, types))
+
+    def _identify(self, volume: VolumeRecord) -> ReportedVolume:
+        """Describe a volume as far as its record tells."""
+        stamp = 0 if volume.mark else self.stamps.read(self._directory_of(volume.name), volume)
+        return ReportedVolume(
+            volume.name,
+            restored_ns=volume.restored_ns,
+            emptied_ns=volume.emptied_ns,
+            created_ns=volume.created_ns,
+            mark=volume.mark or VolumeMark("", volume.restored_ns, stamp),
+            stack=stack_of(volume.labels),
+        )
+
+    def _compared(self, volume: VolumeRecord | None) -> ReportedVolume | None:
+        return volume and replace(self._identify(volume), lost=self._losses.is_lost(volume.name, volume))
+
+    def identify(self, name: str) -> ReportedVolume | None:
+        """Describe a directory as far as comparisons need it; None if there is none."""
+        with self._lock:
+            return self._compared(self.read(name))
+
+    def change_mark(self, name: str, choose: MarkChoice) -> VolumeMark:
+        """Give a directory the mark that `choose` returns for it, if any and if the disk allows. Returns its mark."""
+        with self._lock:
+            mark = choose(self._compared(volume := self.read(name)))
+            return (volume and self._identify(self._with_mark(volume, mark)).mark) or VolumeMark()
+
+    def _with_mark(self, volume: VolumeRecord, mark: VolumeMark | None) -> VolumeRecord:
+        if mark is None or volume.restoring:
+            return volume
+        if volume.mark and volume.mark.id != mark.id:  # so the trash gets the standby, which may be newer
+            files.remove(self._directory_of(volume.name) / DATA_ID)
+        return self._try_writing(volume, replace(volume, mark=mark))
+
+    def _try_writing(self, before: VolumeRecord, after: VolumeRecord) -> VolumeRecord:
+        """Return the record that is on the disk afterwards. A full or read-only disk must not stop its tasks."""
+        try:
+            self._write(self._directory_of(after.name), after)
+        except OSError as error:
+            if self._failures.is_new(after.name):
+                _log.warning("cannot update the record of volume %s: %s", after.name, error)
+            return before
+        return after
+
+    def is_unwritten(self, name: str) -> bool:
+        """Tell whether a volume that a container can write to has only the files that it had before."""
+        with self._lock:
+            volume = self.read(name)
+            return volume is not None and self._is_untouched(volume, mounted_types())
+
+    def _is_untouched(self, volume: VolumeRecord, types: Mapping[str, str]) -> bool:
+        data = self._volumes.named(volume.name)
+        if volume.untouched == _UNMOUNTED_YET:
+            return not self._volumes.has_own_files(volume.name, data, without=STAGE)
+        if volume.untouched and volume.untouched != fingerprint(str(data), types):
+            self._try_writing(volume, replace(volume, untouched=""))
+            return False
+        return bool(volume.untouched)
 
     def _raise_generation(self, name: str, volume: VolumeRecord) -> VolumeRecord:
         """Outdate the volume's earlier directories. The node's copy is written afterwards, so it is never ahead."""
-        raised = replace(volume, generation_ns=self._next_generation(name, volume))
-        try:
-            self._write(self._directory_of(name), raised)
-        except OSError as error:  # a full or read-only disk must not stop its tasks
-            _log.warning("cannot record that volume %s has a new directory: %s", name, error)
-            return volume
-        return raised
+        return self._try_writing(volume, replace(volume, generation_ns=self._next_generation(name, volume)))
 
     def _next_generation(self, name: str, volume: VolumeRecord) -> int:
         last = self._used.read(name) or volume
@@ -173,12 +233,14 @@ class VolumeRecords:
     def note_directory(self, name: str) -> None:
         """Remember which directory a container has got. That of a new volume is only made after `use`."""
         with self._lock:
-            if (
-                (volume := self.read(name)) is not None
-                and volume.used
-                and not self._losses.is_lost(name, volume)
-            ):
-                self._losses.remember(name, volume, mounted_types())
+            if (volume := self.read(name)) is None or not volume.used or self._losses.is_lost(name, volume):
+                return
+            data, types = self._volumes.named(name), mounted_types()
+            if volume.untouched == _UNMOUNTED_YET:  # on a full disk too, or its writes would not count
+                is_bare = self._is_untouched(volume, types)
+                volume = replace(volume, untouched=fingerprint(str(data), types) if is_bare else "")
+                self._write(data.parent, volume)
+            self._losses.remember(name, volume, types)
 
     def faults(self, names: Collection[str]) -> Mapping[str, str]:
         """See `NodeVolumes.faults`."""
@@ -225,16 +287,16 @@ class VolumeRecords:
                     f"volume {name} has no files in {self._volumes.named(name)}; copy them there first, or start "
                     "without them (covey service start --empty SERVICE)"
                 )
+            volume = replace(volume, mark=None, untouched="") if is_lost else volume
             self._write(self._directory_of(name), volume)
-            files.remove(
-                self._directory_of(name) / DATA_ID
-            )  # so the trash gets the standby, which may be newer
+            # So the trash gets the standby, which may be newer.
+            files.remove(self._directory_of(name) / DATA_ID)
             self.stamps.advance(self._directory_of(name), volume)
             if is_lost:
                 self._losses.remember(name, volume, mounted_types())
 
     def stamp_to_send(self, name: str) -> int:
-        """Give a volume a new stamp after its snapshot. Reports stay as they are."""
+        """Give a volume without an id a new stamp after its snapshot."""
         with self.while_open(name):
             if (volume := self.read(name)) is None:
                 raise NotFound(f"volume {name} has just been removed on this node")
@@ -271,7 +333,7 @@ class VolumeRecords:
             used = volume.used is None
         else:
             used = self._volumes.has_own_files(name, directory, without=STAGE)
-        return ReportedVolume(name, used, is_shared(kind), volume.restored_ns, volume.emptied_ns)
+        return replace(self._identify(volume), used=used, shared=is_shared(kind))
 
     def _note_vanished(self, name: str, volume: VolumeRecord) -> VolumeRecord:
         """If the data directory of a volume has vanished, record that it is empty now. Returns the current record.
@@ -281,7 +343,7 @@ class VolumeRecords:
         if volume.options or not (self._volumes.has_vanished(name) or self._losses.is_lost(name, volume)):
             return volume
         emptied = replace(volume, used=False, emptied_ns=max(time.time_ns(), volume.emptied_ns + 1))
-        emptied = replace(emptied, generation_ns=self._next_generation(name, volume))
+        emptied = replace(emptied, generation_ns=self._next_generation(name, volume), untouched="")
         self._write(self._directory_of(name), emptied, has_new_files=True)
         (self._directory_of(name) / UNFILLED).touch()
         self._used.forget(name)
@@ -304,8 +366,8 @@ class VolumeRecords:
             data.with_name(UNFILLED).unlink(missing_ok=True)
             return vanished
 
-    def begin_restore(self, name: str) -> None:
-        """Note that the files of a volume are about to be exchanged.
+    def begin_restore(self, name: str, mark: VolumeMark | None = None) -> None:
+        """Note that the files of a volume are about to be exchanged for those that get this mark.
 
         Until `end_restore`, the files do not show whether the volume is used. So that is determined now, and recorded.
         """
@@ -314,7 +376,9 @@ class VolumeRecords:
                 used = volume.used
                 with suppress(Unavailable):  # the directory is mounted on demand (autofs), and not now
                     used = self._reported(name, volume, mounted_types()).used
-                self._write(self._directory_of(name), replace(volume, used=used, restoring=True))
+                self._write(
+                    self._directory_of(name), replace(volume, used=used, restoring=True, next_mark=mark)
+                )
 
     def end_restore(self, name: str, *, completed: bool) -> None:
         """Note the end of a restore. If it was not `completed`, the volume still has its old files."""
@@ -324,10 +388,10 @@ class VolumeRecords:
                     volume = replace(
                         volume, used=True, restored_ns=max(time.time_ns(), volume.restored_ns + 1)
                     )
+                    volume = replace(volume, mark=volume.next_mark or volume.mark, untouched="")
                     volume = self._losses.remember(name, volume, mounted_types())
-                self._write(
-                    self._directory_of(name), replace(volume, restoring=False), has_new_files=completed
-                )
+                ended = replace(volume, restoring=False, next_mark=None)
+                self._write(self._directory_of(name), ended, has_new_files=completed)
 
     def relabel(self, name: str, labels: Mapping[str, str]) -> None:
         """Note that a volume has received the files of another node or of the trash, and give it their labels."""
@@ -381,18 +445,21 @@ class VolumeRecords:
             made = self._make(replace(volume, used=False), fill)
             self._losses.remember(made.name, made, mounted_types())
 
-    def use(self, container: User) -> User:
+    def use(self, container: User, admit: Admission = lambda _name, _directory: None) -> User:
         """Create the volumes that a container needs; returns it with their options.
 
+        `admit` gets each name with its directory. It raises, or returns the mark that this is to get, if any.
         Options of the container's own replace those that the volume had. Raises `Unavailable` for an error of the disk,
         and `NotMounted` or `VolumeLost` before any volume is changed.
         """
         try:
             with self._lock:
+                marks = dict[str, VolumeMark | None]()
                 for each in filter(is_named, container.mounts):
+                    marks[each.source] = admit(each.source, self._compared(self.read(each.source)))
                     self._check_mount(each, starts_empty=container.starts_empty)
                 mounts = tuple(
-                    self._use_mount(each, container.service) if is_named(each) else each
+                    self._use_mount(each, container.service, marks[each.source]) if is_named(each) else each
                     for each in container.mounts
                 )
         except OSError as error:
@@ -405,18 +472,18 @@ class VolumeRecords:
             if not starts_empty or self._losses.has_files(mount.source):  # half a copy is not empty
                 self._refuse_lost(mount.source, found)
 
-    def _use_mount(self, mount: Mount, service: str) -> Mount:
+    def _use_mount(self, mount: Mount, service: str, mark: VolumeMark | None) -> Mount:
         """Record that a container gets a volume, and create the volume if needed. Returns the mount with its options."""
         name, options = mount.source, mount.volume_options
         if name in self._closed:
             raise Unavailable(f"volume {name} is being restored or removed")
         self._uses[name] += 1
-        found = self.read(name)
+        found, untouched = self.read(name), "" if options or mount.read_only else _UNMOUNTED_YET
         if found is None:
             # `Volumes.fill` creates `data` later, so that the files from the image appear there atomically.
             made_for = f"{service}:{mount.target}" if service and ANONYMOUS_LABEL in mount.labels else ""
             new = VolumeRecord(name, mount.labels, options, used=not mount.read_only, made_for=made_for)
-            made = self._make(new, None)
+            made = self._make(replace(new, mark=mark, untouched=untouched), None)
             if made.used:
                 self._losses.remember(name, made, mounted_types())
             return mount
@@ -426,8 +493,12 @@ class VolumeRecords:
             raise InvalidArgument(owned_volume_text(name, project))
         if not mount.read_only and (marker := self._directory_of(name) / UNWRITTEN).exists():
             files.remove(marker)
-        found = self._note_vanished(name, found)
+        found = self._with_mark(self._note_vanished(name, found), mark)
         now = replace(found, options=options or found.options, used=found.used if mount.read_only else True)
+        if now.options:
+            now = replace(now, untouched="")
+        elif found.used is False and not self._volumes.has_own_files(name, self._volumes.named(name), STAGE):
+            now = replace(now, untouched=untouched)
         if now != found or not self._directory_of(name).exists():
             self._write(self._directory_of(name), now)
             if now.used:

@@ -1,4 +1,6 @@
-"""The stamps by which a volume is found to have gone back in time: see `SnapshotVolume` in standbys.proto.
+"""The stamps of directories without an id, which are times. A mark counts on from the last one.
+
+Only managers of 0.8.0 need them to rise (`old_managers.py`).
 
 `STATE/volumes/NAME/stamp` travels with the volume's disk. `STATE/agent/stamps/NAME` has the last stamp that was sent, and
 outlives the volume and its disk. It is never compared: it only keeps new stamps above old ones if the clock jumps back.

@@ -8,6 +8,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from covey.errors import InvalidArgument
+from covey.model.objects import VolumeMark
 from covey.model.volumes import is_volume_name
 
 OLD_COPY_CAUSE = "remove-old-copy"
@@ -33,6 +34,7 @@ class TrashNote(Struct, frozen=True):
     `id` is set if users can see it before the entry exists. `task_id` had the files until `ended_ns`.
     `ahead_since_ns` is when its time was first found to be in the future. `files_ns` is the moment of the files, if the
     managers have told it. `is_marked`: they keep the entry by `PinTrash`. They last cleared that mark at `unmarked_ns`.
+    The managers know them as those of the volume `volume_id`. Their directory had the `mark`.
     """
 
     kind: TrashKind = TrashKind.REPLACED
@@ -51,6 +53,8 @@ class TrashNote(Struct, frozen=True):
     files_ns: int = 0
     is_marked: bool = False
     unmarked_ns: int = 0
+    volume_id: str = ""
+    mark: VolumeMark | None = None
 
     @property
     def stays(self) -> bool:

@@ -134,6 +134,16 @@ class TrashFolders:
                         self.additions += 1
                     self.on_change(each.note)
 
+    def release(self, numbers: Collection[int]) -> None:
+        """Let entries expire that only the user could delete. Their retention begins now."""
+        with self._lock:
+            for each in self.list():
+                if each.number in numbers:
+                    _write_note(each.place, replace(each.note, pinned=False, at_ns=time.time_ns()))
+                    del self._known[each.root, str(each.number)]
+                    self.additions += 1
+                    self.on_change(each.note)
+
     def hide_entry(self, entry: TrashedFiles) -> Path | None:
         """Take an entry out of the trash. Returns the directory to delete, or None if it is already gone."""
         with self._lock:

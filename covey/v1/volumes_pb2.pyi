@@ -101,7 +101,7 @@ class VolumeUser(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., task_name: _Optional[str] = ..., ended: _Optional[bool] = ..., waits: _Optional[bool] = ...) -> None: ...
 
 class CreateVolume(_message.Message):
-    __slots__ = ("name", "driver", "labels", "options", "move_id", "accept_files")
+    __slots__ = ("name", "driver", "labels", "options", "move_id", "accept_files", "will_choose")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -122,13 +122,15 @@ class CreateVolume(_message.Message):
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     MOVE_ID_FIELD_NUMBER: _ClassVar[int]
     ACCEPT_FILES_FIELD_NUMBER: _ClassVar[int]
+    WILL_CHOOSE_FIELD_NUMBER: _ClassVar[int]
     name: str
     driver: str
     labels: _containers.ScalarMap[str, str]
     options: _containers.ScalarMap[str, str]
     move_id: str
     accept_files: bool
-    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., move_id: _Optional[str] = ..., accept_files: _Optional[bool] = ...) -> None: ...
+    will_choose: bool
+    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., move_id: _Optional[str] = ..., accept_files: _Optional[bool] = ..., will_choose: _Optional[bool] = ...) -> None: ...
 
 class RemoveVolumes(_message.Message):
     __slots__ = ("names", "named", "labels", "force", "set_aside")

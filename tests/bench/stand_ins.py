@@ -98,7 +98,7 @@ class StandIn:
         self._sample_at_ms = 0
         self._fleet, self._totals, self._lag_ms = fleet, fleet.totals, fleet.lag_ms
         self._streams = ManagerStreams(lambda to: connect_control(to, identity), fleet.spawn, self._post)
-        self._inbox: deque[events.Event] = deque([events.VolumesListed(VolumeReport())])
+        self._inbox: deque[events.Event] = deque()
         self._timer: asyncio.TimerHandle | None = None
         self._silent = False
         self._turn()
@@ -152,6 +152,8 @@ class StandIn:
                     self._inbox.append(events.TableInForce(table.network_id, table.version))
                 case events.ApplyAssignments(assignments):
                     self._assign(assignments)
+                case events.RelistVolumes():
+                    self._inbox.append(events.VolumesListed(VolumeReport(is_compared=True)))
                 case events.NotifyWithdrawn(task_ids):
                     self._stop(task_ids)
                 case events.ApplyMembership():

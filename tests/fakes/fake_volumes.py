@@ -13,8 +13,11 @@ from msgspec.structs import replace
 from agent.runtime.runtime import Container
 from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.node_volumes import SetAside, VolumeRecord, check_receives, is_named
+from agent.volumes.told_volumes import ToldVolumes
 from covey.errors import AlreadyExists, Conflict, NotFound
 from covey.model.assignments import ReportedVolume, VolumeReport
+from covey.model.objects import VolumeMark
+from covey.model.volume_marks import compared, mark_above, mark_of, next_mark
 from covey.model.volumes import is_shared
 from covey.trash.entries import TrashedFiles
 
@@ -25,6 +28,16 @@ class FakeVolume(Struct):
     record: VolumeRecord
     archive: bytes = b""
     aside: dict[SetAside, bytes] = {}  # the oldest first
+
+
+def _reported(record: VolumeRecord) -> ReportedVolume:
+    facts = (
+        bool(record.used),
+        is_shared(record.options.get("type", "")),
+        record.restored_ns,
+        record.emptied_ns,
+    )
+    return ReportedVolume(record.name, *facts, mark=record.mark or VolumeMark(), is_written=bool(record.used))
 
 
 class EmptyTrash:
@@ -42,6 +55,9 @@ class EmptyTrash:
 
     def naming_evictions(self) -> nullcontext[Sequence[str]]:
         return nullcontext(())
+
+    async def release_old_copies(self, name: str) -> Sequence[TrashedFiles]:
+        return ()
 
     async def collect(self) -> bool:
         return False
@@ -61,24 +77,51 @@ class FakeVolumes:
         self.warnings: Sequence[str] = ()  # of each restore
         self.left_out = dict[str, Sequence[str]]()  # of the last backup of each volume
         self.changed = asyncio.Event()
+        self.told: Callable[[], ToldVolumes] = ToldVolumes
+        self.unwritten = set[str]()  # a test says which are
+        self.writers = list[set[str]]()  # of each `note_writers`
         self.on_event: Callable[[str, str, str], None] = lambda _action, _name, _reason: None
 
     async def report(self) -> VolumeReport:
         """All volumes. Directories that are bound count as local."""
-        return VolumeReport(
-            tuple(
-                ReportedVolume(
-                    v.name, bool(v.used), is_shared(v.options.get("type", "")), v.restored_ns, v.emptied_ns
-                )
-                for v in await self.list()
-            )
-        )
+        told = self.told()
+        for name, each in self.stored.items() if told.is_current else ():
+            if mark := next_mark(told.named(name), _reported(each.record)):
+                each.record = replace(each.record, mark=mark)
+        report = VolumeReport(tuple(map(_reported, await self.list())))
+        return compared(report, told.by_id.values(), ()) if told.is_current else report
+
+    def _directory(self, name: str) -> ReportedVolume | None:
+        return _reported(self.stored[name].record) if name in self.stored else None
+
+    async def require_marks(
+        self, expected: Mapping[str, VolumeMark], *, stamp: int | None = None
+    ) -> Sequence[VolumeMark]:
+        """Compare the marks, and raise their stamps."""
+        for name, mark in expected.items():
+            self.told().require_expected(name, mark, self._directory(name))
+            if (own := self.stored[name].record.mark) and stamp is not None:
+                raised = replace(own, stamp=max(own.stamp + 1, stamp))
+                self.stored[name].record = replace(self.stored[name].record, mark=raised)
+        return [self.stored[name].record.mark or VolumeMark() for name in sorted(expected)]
+
+    def note_writers(self, names: Collection[str]) -> None:
+        """Remember them."""
+        self.writers.append({*names})
+
+    async def find_unwritten(self, names: Collection[str]) -> Collection[str]:
+        """Select those in `unwritten`."""
+        return self.unwritten.intersection(names)
 
     def use(self, container: Container) -> None:
         """Create the volumes of a container, and note those that it can write to."""
+        self.told().require_known(container.volume_ids)
         for mount in filter(is_named, container.mounts):
+            told = self.told().for_mount(mount.source, container.volume_ids, self._directory(mount.source))
             self.used[mount.source] += 1
-            new = VolumeRecord(mount.source, mount.labels, mount.volume_options, used=False)
+            new = VolumeRecord(
+                mount.source, mount.labels, mount.volume_options, used=False, mark=told and mark_of(told)
+            )
             volume = self.stored.setdefault(mount.source, FakeVolume(new))
             volume.record = replace(volume.record, used=volume.record.used or not mount.read_only)
             self.changed.set()
@@ -146,12 +189,16 @@ class FakeVolumes:
         keep: bool = True,
         amend: Callable[[Path], Awaitable[None]] | None = None,
         size: int = 0,
+        mark: VolumeMark | None = None,
     ) -> Sequence[str]:
         """Keep the archive."""
         assert amend is None, "the fake unpacks no files"
         received = b"".join([piece async for piece in archive])
         self._check(name, uses)
         self._replace(self.stored.setdefault(name, FakeVolume(VolumeRecord(name))), received, cause, keep)
+        if mark is not None:
+            record = self.stored[name].record
+            self.stored[name].record = replace(record, mark=mark_above(mark.id, [mark, record.mark or mark]))
         return self.warnings
 
     async def copy_folder(
@@ -197,13 +244,19 @@ class FakeVolumes:
             yield piece
 
     async def receive(
-        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str], size: int = 0
+        self,
+        name: str,
+        archive: AsyncIterator[bytes],
+        uses: int,
+        labels: Mapping[str, str],
+        size: int = 0,
+        mark: VolumeMark | None = None,
     ) -> Sequence[str]:
         """Keep the archive and the labels."""
         record = check_receives(name, self.stored[name].record if name in self.stored else None)
         received = b"".join([piece async for piece in archive])
         self._check(name, uses)
-        self.stored[name] = FakeVolume(replace(record, labels=dict(labels)), received)
+        self.stored[name] = FakeVolume(replace(record, labels=dict(labels), mark=mark), received)
         return self.warnings
 
     async def digest(self, name: str) -> AsyncGenerator[tuple[int, str], None]:

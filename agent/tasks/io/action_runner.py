@@ -9,6 +9,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from agent.dns.names import Names
 from agent.dns.resolv_conf import resolv_conf
 from agent.health.health_checks import Probe, ProbeFinished
@@ -46,7 +48,7 @@ from agent.tasks.events import (
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.table_queue import ApplyUpdate, UpdateApplied
 from agent.tasks.task_files import FetchedFile, WantedFile
-from agent.volumes.node_volumes import VolumeLost
+from agent.volumes.volume_errors import VolumeAwaited, VolumeLost
 from covey import limits
 from covey.errors import (
     AlreadyExists,
@@ -67,6 +69,7 @@ from covey.model.states import PullPolicy
 from .action_stats import ActionStats
 from .database_scan import inspect_container
 from .start_holds import StartHolds
+from .write_watcher import WriteWatcher
 
 log = logging.getLogger(__name__)
 
@@ -126,6 +129,7 @@ class ActionRunner:
     ]
     pull_from_cluster: Callable[[str], Awaitable[LocalImage]]
     forwarder: LogForwarder
+    writes: WriteWatcher
     _failures: RepeatFilter = field(default_factory=RepeatFilter)
     stats: ActionStats = field(default_factory=ActionStats)
     start_holds: StartHolds = field(default_factory=StartHolds)
@@ -347,6 +351,9 @@ class ActionRunner:
             if (facts := (await self.runtime.describe([task_id])).get(task_id)) is None:
                 raise NotFound(f"container {task_id} is gone")
             result = await inspect_container(self.runtime.open_files(task_id), inspect, facts, pids)
+            if result.inspection is not None:
+                unwritten = await self.writes.scan(task_id)
+                result = replace(result, inspection=replace(result.inspection, unwritten_targets=unwritten))
         except (CoveyError, OSError) as error:
             result = VolumesInspected(task_id, error=str(error) or repr(error))
             if self._failures.is_new(
@@ -369,7 +376,7 @@ class ActionRunner:
                 log.warning("task %s: cannot watch the container, trying again: %s", task_id, error)
                 await asyncio.sleep(limits.task_retry_delay_ms / 1000)
                 continue
-            self.post(ContainerExited(task_id, exit))
+            self.post(ContainerExited(task_id, exit, await self.writes.scan_ended(task_id)))
             return
 
     async def limit_ports(self, limit: LimitPorts) -> None:
@@ -442,6 +449,8 @@ def _to_failure(error: Exception, kind: ActionKind) -> ActionFailure:
         return ActionFailure(
             FailureKind.BLOCKED, f"waits for its data: {text}", reason=TaskReason.VOLUME_LOST
         )
+    if isinstance(error, VolumeAwaited):
+        return ActionFailure(FailureKind.BLOCKED, f"waits for its data: {text}", reason="")
     if isinstance(error, CommandNotStarted):
         reason = (
             TaskReason.COMMAND_NOT_FOUND if error.code == NO_COMMAND else TaskReason.COMMAND_NOT_EXECUTABLE

@@ -169,6 +169,7 @@ class Database:
             networks=tuple(rows["network"].values()),
             endpoints=tuple(rows["endpoint"].values()),
             nodes=tuple(rows["node"].values()),
+            volumes=tuple(rows["volume"].values()),
         )
         self.tables = TableJournal(self, rows[CHANGE])
         tables = replay(rows[TABLE], rows[CHANGE])

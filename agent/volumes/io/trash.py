@@ -36,7 +36,7 @@ from covey.io.logs import RepeatFilter
 from covey.io.waiting import aligned_s, cancel_and_wait
 from covey.model.assignments import TrashReport
 from covey.model.quantity import data_size
-from covey.trash.entries import TrashedFiles, TrashKind, TrashNote
+from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, TrashedFiles, TrashKind, TrashNote
 from covey.trash.folders import FILES, TrashFolders, hide, is_disk_full
 
 from .disk_room import disk_of, shortage, shortage_text, space_of
@@ -129,6 +129,17 @@ class Trash:
                 raise Unavailable(
                     f"cannot pin entries of the trash: {error}; check the disk of the node"
                 ) from error
+
+    async def release_old_copies(self, name: str) -> Sequence[TrashedFiles]:
+        """See `NodeTrash.release_old_copies`."""
+        async with self._evicting:
+            old = (each for each in await self.list() if each.note.cause in (OLD_COPY_CAUSE, UNSENT_CAUSE))
+            numbers = {each.number for each in old if each.note.name == name and each.note.pinned}
+            try:
+                await asyncio.to_thread(self.folders.release, numbers)
+            except OSError as error:
+                raise Unavailable(f"cannot change the trash: {error}; check the disk of the node") from error
+            return [each for each in await self.list() if each.number in numbers]
 
     # --- removing data ---
 

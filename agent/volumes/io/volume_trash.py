@@ -10,19 +10,24 @@ from agent.volumes.node_trash import Disposal
 from agent.volumes.node_volumes import VolumeRecord
 from agent.volumes.volumes import DATA_ID, UNWRITTEN, Volumes
 from covey.io import files
-from covey.trash.entries import UNSENT_CAUSE, TrashKind, TrashNote
+from covey.trash.entries import TrashKind, TrashNote
 from covey.trash.folders import VOLUME, names_in
 
 from .trash import TURNED_OFF, Trash
 
 
 class RemovalTerms(Struct, frozen=True):
-    """Why a volume is removed. Without a `cause`, its files are deleted. `TrashNote` explains the last fields."""
+    """Why a volume is removed. Without a `cause`, its files are deleted. `TrashNote` explains the other fields.
+
+    With a `volume_id` it is retired, and the managers must hear of its entry even if it is anonymous.
+    """
 
     cause: str | None = None
     is_requested: bool = False
     files_ns: int = 0
     is_marked: bool = False
+    is_permanent: bool = False
+    volume_id: str = ""
 
 
 def take_away(
@@ -30,6 +35,9 @@ def take_away(
 ) -> Disposal | None:
     """Move the directory of a volume to the trash, or have it deleted in the background."""
     note = removal_note(volumes, volume, how.cause) if how.cause else None
+    if note is not None and how.volume_id:
+        note = replace(note, kind=TrashKind.VOLUME, name=volume.name, volume_id=how.volume_id)
+    note = note and replace(note, pinned=how.is_permanent)
     if note is not None and note.is_reported:  # nobody would clear the mark of another
         note = replace(note, files_ns=how.files_ns, is_marked=how.is_marked)
     with trash.removing(volume.name) if how.is_requested else nullcontext():
@@ -39,7 +47,8 @@ def take_away(
 def replaced_note(volume: VolumeRecord, cause: str = "", *, unwritten: bool = False) -> TrashNote:
     """Describe the files that a volume has now."""
     name = volume.name
-    return TrashNote(TrashKind.REPLACED, name, cause, name, volume.labels, volume.created_ns, unwritten)
+    note = TrashNote(TrashKind.REPLACED, name, cause, name, volume.labels, volume.created_ns, unwritten)
+    return replace(note, mark=volume.mark, volume_id=volume.mark.id) if volume.mark else note
 
 
 def removal_note(volumes: Volumes, volume: VolumeRecord, cause: str) -> TrashNote | None:
@@ -48,7 +57,6 @@ def removal_note(volumes: Volumes, volume: VolumeRecord, cause: str) -> TrashNot
     if data.is_symlink() or data.parent.is_symlink() or not names_in(data):
         return None
     note = replaced_note(volume, cause, unwritten=data.with_name(UNWRITTEN).exists())
-    note = replace(note, pinned=cause == UNSENT_CAUSE)
     if not volume.anonymous:
         return replace(note, kind=TrashKind.VOLUME)
     service = volume.made_for.partition(":")[0]

@@ -14,8 +14,9 @@ from msgspec.structs import replace
 from agent.disk_watcher import DiskWatcher
 from agent.mount_watcher import MountWatcher
 from agent.mounts import BIND_RECURSIVE, mount, unmount
-from agent.volumes.node_volumes import VolumeLost, VolumeRecord
+from agent.volumes.node_volumes import VolumeRecord
 from agent.volumes.used_volumes import UsedVolumes
+from agent.volumes.volume_errors import VolumeLost
 from agent.volumes.volume_records import VolumeRecords
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io import host_mounts

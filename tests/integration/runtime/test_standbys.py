@@ -13,7 +13,8 @@ import pytest
 from agent.runtime.oci import cgroups
 from agent.volumes.io import subvolumes
 from agent.volumes.io.snapshot_folders import pin_standbys
-from agent.volumes.node_volumes import VolumeLost, VolumeRecord
+from agent.volumes.node_volumes import VolumeRecord
+from agent.volumes.volume_errors import VolumeLost
 from covey.errors import (
     AlreadyExists,
     Conflict,

@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from agent.volumes.io import subvolumes
-from agent.volumes.node_volumes import VolumeLost, VolumeRecord
+from agent.volumes.node_volumes import VolumeRecord
+from agent.volumes.volume_errors import VolumeLost
 from agent.volumes.volume_stamps import VolumeStamps
 from covey import limits
 from covey.errors import NotFound
