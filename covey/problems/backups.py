@@ -74,7 +74,7 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
 
 
 def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the series that are damaged, have shrunk, are newer than their disk, leave something out, or cannot be checked."""
+    """Find the series that are damaged, shrunk, newer than their disk or incomplete, or that cannot be checked."""
     since_ns = facts.now_ns - limits.problem_event_shown_s * 10**9
     for series in facts.series:
         what, name = source_text(series.source), series.id

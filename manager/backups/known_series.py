@@ -106,14 +106,13 @@ def without_earlier_series(
     """Leave out the series that are older than the one of a slot's volume, if nobody has to choose among them.
 
     A slot has one series for each volume that it has had. The present one counts if a restored cluster knows it, or if
-    a user has restored files to it. A series that one of the `names` gives in full always stays.
+    its last backup is of files that a user has restored. A series that one of the `names` gives in full always stays.
     """
 
     def counts(series: SeriesEntry) -> bool:
+        restored = {mark.id for mark in series.backups[-1].marks if mark.generation}
         volumes = (view.get(Volume, id) for id in series.source.lineages)
-        return all(
-            each and is_bound(view, each) and (each.generation or is_in_doubt(each)) for each in volumes
-        )
+        return all(e and is_bound(view, e) and (e.id in restored or is_in_doubt(e)) for e in volumes)
 
     def is_earlier(series: SeriesEntry) -> bool:
         """Tell whether a series that counts, of the same name or dump, has a later backup than `series`.

@@ -88,7 +88,8 @@ def _begin(
     found = list(filter(None, (former if moves else None, present)))
     found = found or [records.place(draft, plan.node, volume.name, now_ns)]
     undo = found[0].operation.undo if found[0].operation else None
-    return [records.begin(draft, each, replace(operation, undo=undo)) for each in found][0]
+    begun = [records.begin(draft, each, replace(operation, undo=undo)) for each in found]
+    return begun[0]
 
 
 def mark_to_exceed(view: View, plan: RestorePlan, volume: Volume) -> VolumeMark:
@@ -157,7 +158,7 @@ def _make_room(draft: Draft, plan: RestorePlan, volume: Volume) -> list[str]:
 
 
 def _owners(draft: Draft, plan: RestorePlan, restored: RestoredVolume, volume: Volume) -> list[str]:
-    """Name the owners to bind to a written volume. If it takes the place of one of another name or node, that ends."""
+    """Name the owners to bind to a written volume. If it takes the place of one with another name, that becomes old."""
     if (service := draft.get(Service, plan.service_id)) is None or restored.mount is None:
         return []
     spec, task = (

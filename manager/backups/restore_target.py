@@ -57,11 +57,11 @@ class RestoreTarget(NamedTuple):
     def follows_to(self, view: View, node: Node) -> bool:
         """Tell whether a restore on a node takes the slot's volumes there. Otherwise, it leaves them as they are.
 
-        A global task stays with its node, so its volume goes on elsewhere only if that is removed or unconfirmed.
+        A global task stays with its node, so its volume goes on elsewhere only if it is in doubt.
         """
         if any(each.id != node.id for each in self.nodes_in_use(view)):
             return False
-        if is_global_place(self.slot.place) and view.get(Node, self.slot.place) not in (None, node):
+        if is_global_place(self.slot.place) and self.slot.place != node.id:
             return any(map(is_in_doubt, self.slot.volumes))
         return True
 
@@ -184,7 +184,7 @@ def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:
 
 
 def target_at(view: View, name: str, service: Service | None, place: str) -> RestoreTarget:
-    """Return the slot of a service at a place. If it has no such number now, the result has no task and no volumes."""
+    """Return the slot of a service at a place. If it has no such number now, that has no task and no volumes."""
     if service is None:
         return RestoreTarget(name, None, ServiceSpec(), SlotVolumes(place, None))
     spec = stable_revision(view, service).spec
@@ -253,7 +253,7 @@ def _empty_node(view: View, target: RestoreTarget, ready: Collection[Node], fill
 
 
 def _node_rank(view: View, target: RestoreTarget, node: Node) -> tuple[bool, int, int, int, str]:
-    """Return a node's sort key, to spread as the scheduler does: fewest slots of the service, then volumes, then tasks."""
+    """Return a node's sort key, to spread as the scheduler does: by slots of the service, volumes, and tasks."""
     tasks = [each for each in view.find(Task, BY_NODE, node.id) if each.desired_state.wants_up]
     volumes = [
         e for e in view.find(Volume, BY_NODE, node.id) if has_data(e) and e.state is not VolumeState.OLD

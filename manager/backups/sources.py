@@ -1,4 +1,4 @@
-"""Finds what is to be saved: the volumes that slots are bound to, the dumps of tasks, and the cluster's state and images."""
+"""Finds what is to be saved: the volumes of slots, the dumps of tasks, and the cluster's state and images."""
 
 from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
@@ -68,7 +68,7 @@ class BackupItem(NamedTuple):
     beside: Sequence[BackupSource] = ()
     dump: BackupSource | None = None
     generation: str = ""
-    """Changes whenever a restore has replaced the data. The last backup before is protected (`covey.backups.retention`)."""
+    """Changes whenever a restore has replaced the data. The last backup before that is protected."""
 
 
 def services_with_backups(view: View) -> Iterator[tuple[Service, ServiceSpec]]:

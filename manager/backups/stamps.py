@@ -28,7 +28,7 @@ def with_stamps(series: BackupSeries, marks: Iterable[VolumeMark]) -> BackupSeri
 
 
 def with_first_stamps(series: BackupSeries, volumes: Iterable[Volume]) -> BackupSeries:
-    """Give a series the stamps that it lacks, as when it is new: those of its volumes, once their homes vouch for them."""
+    """Give a series the stamps that it lacks, as when it is new: those of its volumes, once they are ready."""
     known = {each.id for each in series.stamps}
     return with_stamps(
         series, (mark_of(e) for e in volumes if e.state is VolumeState.READY and e.id not in known)

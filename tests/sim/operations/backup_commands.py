@@ -12,15 +12,16 @@ from msgspec.structs import replace
 from cli.commands import backup as command_line
 from covey import errors
 from covey.backups.selection import choose_backups
-from covey.model.objects import BackupSeries, Node, Service
+from covey.model.objects import Advice, BackupSeries, Node, Service, VolumeMark
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
+from covey.model.volume_marks import mark_above
 from manager.backups.planner import request_backups
 from manager.backups.restore_plan import plan_restore
-from manager.backups.restore_progress import note_written
+from manager.backups.restore_progress import WrittenVolume, begin_restore, mark_to_exceed, note_written
 from manager.control import clusters, nodes, services
+from manager.control.volumes.choices import use_files
 from manager.control.volumes.empty_start import start_empty
-from manager.control.volumes.other_copy import use_volume
 from manager.store.draft import Draft
 from tests.sim.operations import commands
 from tests.sim.operations.destination import Snapshot
@@ -56,7 +57,7 @@ def run(operator: "Operator", draft: Draft, afterwards: Callable[[], None] = lam
     if (service := operator.choose(draft, _has_backups)) is None:
         return None
     world = operator.world
-    (asked,) = request_backups(draft, service, operator.rng, operator.now_ns)
+    (asked,) = request_backups(draft, service, operator.now_ns)
     world.write_rows()
     rows = world.disks.committed[asked.source.volume]
     if service.name in world.disks.may_leave:  # it may have been given another copy, and not have started yet
@@ -160,15 +161,17 @@ def _restore(
     plan, volume = plan_restore(draft, chosen, node_id, "", force=force), meant.source.volume
     if not (agent := world.agent(plan.node.id)).running or agent.name in _nodes_using(world, volume):
         return None  # the node does not answer, or refuses
-    note_written(draft, plan, plan.volumes[0], is_whole=True)
+    # All in one step. The profile `copies` has restores that are interrupted.
+    (before,) = begin_restore(draft, plan, Advice(), operator.now_ns, force=force)
+    least, directory = mark_to_exceed(draft, plan, before), agent.host.disk.directory(volume)
+    mark = mark_above(least.id, [least, directory.mark if directory else VolumeMark()])
+    note_written(draft, plan, WrittenVolume(plan.volumes[0], before, mark), operator.now_ns)
     world.destination.hold(name)
 
     def write() -> None:
         world.destination.hold(name)
-        world.write_volume(agent, volume, snapshot.rows, origin=world.new_name("restore"))
-        if is_rehearsal:
-            world.disks.unreported.add((agent.name, volume))
-        else:
+        world.write_volume(agent, volume, snapshot.rows, origin=world.new_name("restore"), mark=least)
+        if not is_rehearsal or before.home != agent.name:  # a lost volume goes on from any restore
             world.disks.choose(volume, meant.rows)
         then()
 
@@ -239,7 +242,7 @@ def rehearse(operator: "Operator", draft: Draft) -> Typed | None:
     def switch(operator: "Operator", draft: Draft) -> Typed | None:
         if not world.holds_data(node, volume):
             return None
-        use_volume(draft, volume, node, "", operator.rng, operator.now_ns)
+        use_files(draft, volume, node, operator.now_ns)
         return Typed(
             "volume use", node, then=lambda: world.disks.choose(volume, world.disks.rows[node, volume])
         )
@@ -262,7 +265,7 @@ def recover(operator: "Operator", draft: Draft) -> Typed | None:
         return None
     volume = volume_of(world.told[service.name].asked)
     if (found := world.destination.newest(volume)) is None:
-        start_empty(draft, service.id)
+        start_empty(draft, service.id, None, operator.now_ns)
         return Typed("start --empty", service.name)
     return _restore(operator, draft, found, by_id=False)
 
@@ -274,7 +277,7 @@ def give_up_data(operator: "Operator", draft: Draft) -> Typed | None:
     service = operator.choose(draft, lambda service, spec: bool(volume_of(spec)) and not service.stopped)
     if service is None:
         return None
-    start_empty(draft, service.id)
+    start_empty(draft, service.id, None, operator.now_ns)
     return Typed("start --empty", service.name)
 
 
@@ -292,10 +295,7 @@ def lose_node(operator: "Operator", draft: Draft) -> Typed | None:
         if draft.get(Node, agent.name) is None:
             return None
         operator.type_after(1_000, remove)  # in case that the leader fails
-        left = nodes.remove_node(draft, agent.name, force=True)
-        # The command warns that these volumes are lost, and that their services go on without them.
-        lost = {each.name for each in left if each.claims or not each.superseded}
-        world.disks.may_leave.update(name for name, spec in operator.file.items() if volume_of(spec) in lost)
+        nodes.remove_node(draft, agent.name, force=True)
         return Typed("node rm", agent.name)
 
     def lose() -> None:

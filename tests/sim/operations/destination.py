@@ -1,6 +1,6 @@
 """The destination of backups, and the leader's loop that writes to it, without restic.
 
-It calls the product's pure functions as `manager/backups/runner/attempts.py` does. A backup has the rows of its copy.
+It calls the product's pure functions as `manager/backups/runner/attempts.py` does. A backup has the rows of its volume.
 """
 
 from collections import defaultdict
@@ -15,9 +15,18 @@ from msgspec.structs import replace
 
 from covey.backups.retention import expired, in_order, next_backup
 from covey.backups.tags import backup_of, tags_of
+from covey.errors import CoveyError
 from covey.model.backups import Backup, SeriesEntry
-from covey.model.objects import BackupSource
-from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success
+from covey.model.objects import BackupSource, VolumeMark
+from covey.model.volume_marks import mark_of
+from manager.backups.planner import (
+    BackupAttempt,
+    BackupPlanner,
+    record_end,
+    record_saved_marks,
+    record_success,
+    stamp_attempt,
+)
 from manager.backups.sources import BackupItem, was_replaced
 from manager.store.draft import Draft
 from manager.store.transaction import Commit
@@ -63,7 +72,7 @@ class Destination:
         self._rng = Random(f"{world.seed} backups")
         self._ahead_chance = self._rng.choice(self.ahead_chances)
         self._term: object = None
-        self._planner = BackupPlanner(self._rng)
+        self._planner = BackupPlanner()
         self._is_planning = False
         self._held_until_ms: dict[str, float] = {}
         self._last: dict[str, tuple[str, Snapshot]] = {}  # by volume
@@ -80,6 +89,9 @@ class Destination:
         backups = (backup_of(each.id, each.at_ns, each.tags) for each in self.whole(name))
         return SeriesEntry(name, self.series[name][-1].source, backups=tuple(in_order(backups)))
 
+    def _backups(self, name: str) -> Sequence[Backup]:
+        return self.listed(name).backups if self.series.get(name) else ()
+
     def hold(self, name: str) -> None:
         """Cancel the attempt of a series, and begin none for a moment, as `DestinationAccess.holding` does."""
         self.busy.pop(name, None)
@@ -95,7 +107,7 @@ class Destination:
         if leader is None or leader.leading is None or world.restoring:
             return
         if leader.leading is not self._term:
-            self._term, self._planner, self.busy = leader.leading, BackupPlanner(self._rng), {}
+            self._term, self._planner, self.busy = leader.leading, BackupPlanner(), {}
         elif self._is_planning:
             return
         begun, term = list[BackupAttempt](), self._term
@@ -118,16 +130,49 @@ class Destination:
         return leader.core is not None and leader.leading is term is self._term and not self.world.restoring
 
     def _begin(self, leader: Manager, attempt: BackupAttempt) -> None:
+        """Store the stamp of an attempt, and then call its node."""
+        name, term, stamped = attempt.series.id, self._term, [attempt]
+        self.busy[name] = attempt
+
+        def stamp(draft: Draft) -> None:
+            if not attempt.obstacle:
+                stamped[0] = stamp_attempt(draft, attempt, self._backups(name), leader.wall_ns())
+
+        def call(result: Commit | Exception) -> None:
+            if self._leads(leader, term) and self.busy.get(name) is attempt:
+                self.busy[name] = (
+                    stamped[0] if isinstance(result, Commit) else attempt._replace(obstacle=str(result))
+                )
+                self._save(leader, self.busy[name])
+
+        leader.update(stamp, call)
+
+    def _save(self, leader: Manager, attempt: BackupAttempt) -> None:
         world, name, item = self.world, attempt.series.id, attempt.item
-        self.busy[name], snapshot = attempt, None
+        snapshot, marks = None, None
         if not attempt.obstacle and world.agent(item.node_id).running:
+            marks = self._raise_stamps(attempt)
+        if marks is not None:
             snapshot = self._read(attempt)
             world.trace(f"      backup {snapshot.id} of {name} on {item.node_id} begins")
             for promise in world.promises:
                 promise.on_backup(name, snapshot)
             self.series[name].append(snapshot)  # restic keeps what has come, whatever becomes of the producer
-        end = partial(self._end, leader, self._term, attempt, snapshot)
+        end = partial(self._end, leader, self._term, attempt, snapshot, marks or ())
         world.clock.after(self._rng.uniform(100, self._rng.choice((1_500, 1_500, 4_000))), end)
+
+    def _raise_stamps(self, attempt: BackupAttempt) -> list[VolumeMark] | None:
+        """Do what the node does before it saves. None: it refuses."""
+        disk, volumes = self.world.agent(attempt.item.node_id).host.disk, attempt.item.volumes
+        try:
+            for volume in volumes:
+                disk.require(volume.name, mark_of(volume))
+        except CoveyError as refusal:
+            self.world.trace(f"      {attempt.item.node_id} refuses a backup: {refusal}")
+            return None
+        return [
+            disk.raise_stamp(each.name, mark.stamp) for each, mark in zip(volumes, attempt.marks, strict=True)
+        ]
 
     def _read(self, attempt: BackupAttempt) -> Snapshot:
         rows, size_bytes, origin = self._files(attempt.item)
@@ -147,14 +192,36 @@ class Destination:
         disks, copy = self.world.disks, (item.node_id, item.source.volume)
         return disks.rows[copy], disks.size_of(disks.rows[copy]), disks.origins.get(copy, "")
 
-    def _end(self, leader: Manager, term: object, attempt: BackupAttempt, snapshot: Snapshot | None) -> None:
-        world, name = self.world, attempt.series.id
-        if not self._leads(leader, term) or self.busy.get(name) is not attempt:
+    def _end(
+        self,
+        leader: Manager,
+        term: object,
+        attempt: BackupAttempt,
+        snapshot: Snapshot | None,
+        marks: Sequence[VolumeMark],
+    ) -> None:
+        """The node has answered, or not. Store its stamps before any backup expires."""
+        world = self.world
+        if not self._leads(leader, term) or self.busy.get(attempt.series.id) is not attempt:
             return
         has_failed = not world.faults_stopped and self._rng.random() < 0.2
-        made = None
-        if snapshot is not None and world.agent(attempt.item.node_id).running and not has_failed:
-            made = self._commit(leader, attempt, snapshot)
+        if snapshot is None or has_failed or not world.agent(attempt.item.node_id).running:
+            self._record(leader, term, attempt, None)
+            return
+        leader.update(
+            partial(record_saved_marks, item=attempt.item, marks=marks),
+            lambda result: self._record(
+                leader, term, attempt, snapshot if isinstance(result, Commit) else None
+            ),
+        )
+
+    def _record(
+        self, leader: Manager, term: object, attempt: BackupAttempt, snapshot: Snapshot | None
+    ) -> None:
+        name = attempt.series.id
+        if not self._leads(leader, term) or self.busy.get(name) is not attempt:
+            return
+        made = snapshot and self._commit(leader, attempt, snapshot)
 
         # The pause after a failure is left out: it can be longer than a run.
         def record(draft: Draft) -> None:
@@ -171,10 +238,13 @@ class Destination:
         database = "" if snapshot.source.volume else attempt.item.spec.backup_database
         saved = Backup(snapshot.id, snapshot.at_ns, snapshot.size_bytes, database=database)
         made = next_backup(
-            replace(saved, by_hand=attempt.by_hand, generation=attempt.generation),
+            replace(
+                saved, by_hand=attempt.by_hand, generation=attempt.item.generation, marks=tuple(attempt.marks)
+            ),
             self.listed(name).backups,
             guards_size=not policy.no_shrink_guard,
-            was_replaced=was_replaced(leader.tables, attempt.item, attempt.generation),
+            was_replaced=was_replaced(leader.tables, attempt.item),
+            gone_back=attempt.gone_back,
         )
         snapshot.tags = tags_of(made)
         self.made[name].append(snapshot)

@@ -9,7 +9,7 @@ from google.protobuf.message import Message
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument, PeerFault
-from covey.model.objects import Node, Task, VolumeLocation
+from covey.model.objects import Node, Task, Volume
 from covey.model.specs import Autoscale, BackupPolicy, EndpointSpec, ErrorLimit, HttpRoute, Schedule
 from covey.statemachine import Tick
 from covey.v1 import assignments_pb2, objects_pb2
@@ -88,7 +88,7 @@ class FaultyAgents(NotifiedCluster):
         self.sessions: Sessions | None = None
         self.accepted = self.refused = 0  # of the spoilt messages
         super().__init__()
-        self.chance, self._backups = Random(seed), BackupPlanner(self.rng)
+        self.chance, self._backups = Random(seed), BackupPlanner()
         self.network("ingress", ingress=True)
         self.network("front")
         for number, id in enumerate("abc", 1):
@@ -156,8 +156,8 @@ class FaultyAgents(NotifiedCluster):
             for change in commit.changes:
                 if change.kind not in HIDDEN_KINDS:
                     ObjectChange(**visible_change(change))
-                elif isinstance(change.after, VolumeLocation):
-                    to_message(change.after, objects_pb2.VolumeLocation)
+                elif isinstance(change.after, Volume):
+                    to_message(change.after, objects_pb2.StoredVolume)
             list(describe_decisions(self.tables, commit))
             list(traces_of(self.tables, commit))
             self._perform(self.sessions.step(CommitApplied(commit)))

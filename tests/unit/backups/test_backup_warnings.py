@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.images.registry import ResolvedImage
-from covey.model.objects import BackupSettings, Cluster, Service, VolumeLocation, location_id
+from covey.model.objects import BackupSettings, Cluster, Service, Volume
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker
 from covey.parse.backup import backup_policy
@@ -71,7 +71,7 @@ def test_dumps_of_data_that_goes_with_its_task_are_warned_of(project: StoreWithD
 def test_a_volume_that_was_created_for_a_file_server_is_named_beside_a_local_one(
     project: StoreWithDatabase,
 ) -> None:
-    change(project.tables, VolumeLocation(location_id("w1", "nfs"), name="nfs", node_id="w1", shared=True))
+    change(project.tables, Volume("v", name="nfs", home="w1", is_remote=True))
     remote = replace(mount("nfs"), target="/data")
     (warning,) = deployed(project, with_mounts(SAVED, mount("files"), remote)).splitlines()
     assert "do not include /data on w1, where volume nfs is on a file server" in warning

@@ -34,7 +34,7 @@ class SavedCluster(MovingCluster):
 
     def begun(self, after_s: int = 0) -> list[BackupAttempt]:
         self.now_ms += after_s * 1000
-        return self.call(lambda draft: BackupPlanner(self.rng).plan(draft, {}, self.now_ms, self.now_ns()))
+        return self.call(lambda draft: BackupPlanner().plan(draft, {}, self.now_ms, self.now_ns()))
 
 
 @pytest.fixture

@@ -8,13 +8,13 @@ from covey.backups.dumped_files import dumped_files
 from covey.backups.selection import choose_backups
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.backups import Backup, SeriesEntry, policy_text
-from covey.model.objects import BackupSource, VolumeLocation
+from covey.model.objects import BackupSource, Volume
 from covey.model.specs import ContainerSpec, Mount, ServiceSpec, TaskSpec
 from covey.model.states import MountKind
 from covey.parse.backup import backup_policy
 from covey.validation.backups import backup_risks, check_backup
 from covey.wording.backups import first_backup_notes
-from manager.backups.sources import BackupItem, SlotCopies, ephemeral_data_warnings, without_covered
+from manager.backups.sources import BackupItem, SlotVolumes, ephemeral_data_warnings, without_covered
 
 PG = "/var/lib/postgresql/data"
 
@@ -162,7 +162,7 @@ def test_an_older_backup_is_taken_for_a_lost_one_only_by_its_name(name: str, lef
 
 
 def item(spec: ServiceSpec) -> BackupItem:
-    return BackupItem(BackupSource(), spec, "n", SlotCopies("1", None, ()), [VolumeLocation()])
+    return BackupItem(BackupSource(), spec, "n", SlotVolumes("1", None, ()), [Volume()])
 
 
 def test_a_tablespace_is_left_out_of_the_files_beside_its_dump() -> None:
