@@ -16,7 +16,7 @@ from covey.model.objects import Binding, Node, Volume
 from covey.model.quantity import first_few
 from covey.model.states import OperationKind, VolumeState
 from covey.model.stored_objects import StoredObjects
-from covey.model.volume_states import has_directory
+from covey.model.volume_states import GONE_BACK, RESTORING, has_directory, state_word
 from covey.model.volumes import REPLACED, UNMOUNTED, VANISHED, is_folder
 
 from .volumes import NodeAnswers, NodeVolume
@@ -55,10 +55,8 @@ class VolumeCopies:
         found = list[NodeVolume]()
         for volume in (*self.answers.volumes, *remembered):
             place = volume.node_id, volume.name
-            state, target = (
-                self.records.get(place, Volume()).state,
-                targets.get(place) or arriving.get(place, ""),
-            )
+            known, target = self.records.get(place), targets.get(place) or arriving.get(place, "")
+            state = known.state if known else None
             found.append(
                 replace(
                     volume,
@@ -66,9 +64,21 @@ class VolumeCopies:
                     superseded=state is VolumeState.OLD or place in arriving,
                     unconfirmed=state is VolumeState.IN_DOUBT,
                     moving_to=names.get(target, target),
+                    id=known.id if known else "",
+                    state=state_word(known) if known else "",
+                    home=", ".join(self._homes[volume.name]) if state is VolumeState.OLD else volume.node,
                 )
             )
         return sorted(found, key=lambda each: (each.name, each.node))
+
+    @cached_property
+    def _homes(self) -> Mapping[str, list[str]]:
+        found, names = defaultdict[str, list[str]](list), NodeNames(self.stored.all(Node))
+        for each in (each for each in self.records.values() if each.id in self._bound):
+            found[each.name].append(
+                names.shown(each.home) if self.stored.get(Node, each.home) else each.home_name
+            )
+        return found
 
     def named(self, name: str) -> list[NodeVolume]:
         """List the copies of one volume."""
@@ -135,7 +145,10 @@ def status(item: NodeVolume) -> str:
     """Say what the managers know of a copy."""
     parts = (
         f"data of {first_few(item.claimed_by)}" if item.claimed_by else "",
-        item.superseded and "old copy",
+        item.superseded
+        and "old copy" + (f", now on {item.home}" if item.home not in ("", item.node) else ""),
+        item.state == RESTORING and "its restore has not finished",
+        item.state == GONE_BACK and "files are older than they have been",
         item.unconfirmed
         and ("in doubt since the backup" if item.claimed_by else "may be newer than the backup"),
         item.moving_to and f"moving to {item.moving_to}",

@@ -31,7 +31,7 @@ class NodeVolume(Struct, frozen=True):
     `used_by` names the tasks that use it, or will once they have a container. Ended tasks are in `held_by`: they have
     a container still, and their successors may need the files. `kept_because` says why no prune removes it in any case.
 
-    The last fields are what the managers know (`VolumeLocation`), which nodes do not say: the slots that return to this
+    The last fields are what the managers know, which nodes do not say: the slots that return to this
     copy, that it is old, and the node to which it is being moved. If its node is `unreachable`, nothing else is known.
     An `unconfirmed` copy may be newer than the backup from which the cluster was restored.
     `last_backup_at_ns` is of its last good scheduled backup or dump, or 0; only `covey volume ls` sets it.
@@ -39,6 +39,8 @@ class NodeVolume(Struct, frozen=True):
     `fault` says why no task can get it: `vanished`, `replaced` or `unmounted`.
     `awaited_by` are the tasks that wait for it or for a disk. `trash_off`: its node sets no files aside.
     `standby` is its standby copy, on the node named `standby_node`; only `covey volume ls` and `inspect` set these.
+    `id` is that of its record, and `state` as `covey.model.volume_states.state_word` has it. `home` names the nodes that have the present files of
+    its name: its own node, unless it is old.
     """
 
     name: str
@@ -65,6 +67,9 @@ class NodeVolume(Struct, frozen=True):
     trash_off: bool = False
     standby: StandbyStatus | None = None
     standby_node: str = ""
+    id: str = ""
+    state: str = ""
+    home: str = ""
 
     @property
     def dangling(self) -> bool:

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from covey.errors import Bug
 
 from .objects import Volume
-from .states import VolumeFault, VolumeState
+from .states import OperationKind, VolumeFault, VolumeState
 
 NEW, READY, BUSY, MISSING, IN_DOUBT, OLD = VolumeState
 USABLE = (NEW, READY)
@@ -90,3 +90,14 @@ def has_directory(volume: Volume) -> bool:
 def is_told(volume: Volume) -> bool:
     """Tell whether its home has to know of a volume. It need not know of an old one that has left it."""
     return volume.state is not OLD or volume.retirement is not None or has_directory(volume)
+
+
+RESTORING, GONE_BACK = "restoring", "gone back"
+
+
+def state_word(volume: Volume) -> str:
+    """Name the state of a volume for people. A busy one is `moving` or `restoring`; a missing one may have `gone back`."""
+    if volume.operation is not None:
+        return RESTORING if volume.operation.kind is OperationKind.RESTORE else "moving"
+    is_older = volume.state is MISSING and volume.fault is VolumeFault.GONE_BACK
+    return GONE_BACK if is_older else volume.state.name.lower().replace("_", " ")

@@ -54,6 +54,7 @@ from manager.dispatcher.agent_session import SendToNode
 from manager.images.catalog import image_meant_by
 from manager.store.lookup import find_node, name_of_node
 from manager.store.store import Store
+from manager.volumes.upgrade import require_migrated, require_upgraded_node
 
 NODE_CALL_FIRST_S = 10.0  # for the first message of a connection that was made
 NODE_CALL_CHECK_S = 1.0  # how soon a silent call ends after its node went down
@@ -129,6 +130,9 @@ class NodeCallServer:
             refuse_standby_call(first)
         await self._store.barrier()
         self._address(first)
+        if not is_own and first.WhichOneof("kind") in ("restore_volume", "revert_volume", "restore_trash"):
+            require_migrated(self._store, "a restore")  # or else the managers would miss the new generation
+            require_upgraded_node(self._store, first.node_id, "a restore")
         if first.HasField("pull_image"):
             self._prepare_pull(first.pull_image, first.node_id)
         if first.HasField("push_image"):

@@ -13,7 +13,6 @@ from covey.client.volumes import NodeVolume
 from covey.derived.known_copies import KnownCopy
 from covey.errors import FailedPrecondition, Unavailable
 from covey.gotemplate import Template
-from covey.model.objects import location_id
 from covey.wording import text
 from covey.wording.known_copies import copy_lines
 
@@ -66,9 +65,12 @@ def _paragraphs(found: Mapping[str, Sequence[NodeVolume]], known: CopiesByName |
 
 def _copies_of(volume: NodeVolume, copies: Sequence[KnownCopy]) -> list[dict[str, object]]:
     """List the copies for one node's volume. Other replicas that are up list their separate data themselves."""
-    own_id = location_id(volume.node_id, volume.name)
-    live = {each.id for each in copies if each.is_live}
-    others = live - {own_id} if own_id in live else set[str]()
+    live = {each.id: each.node_id for each in copies if each.is_live}
+    others = (
+        {id for id, node_id in live.items() if node_id != volume.node_id}
+        if volume.node_id in live.values()
+        else set[str]()
+    )
     places = {each.id: each.place for each in copies}
     return [_fields(each, places.get(each.owner_id, "")) for each in copies if each.owner_id not in others]
 

@@ -2,19 +2,23 @@
 
 # shell: asks the manager, because the change feed has no volumes
 
+from collections import defaultdict
 from collections.abc import Sequence
 from typing import NamedTuple
 
 from covey.client.backups import BackupClient
-from covey.client.volume_copies import claimants
-from covey.derived.copy_state import OLD, CopyState, copy_state
+from covey.client.chosen_nodes import bound_slots
+from covey.client.stored_volumes import read_volumes
 from covey.derived.known_copies import KnownCopy
 from covey.errors import Unavailable
 from covey.model.backups import series_by_copy
+from covey.model.binding_owners import services_of
 from covey.model.names import node_name
-from covey.model.objects import Node, VolumeLocation, location_id
+from covey.model.objects import Binding, Node, Volume
 from covey.model.standbys import StandbyStatus
-from covey.model.states import NodeState
+from covey.model.states import NodeState, OperationKind, VolumeState
+from covey.model.volume_states import has_directory
+from covey.model.volumes import is_folder
 from covey.wording.backups import last_backup_text
 from covey.wording.known_copies import copy_notes, data_owners
 from covey.wording.standbys import fault_text, lag_text
@@ -24,13 +28,17 @@ from .states import TONES, Standing, by_name
 
 
 class ShownCopy(NamedTuple):
-    """A volume on one node, or on none. `slots` return to it. Its size is None until its node has been measured."""
+    """A volume, or only a name. `slots` return to it, and the services `left_by` were started without it.
 
-    location: VolumeLocation
+    Its size is None until its node has been measured.
+    """
+
+    volume: Volume
     node: str
     standing: Standing
-    slots: tuple[str, ...]
-    size_bytes: int | None
+    slots: Sequence[str] = ()
+    left_by: Sequence[str] = ()
+    size_bytes: int | None = None
 
 
 class ShownStandby(NamedTuple):
@@ -43,25 +51,28 @@ class ShownStandby(NamedTuple):
 
 async def volumes(visit: Visit) -> Html:
     """List what the managers know, which includes nodes that are down. Nodes are asked only for `sizes`."""
-    locations = await visit.client().list_volume_locations(node_id=visit.query.get("node", ""))
-    sizes = await _sizes(visit, locations)
-    left, unread_copies = await _only_copies_left(visit, locations)
-    copies = (*(_shown(visit, each, sizes.get((each.node_id, each.name))) for each in locations), *left)
-    found = [c for c in copies if visit.wants(c.location.name, c.node, c.standing.word, *c.slots)]
-    found.sort(
-        key=lambda each: (by_name(each.location.name), copy_state(each.location) in OLD, by_name(each.node))
-    )
-    series = (
-        await BackupClient(visit.client().channel).known_series()
-        if any(each.lineage for each in locations)
-        else []
-    )
-    backups = {
-        id: last_backup_text(each, visit.now_ns) for id, each in series_by_copy(series, locations).items()
-    }
+    stored, slots = await read_volumes(visit.client()), await bound_slots(visit.client())
+    known = [each for each in stored.all(Volume) if _is_listed(each, visit.query.get("node", ""))]
+    sizes, left_by = await _sizes(visit, known), defaultdict[str, set[str]](set)
+    for binding in stored.all(Binding):
+        left_by[binding.replaced_id] |= services_of(binding)
+    copies, unread_copies = await _only_copies_left(visit, known)
+    for each in known:
+        node, place, left = visit.tables.node.get(each.home), (each.home, each.name), sorted(left_by[each.id])
+        name, standing = (
+            node_name(node) if node else each.home_name,
+            _standing(visit, each, is_lacked=bool(left)),
+        )
+        own = () if each.state is VolumeState.OLD else slots.get(place, ())
+        copies.append(ShownCopy(each, name, standing, own, left, sizes.get(place)))
+    found = [c for c in copies if visit.wants(c.volume.name, c.node, c.standing.word, *c.slots)]
+    found.sort(key=lambda e: (by_name(e.volume.name), e.volume.state is VolumeState.OLD, by_name(e.node)))
+    has_backups = known and any(each.backups.address for each in visit.tables.cluster.values())
+    series = await BackupClient(visit.client().channel).known_series() if has_backups else []
+    backups = {id: last_backup_text(each, visit.now_ns) for id, each in series_by_copy(series, known).items()}
     ordered = visit.ordered(
         found,
-        name=lambda each: by_name(each.location.name),
+        name=lambda each: by_name(each.volume.name),
         node=lambda each: by_name(each.node),
         state=lambda each: TONES.index(each.standing.tone),
         size=lambda each: each.size_bytes,
@@ -92,10 +103,10 @@ async def volume(visit: Visit) -> Html:
     )
 
 
-async def _sizes(visit: Visit, locations: Sequence[VolumeLocation]) -> dict[tuple[str, str], int]:
+async def _sizes(visit: Visit, known: Sequence[Volume]) -> dict[tuple[str, str], int]:
     """Return the known sizes by node and name. If the reader asks for it, the nodes measure them once."""
     if visit.query.get("sizes") and not visit.memory.get("measured"):
-        visit.memory["measured"], ids = True, {each.node_id for each in locations}
+        visit.memory["measured"], ids = True, {each.home for each in known}
         nodes = [node for node in visit.tables.node.values() if node.id in ids]
         await visit.readings.measure_disks(visit.client, nodes, visit.now_ns)
     return {
@@ -116,18 +127,18 @@ async def _known_copies(visit: Visit, *names: str) -> tuple[Sequence[KnownCopy],
         return (), str(error)
 
 
-async def _only_copies_left(visit: Visit, locations: Sequence[VolumeLocation]) -> tuple[list[ShownCopy], str]:
+async def _only_copies_left(visit: Visit, known: Sequence[Volume]) -> tuple[list[ShownCopy], str]:
     """Return a row for each volume that has copies but is on no node, or else why they are not known."""
     if visit.query.get("node"):
         return [], ""
     copies, unread = await _known_copies(visit)
-    names = {each.volume for each in copies} - {each.name for each in locations}
+    names = {each.volume for each in copies} - {each.name for each in known}
     standing = Standing("idle", "Only copies are left")
-    return [ShownCopy(VolumeLocation(id=name, name=name), "", standing, (), None) for name in names], unread
+    return [ShownCopy(Volume(name, name=name), "", standing) for name in names], unread
 
 
-async def _standbys(visit: Visit) -> tuple[dict[str, ShownStandby], str]:
-    """Return the standbys by the ids of their copies, or else why the leader has not told them."""
+async def _standbys(visit: Visit) -> tuple[dict[tuple[str, str], ShownStandby], str]:
+    """Return the standbys by the homes and names of their volumes, or else why the leader has not told them."""
     if not any(each.spec.standby_ns for each in visit.tables.revision.values()):
         return {}, ""
     if not visit.status.has_quorum:
@@ -136,7 +147,7 @@ async def _standbys(visit: Visit) -> tuple[dict[str, ShownStandby], str]:
         found = await visit.client().list_standbys()
     except Unavailable as error:
         return {}, str(error)
-    return {location_id(each.source_node_id, each.volume): _shown_standby(visit, each) for each in found}, ""
+    return {(each.source_node_id, each.volume): _shown_standby(visit, each) for each in found}, ""
 
 
 def _shown_standby(visit: Visit, standby: StandbyStatus) -> ShownStandby:
@@ -150,21 +161,28 @@ def _shown_standby(visit: Visit, standby: StandbyStatus) -> ShownStandby:
     return ShownStandby(visit.tables.node.get(standby.node_id), standing, fault)
 
 
-def _shown(visit: Visit, location: VolumeLocation, size_bytes: int | None) -> ShownCopy:
-    node = visit.tables.node.get(location.node_id, Node(location.node_id))
-    if (state := copy_state(location)) is CopyState.GONE:
-        standing = Standing("bad", "Missing since the backup")
-    elif state is CopyState.UNCONFIRMED:
-        standing = Standing("bad", "May be newer than the backup")
-    elif state in OLD:
-        standing = Standing("warn" if location.left_by else "idle", "Old copy")
-    elif state is CopyState.SHARED:
-        standing = Standing("idle", "Not on this node's disk")
-    elif node.status.state is NodeState.DOWN:
-        standing = Standing("bad", "Node is down")
-    elif location.move is not None:
-        target = visit.tables.node.get(location.move.to_node_id, Node(location.move.to_node_id))
-        standing = Standing("busy", f"Moving to {node_name(target)}")
-    else:
-        standing = Standing("ok", "Has the data") if location.used else Standing("idle", "Empty")
-    return ShownCopy(location, node_name(node), standing, claimants(location), size_bytes)
+def _is_listed(volume: Volume, node_id: str) -> bool:
+    is_gone = volume.state is VolumeState.OLD and not has_directory(volume)
+    return node_id in ("", volume.home) and not (is_gone or is_folder(volume.name))
+
+
+def _standing(visit: Visit, volume: Volume, *, is_lacked: bool) -> Standing:
+    node, work = visit.tables.node.get(volume.home), volume.operation
+    if volume.state is VolumeState.OLD:
+        return Standing("warn" if is_lacked else "idle", "Old copy")
+    if volume.state is VolumeState.IN_DOUBT:
+        return Standing("bad", "Missing since the backup" if volume.fault else "In doubt since the backup")
+    if volume.is_remote:
+        return Standing("idle", "Not on this node's disk")
+    if node is None or node.status.state is NodeState.DOWN:
+        return Standing("bad", "Node is down" if node else "Node was removed")
+    if work is not None and work.kind is OperationKind.MOVE:
+        target = visit.tables.node.get(work.to_node_id, Node(work.to_node_id))
+        return Standing("busy", f"Moving to {node_name(target)}")
+    if work is not None:
+        return Standing("busy", "Being restored")
+    if volume.fault:
+        return Standing(
+            "bad", "Files are older than before" if has_directory(volume) else "Files are missing"
+        )
+    return Standing("ok", "Has the data") if volume.is_written else Standing("idle", "Empty")
