@@ -45,9 +45,9 @@ def test_a_one_off_task_elsewhere_leaves_a_job_its_data(dev: DevCluster) -> None
     other = "w2" if home != "w2" else "w1"
     elsewhere = ("--constraint", f"node.hostname=={other}")
     said = dev.refused("run", "--rm", *elsewhere, "-v", "rows:/data", dev.tools, "cat", "/data/rows")
-    assert f"volume rows is empty on the task's node: its data is on node {home}" in said
+    assert ("volume rows" in said, f"node {home}" in said) == (True, True)
     listing = dev.covey("volume", "ls")
-    assert ("data of report.0" in listing, "old copy" in listing) == (True, False)
+    assert ("data of report." in listing, "old copy" in listing) == (True, False)
     dev.covey("service", "restart", "report")
     assert rows(dev) == {home: 2}
 
@@ -68,9 +68,9 @@ def test_a_scheduled_job_keeps_every_row_beside_one_off_tasks_and_through_a_drai
     dev.covey("service", "create", *job, *MOUNT, dev.tools, "sh", "-c", APPEND)
     dev.covey("service", "restart", "report")
     (home,) = rows(dev)
-    other, third = sorted({"m1", "w1", "w2"} - {home})
+    other = min({"m1", "w1", "w2"} - {home})
     dev.create("web", "--constraint", f"node.hostname=={other}", dev.tools, "idle")
-    dev.covey("run", "--rm", "--like", "web", "-v", "rows:/data", "ls", "/data")
+    dev.refused("run", "--rm", "--like", "web", "-v", "rows:/data", "ls", "/data")
     dev.covey("service", "restart", "report")
     assert rows(dev) == {home: 2}
     try:
@@ -78,7 +78,8 @@ def test_a_scheduled_job_keeps_every_row_beside_one_off_tasks_and_through_a_drai
         dev.covey("service", "restart", "report")
     finally:
         dev.covey("node", "update", "--availability", "active", home)
-    assert rows(dev) == {home: 2, third: 3}
+    dev.until("the old copy to go", lambda: home not in rows(dev))
+    assert list(rows(dev).values()) == [3]
 
 
 @pytest.mark.campaign
@@ -122,9 +123,9 @@ def test_a_database_that_was_moved_after_the_backup_waits_for_a_choice(tmp_path:
     with several_managers("d", managers=1, workers=2) as dev:
         with_database(dev, "w1", tmp_path / "backup")
         dev.covey("volume", "move", "rows", "--to", "w2")
-        dev.until("the second row", lambda: rows(dev) == {"w1": 1, "w2": 2})
+        dev.until("the second row", lambda: rows(dev) == {"w2": 2})
         if removed:
-            dev.covey("volume", "rm", "--force", "--node", "w1", "rows")
+            dev.covey("volume", "rm", "--node", "w1", "rows")
         before = rows(dev)
         restore_cluster(dev, tmp_path / "backup")
         choice = "covey volume use rows --node w2"
@@ -185,8 +186,8 @@ def test_a_job_of_an_old_release_keeps_its_data(tmp_path: Path) -> None:
         for node in dev.config.nodes:
             restart(dev, node)
         dev.until_agents_answer()
-        dev.until("the claim", lambda: "data of report.0" in dev.covey("volume", "ls"))
-        dev.covey(
+        dev.until("the claim", lambda: "data of report." in dev.covey("volume", "ls"))
+        dev.refused(
             "run", "--rm", "--constraint", "node.hostname==w2", "-v", "rows:/data", dev.tools, "ls", "/data"
         )
         dev.covey("service", "restart", "report")

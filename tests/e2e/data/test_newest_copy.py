@@ -72,16 +72,16 @@ def copy_disk(dev: DevCluster, source: Path, target: Path) -> None:
     subprocess.run(["cp", "--sparse=always", source, target], check=True)
     dev.until("the loss", lambda: problems(dev, "node-down"))
     dev.power_on()
-    until_on(dev, "w1")
 
 
 def return_old_disk(dev: DevCluster, image: Path) -> str:
     copy_disk(dev, dev.paths.volume_disk("w1"), image)
+    until_on(dev, "w1")
     write(dev, "newer")
     assert not problems(dev, "volume-gone-back"), "a power cut is no old disk"
     copy_disk(dev, image, dev.paths.volume_disk("w1"))
     (text,) = dev.until("the problem", lambda: problems(dev, "volume-gone-back"))
-    assert files(dev) == ["first"]
+    assert not dev.running("db"), "no task starts on an old disk"
     return text
 
 
@@ -94,6 +94,9 @@ def test_an_old_disk_is_noticed_and_the_advice_leads_to_the_standby(dev: DevClus
     until_sent(dev)
     assert not problems(dev, "volume-gone-back")
     assert [each["cause"] for each in dev.rows("trash", "ls")] == ["unsent-writes"]
+    assert "never" in dev.covey("trash", "ls")
+    dev.covey("volume", "rm", "--node", "w1", "data")
+    assert ("never" in dev.covey("trash", "ls"), files(dev)) == (False, ["first", "newer"])
 
 
 @pytest.mark.campaign
@@ -101,6 +104,8 @@ def test_whoever_keeps_the_old_disk_finds_the_newer_files_in_the_trash(
     dev: DevCluster, tmp_path: Path
 ) -> None:
     output_of(dev, *advised(return_old_disk(dev, tmp_path / "old.img"), "volume use"))
+    until_on(dev, "w1")
+    assert files(dev) == ["first"]
     until_sent(dev)
     (text,) = dev.until("the pin", lambda: problems(dev, "data-left"))
     output_of(dev, *advised(text, "trash restore"), "--into", "rescued")
@@ -113,17 +118,15 @@ def test_whoever_keeps_the_old_disk_finds_the_newer_files_in_the_trash(
 
 @pytest.mark.campaign
 def test_the_standby_of_a_removed_service_outlasts_its_node(dev: DevCluster) -> None:
-    dev.covey("cluster", "update", "--risky-changes", "refuse")
     nodes.power_loss(dev.paths, "w1")
     dev.until("the loss", lambda: problems(dev, "node-down"))
     output_of(dev, "service", "rm", "db")
-    assert "refuses risky changes" in output_of(dev, "node", "rm", "w1", code=1)
-    restore = advised(output_of(dev, "node", "rm", "--accept-risk", "w1"), "trash restore")
-    dev.until("the pin", lambda: "never" in dev.covey("trash", "ls"))
-    create = ("service", "create", "--name", "again", "--no-resolve-image", *MOUNT, dev.tools)
-    assert advised(output_of(dev, *create, code=1), "trash restore") == restore
-    output_of(dev, *restore)
-    assert "Warning" not in output_of(dev, *create)
+    assert "covey node recover w1" in output_of(dev, "node", "rm", "w1", code=1)
+    output_of(dev, "node", "rm", "--accept-risk", "w1")
+    dev.covey("service", "create", "--detach", "--name", "again", "--no-resolve-image", *MOUNT, dev.tools)
+    (text,) = dev.until("the wait", lambda: problems(dev, "service-awaits-data"))
+    follow(dev, text, "recover")
+    until_on(dev, "w2", "again")
     assert files(dev, "again") == ["first"]
 
 
@@ -202,7 +205,7 @@ def test_advice_brings_together_the_volumes_that_a_switch_has_parted(dev: DevClu
     dev.power_on()
     advice = dev.until(
         "the advice",
-        lambda: [e for e in problems(dev, "service-awaits-data") if "bring its volumes together" in e],
+        lambda: [e for e in problems(dev, "service-awaits-data") if "volume move" in e],
     )
     follow(dev, advice[0], "volume move")
     until_on(dev, "w2", "worker")

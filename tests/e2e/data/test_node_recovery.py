@@ -111,7 +111,12 @@ def test_a_run_goes_on_after_a_failure_and_the_next_ones_do_the_rest(dev: DevClu
 def test_after_the_removal_of_the_node_data_written_since_is_replaced_only_if_asked(dev: DevCluster) -> None:
     saved = rows(dev)
     lose_w1(dev)
-    assert run(dev, "node", "rm", "w1")[1].count("(covey node recover w1)") == 2
+    code, said = run(dev, "node", "rm", "w1")
+    assert (code, said.count("(covey node recover w1)")) == (1, 2)
+    assert run(dev, "node", "rm", "--accept-risk", "w1")[0] == 0
+    assert "w1 was removed" in run(dev, "node", "recover", "--plan", "w1")[1]
+    for name in ("db", "files"):
+        dev.covey("service", "start", "--empty", name)
     until_on_m1(dev, "db", "files")
     shell(dev, "files", "echo since > /data/new")
     dev.covey(
@@ -129,7 +134,7 @@ def test_after_the_removal_of_the_node_data_written_since_is_replaced_only_if_as
     until_on_m1(dev, "files")
     assert shell(dev, "files", "cat /data/*") == "saved"
     assert "without its data" not in run(dev, "cluster", "status")[1]
-    assert run(dev, "node", "recover", "w1")[0] == 0
+    assert "There is nothing to restore" in run(dev, "node", "recover", "w1")[1]
     dev.covey("service", "stop", "files")
     dev.covey("volume", "revert", "--node", "m1", "files")
     assert (dev.paths.state("m1") / "volumes/files/data/new").read_text() == "since\n"

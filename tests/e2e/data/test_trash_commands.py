@@ -2,6 +2,7 @@
 
 import os
 import shlex
+import shutil
 import subprocess
 import tarfile
 import time
@@ -71,6 +72,23 @@ def test_a_service_finds_its_restored_volume(dev: DevCluster) -> None:
     assert "Total reclaimed space: 0B" in dev.covey("volume", "prune", "--all", "--force")
     dev.covey("trash", "rm", "VOLUME")
     assert not list(dev.paths.state("w2").glob("trash/*"))
+
+
+def test_an_archive_is_restored_for_a_service_whose_volume_has_vanished(
+    dev: DevCluster, tmp_path: Path
+) -> None:
+    dev.create("db", "--mount=source=data,target=/data", dev.tools)
+    (home,) = (each.node for each in dev.running("db"))
+    other = "w1" if home == "w2" else "w2"
+    dev.covey("exec", "db", "sh", "-c", "echo saved >/data/rows")
+    dev.covey("volume", "backup", "-o", archive := str(tmp_path / "data.tar"), "data")
+    dev.covey("service", "stop", "db")
+    shutil.rmtree(dev.paths.state(home) / "volumes/data/data")
+    dev.covey("service", "start", "--detach", "db")
+    dev.until("its wait", lambda: "vanished" in dev.covey("cluster", "status"))
+    dev.covey("volume", "restore", "--node", other, "data", archive)
+    dev.until("its task", lambda: [each.node for each in dev.running("db")] == [other])
+    assert dev.covey("exec", "db", "cat", "/data/rows").split() == ["saved"]
 
 
 def test_the_python_client_removes_and_restores_as_the_commands_do(dev: DevCluster) -> None:

@@ -10,10 +10,9 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.known_copies import files_of
 from covey.errors import Unavailable
 from covey.model import objects as o
-from covey.model.states import NodeState
+from covey.model.states import NodeState, VolumeState
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import Volume, VolumeList
 from covey.wire.method import Caller, bind
@@ -44,10 +43,8 @@ def _fill(draft: Draft) -> None:
     (w1,) = (each for each in draft.all(o.Node) if each.id == W1)
     draft.put(replace(w1, status=o.NodeStatus(state=NodeState.DOWN)))
     for node_id, name in ((M1, "live"), (W1, "away")):
-        id = o.location_id(node_id, name)
-        draft.put(o.VolumeLocation(id, name=name, node_id=node_id, reported=True, used=True))
-    away = files_of(o.VolumeLocation(o.location_id(W1, "away")))
-    draft.put(replace(_spare("away", "e1"), files_ns=AT_NS, pinned_for=away, is_pinned=True))
+        draft.put(o.Volume(name, name=name, home=node_id, state=VolumeState.READY, is_written=True))
+    draft.put(replace(_spare("away", "e1"), files_ns=AT_NS, pinned_for="away", is_pinned=True))
     draft.put(replace(_spare("gone", "e2"), is_removed=True))
     source = o.BackupSource("db", "1", "gone")
     draft.put(o.BackupSeries("db.1/gone", source=source, good_id="b", good_at_ns=AT_NS, has_ended=True))

@@ -10,6 +10,7 @@ from covey.client.volume_restores import choose_set_aside, not_kept_warnings, se
 from covey.client.volumes import NodeAnswers, NodeVolume, SetAsideCopy
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.objects import Node, NodeDescription
+from covey.model.objects_by_id import ObjectsById
 from covey.v1.images_pb2 import DiskUsage
 from covey.wording.volumes import table
 
@@ -52,7 +53,7 @@ def test_a_restore_warns_if_nothing_can_be_kept() -> None:
 def test_a_revert_does_not_guess() -> None:
     def chosen(volume: NodeVolume, *, oldest: bool = False, newest: bool = False) -> SetAsideCopy:
         return choose_set_aside(
-            VolumeCopies(NodeAnswers([], []), [], []), volume, oldest=oldest, newest=newest
+            VolumeCopies(NodeAnswers([], []), ObjectsById({}), {}), volume, oldest=oldest, newest=newest
         )
 
     assert chosen(data(FIRST)) == chosen(data(FIRST, LAST), oldest=True) == FIRST

@@ -7,45 +7,46 @@ import pytest
 from covey.client.volume_copies import VolumeCopies, status
 from covey.client.volumes import NodeAnswers, NodeVolume
 from covey.errors import CoveyError, Unavailable
-from covey.model.objects import (
-    Node,
-    NodeCondition,
-    NodeDescription,
-    NodeStatus,
-    VolumeClaim,
-    VolumeLocation,
-    VolumeMove,
-)
+from covey.model import objects as o
+from covey.model.objects import Node, NodeCondition, NodeDescription, NodeStatus
+from covey.model.objects_by_id import ObjectsById
 from covey.model.standbys import StandbyStatus
-from covey.model.states import NodeState
+from covey.model.states import NodeState, VolumeFault
+from covey.model.volume_states import BUSY, IN_DOUBT, OLD, READY
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Volume, VolumeList, VolumeUser
 from covey.wording.volumes import standby_warnings, table
 
-DB = (VolumeClaim("db", 1),)
+
+def on(node: str, **fields: Any) -> o.Volume:
+    return o.Volume(
+        **{"id": node, "name": "data", "home": f"id-{node}", "state": READY, "is_written": True} | fields
+    )
 
 
-def on(node: str, *, used: bool = True, **fields: Any) -> VolumeLocation:
-    return VolumeLocation(name="data", node_id=f"id-{node}", reported=True, used=used, **fields)
+def stored(*objects: o.Object) -> ObjectsById:
+    return ObjectsById({type(one): {e.id: e for e in objects if type(e) is type(one)} for one in objects})
 
 
-def copies(having: str, *locations: VolumeLocation, down: str = "") -> VolumeCopies:
-    """Nodes a, b and c, of which those in `having` answer that they have the volume `data`."""
+def copies(having: str, *volumes: o.Volume, down: str = "", bound: str = "") -> VolumeCopies:
+    """Nodes a, b and c, of which those in `having` answer that they have `data`. The slots of db have the `bound`."""
     nodes = {n: Node(id=f"id-{n}", description=NodeDescription(hostname=n)) for n in "abc"}
     answer = NodeCallResponse(volumes=VolumeList(volumes=[Volume(name="data", driver="local")]))
     answers = NodeAnswers(
         [(nodes[n], answer) for n in having], [(nodes[n], Unavailable("down")) for n in down]
     )
-    return VolumeCopies(answers, locations, list(nodes.values()))
+    bindings = [o.Binding(n, name="data", volume_id=n) for n in bound]
+    slots = {(f"id-{n}", "data"): (f"db.{number + 1}",) for number, n in enumerate(bound)}
+    return VolumeCopies(answers, stored(*nodes.values(), *volumes, *bindings), slots)
 
 
 def test_the_list_says_what_the_managers_know_after_the_released_columns() -> None:
-    moving = on("b", claims=DB, move=VolumeMove("m", "id-a"))
-    found = copies("ab", on("a", superseded=True), moving, on("c"), down="c")
+    moving = on("b", state=BUSY, operation=o.VolumeOperation("m", to_node_id="id-d"))
+    found = copies("ab", on("a", state=OLD), moving, on("c"), down="c", bound="b")
     assert table(found.volumes, 0, sizes=False, whole=False).splitlines() == [
         "NODE   VOLUME NAME   DRIVER   CREATED   USED BY   STATUS",
-        "a      data          local                        old copy",
-        "b      data          local                        data of db.1; moving to a",
+        "a      data          local                        old copy, now on b",
+        "b      data          local                        data of db.1; moving to id-d",
         "c      data          local                        node is down or does not answer",
     ]
 
@@ -53,13 +54,13 @@ def test_the_list_says_what_the_managers_know_after_the_released_columns() -> No
 @pytest.mark.parametrize(
     "found",
     [
-        copies("ab", on("a", superseded=True), on("b", claims=DB)),
-        copies("ab", on("a"), on("b", claims=DB)),
-        copies("ab", on("a", superseded=True), on("b")),
-        copies("ab", on("a", used=False), on("b")),
-        copies("b", on("a", superseded=True), on("b", claims=DB), down="a"),
-        copies("b", on("a", shared=True), on("b", shared=True), down="a"),
-        copies("b", on("b", superseded=True)),
+        copies("ab", on("a", state=OLD), on("b"), bound="b"),
+        copies("ab", on("a"), on("b"), bound="b"),
+        copies("ab", on("a", state=OLD), on("b")),
+        copies("ab", on("a", is_written=False), on("b")),
+        copies("b", on("a", state=OLD), on("b"), bound="b", down="a"),
+        copies("b", on("a", is_remote=True), on("b", is_remote=True), down="a"),
+        copies("b", on("b", state=OLD)),
         copies("b", down="a"),
     ],
 )
@@ -72,9 +73,9 @@ def test_backup_and_restore_take_the_one_copy_that_counts(found: VolumeCopies) -
     [
         (copies("ab"), "2 nodes have a volume data: a, b; choose one with --node"),
         (copies("ab", on("a")), "2 nodes"),  # b has not reported it yet
-        (copies("a", on("a", claims=DB), on("b", claims=(VolumeClaim("db", 2),)), down="b"), "2 nodes"),
+        (copies("a", on("a"), on("b"), bound="ab", down="b"), "2 nodes"),
         (
-            copies("a", on("a", superseded=True), on("b", claims=DB), down="b"),
+            copies("a", on("a", state=OLD), on("b"), bound="b", down="b"),
             "node b, which does not answer",
         ),
     ],
@@ -84,11 +85,14 @@ def test_no_other_copy_stands_in_for_it(found: VolumeCopies, message: str) -> No
         found.current("data")
 
 
-def test_an_external_volume_is_missing_if_neither_nodes_nor_managers_know_it() -> None:
-    for found in (copies("a"), copies("", on("a"), down="a")):
-        assert found.absence_warnings(["data", "dta"]) == [
-            "volume dta is external, but no node has it, so tasks get an empty one; did you mean data?"
-        ]
+def test_rivals_are_named_and_none_is_taken_unasked() -> None:
+    found = copies("ab", on("a", state=IN_DOUBT), on("b", state=IN_DOUBT), bound="a")
+    with pytest.raises(CoveyError, match="its copies on a, b: covey volume use data --node NODE"):
+        found.current("data")
+
+
+def test_an_old_volume_whose_directory_is_gone_is_not_remembered_of_a_silent_node() -> None:
+    assert copies("", on("a", state=OLD, fault=VolumeFault.VANISHED), down="a").volumes == []
 
 
 @pytest.mark.parametrize(
@@ -97,7 +101,7 @@ def test_an_external_volume_is_missing_if_neither_nodes_nor_managers_know_it() -
 def test_a_node_without_its_disk_is_not_called_down(state: NodeState, text: str) -> None:
     description = NodeDescription(conditions=(NodeCondition("disk-unmounted"),))
     node = Node(id="id-a", description=description, status=NodeStatus(state=state))
-    found = VolumeCopies(NodeAnswers([], [(node, Unavailable("no"))]), [on("a")], [node])
+    found = VolumeCopies(NodeAnswers([], [(node, Unavailable("no"))]), stored(on("a"), node), {})
     assert status(found.volumes[0]).endswith(text)
     with pytest.raises(Unavailable, match=text):
         found.current("data")

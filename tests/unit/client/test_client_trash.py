@@ -4,13 +4,18 @@ import asyncio
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from msgspec.structs import replace
 
 from covey.client import trash, volume_changes, volume_removal
 from covey.client.trash import TrashItem, find_entry, find_to_restore, plan_restores
+from covey.client.volume_copies import VolumeCopies
 from covey.client.volume_removal import RemovedFiles
 from covey.client.volumes import NodeAnswers
 from covey.errors import FailedPrecondition, Interrupted, InvalidArgument, NotFound, Unavailable
-from covey.model.objects import Node, VolumeLocation
+from covey.model import objects
+from covey.model.objects import Node
+from covey.model.objects_by_id import ObjectsById
+from covey.model.states import VolumeState
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Volume, VolumeList
 from covey.wording.trash import undo_notes
@@ -90,7 +95,13 @@ def test_the_undo_leaves_out_the_old_copy_of_a_moved_volume() -> None:
 
 def test_a_restore_warns_if_a_service_could_start_on_the_wrong_copy() -> None:
     stale = TrashItem("id", "w1", "n1", "volume", "data", cause="remove-old-copy")
-    assert "was an old copy" in trash._copy_warnings(stale, "data", [])[0]
-    assert "another node" in trash._copy_warnings(NEW, "data", [VolumeLocation(node_id="n2", used=True)])[0]
-    harmless = [VolumeLocation(node_id="n1", used=True), VolumeLocation(node_id="n2", superseded=True)]
-    assert trash._copy_warnings(stale, "inspected", harmless) == []
+
+    def warnings(item: TrashItem, name: str, *volumes: objects.Volume) -> list[str]:
+        stored = ObjectsById({objects.Volume: {each.id: each for each in volumes}})
+        return trash._copy_warnings(item, name, VolumeCopies(NodeAnswers([], []), stored, {}))
+
+    other = objects.Volume("v", name="data", home="n2", state=VolumeState.READY, is_written=True)
+    assert "was an old copy" in warnings(stale, "data")[0]
+    assert "another node" in warnings(NEW, "data", other)[0]
+    assert warnings(stale, "data", replace(other, home="n1")) == []
+    assert warnings(NEW, "data", replace(other, state=VolumeState.OLD)) == []
