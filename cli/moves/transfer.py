@@ -95,4 +95,5 @@ def _print_moved(move: PlannedMove, source: Disk, target: Disk) -> None:
 
 def old_copy_text(name: str, node: str) -> str:
     """Say how to remove the copy that a volume has left on a node."""
-    return f"The old copy of {name} stays in the trash of {node} until you remove it: covey volume rm --node {node} {name}"
+    remove = f"covey volume rm --node {node} {name}"
+    return f"The old copy of {name} stays in the trash of {node} until you remove it: {remove}"

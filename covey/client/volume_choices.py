@@ -59,7 +59,7 @@ async def use_volume(
 ) -> ChosenFiles:
     """Make a name mean the files that a node has, which are first taken from its trash if they are there.
 
-    The other volumes of the tasks follow, unless it is to be `alone`. It need not wait for the node's report of a restore.
+    The other volumes of the tasks follow, unless it is to be `alone`. The node's report of a restore is not needed.
     """
     request = control_pb2.UseVolumeRequest(name=name, node_id=node.id, from_node_id=from_node_id, alone=alone)
     directories, poll = dict[str, ReportedVolume](), Poll(RETIRE_POLL_S, limits.standby_stall_s)
@@ -89,7 +89,7 @@ async def use_volume(
 
 
 async def _accepted_directory(cluster: ClusterClient, node: Node, name: str) -> ReportedVolume:
-    """Ask a node for a directory. If that had vanished, the node accepts the files that were copied there, or refuses."""
+    """Ask a node for a directory. If that had vanished, the node accepts the files that were copied there."""
     found = await _ask(cluster, node, name, NodeCallRequest(list_volumes=volumes_pb2.ListVolumes(name=name)))
     stored = await _stored_on(cluster, node, name)
     is_lost = any(

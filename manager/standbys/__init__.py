@@ -21,6 +21,6 @@ Invariants:
 * A standby keeps its node while its source cannot send, unless that node is removed.
 * A complete standby that ends, or gets another node, becomes a `SpareCopy`. It stays until its successor is complete.
 * A standby's node has the truth about what it holds. It writes a standby's time to disk before a switch relies on it.
-* A source sends no files with a lower stamp than its standby has, and the managers store that stamp.
+* A source sends no files with a lower stamp than its standby has. The managers store that stamp when passes stop.
 * The files of a standby go to the trash. They are deleted at once only if its successor has all their writes.
 """

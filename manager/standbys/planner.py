@@ -88,8 +88,9 @@ class StandbyPlanner:
                 self._unfit_until_ms[source.id, node_id] = now_ms + int(limits.standby_unfit_retry_s * 1000)
 
     def _review(self, draft: Draft, volume: Volume, now_ns: int, *, is_wanted: bool) -> None:
-        """Store a higher stamp of a standby, so that an older disk is noticed. End one that can no longer serve."""
-        if (stamp := self.progress.of(volume, now_ns).stamp) > volume.stamp:
+        """End a standby that cannot serve. Store its stamp while no pass succeeds, so that an older disk is noticed."""
+        progress = self.progress.of(volume, now_ns)
+        if (stamp := progress.stamp) > volume.stamp and (progress.failures or data_fault(draft, volume)):
             volume = records.amend(draft, replace(volume, stamp=stamp))
         if not is_wanted:
             self._set_aside(draft, volume, now_ns)
@@ -138,7 +139,7 @@ class StandbyPlanner:
         fault: str,
         now_ns: int,
     ) -> str:
-        """Store since when the node with the standbys of `volumes` has an obstacle, and choose another once that has lasted.
+        """Store since when the node of these standbys has an obstacle, and choose another once that has lasted.
 
         A source with a `fault` must not be copied, so its standby stays.
         """

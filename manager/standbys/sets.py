@@ -17,6 +17,7 @@ from covey.model.volume_moves import move_operation
 from manager.control.volumes.users import BoundSlot, bound_slots
 from manager.scheduler.sidecars import sidecar_services
 from manager.store.view import BY_BOUND, BY_NAME, BY_SERVICE, BY_STANDBY, BY_VOLUME, View
+from manager.volumes.homes import Indexed
 from manager.volumes.standby_records import with_standbys
 
 
@@ -116,7 +117,9 @@ def _covered_volumes(view: View, service: Service, spec: ServiceSpec) -> Iterato
     mounts, bindings = covered_mounts(spec), view.find(Binding, BY_SERVICE, service.name)
     slots = {*range(1, (spec.mode.replicas or 1) + 1), *filter(None, map(owning_slot, bindings))}
     for slot in sorted(slots):
-        for mount, binding, volume in bound_mounts(view, spec, Task(service_id=service.id, slot=slot)):
+        for mount, binding, volume in bound_mounts(
+            Indexed(view), spec, Task(service_id=service.id, slot=slot)
+        ):
             is_there = volume.state is not VolumeState.NEW and not volume.is_remote
             if mount in mounts and service.name in services_of(binding) and (is_there or volume.standby):
                 yield volume

@@ -1,30 +1,18 @@
 """A node's side of `standbys.proto` and of `PinTrash`, in memory. The files of a volume are a set of rows."""
 
-from collections import defaultdict
-from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
-from functools import partial
-from itertools import count
 from typing import NamedTuple
 
-from covey.errors import AlreadyExists, Conflict, Corrupt, FailedPrecondition, NotFound, ResourceExhausted
-from covey.model.assignments import ReportedTrash, TrashReport
-from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, entry_id
+from msgspec.structs import replace
+
+from covey.errors import AlreadyExists, Conflict, Corrupt, NotFound, ResourceExhausted
+from covey.model.assignments import ReportedVolume
+from covey.model.objects import VolumeMark
 from covey.v1 import standbys_pb2 as pb
 from covey.v1 import trash_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-
-Rows = frozenset[Hashable]
-
-
-@dataclass
-class FakeVolume:
-    data_id: str
-    rows: Rows = frozenset()
-    is_subvolume: bool = False
-    is_promoted: bool = False
-    wants_subvolume: bool = False
-    stamp_ns: int = 0
+from covey.wire.codec import from_message
+from tests.fakes.fake_volume_disk import FakeVolume, FakeVolumeDisk, Rows, TrashEntry
 
 
 class Snapshot(NamedTuple):
@@ -41,87 +29,29 @@ class Committed(NamedTuple):
 
 
 @dataclass
-class TrashEntry:
-    """Its retention began at `kept_since_ns`."""
+class FakeStandbys(FakeVolumeDisk):
+    """A disk that `is_full` takes no snapshot."""
 
-    name: str
-    rows: Rows
-    is_permanent: bool = False
-    id: str = ""
-    cause: str = "remove"
-    created_ns: int = 0
-    removed_ns: int = 0
-    files_ns: int = 0
-    is_pinned: bool = False
-    kept_since_ns: int = 0
-
-
-@dataclass
-class FakeStandbys:
-    """`in_use` tells whether a container has a volume; `on_volume` hears that one was made or removed.
-
-    `on_trash` hears that the report of the trash has changed. `now_ns` is the node's clock, by default a counter. A disk
-    that `is_full` takes no snapshot, and its trash only standbys and what does not expire.
-    """
-
-    new_id: Callable[[], str]
-    in_use: Callable[[str], bool]
-    on_volume: Callable[[str], None]
-    on_trash: Callable[[], None] = lambda: None
-    now_ns: Callable[[], int] = field(default_factory=lambda: partial(next, count(1)))
-    is_full: bool = False
-    removed: set[str] = field(default_factory=set)  # on request, since the agent has started
-    volumes: dict[str, FakeVolume] = field(default_factory=dict)
     snapshots: dict[str, dict[str, Snapshot]] = field(default_factory=dict)  # by volume and id
     standbys: dict[str, Committed] = field(default_factory=dict)
-    trash: list[TrashEntry] = field(default_factory=list)
     images: set[str] = field(default_factory=set)
-    created_ns: dict[str, int] = field(default_factory=lambda: defaultdict(lambda: 1))  # by volume
 
-    def mount(self, name: str, *, has_standby: bool) -> FakeVolume:
-        """A container is about to get a volume."""
-        volume = self.volumes.setdefault(name, FakeVolume(self.new_id()))
-        volume.is_promoted = False
-        volume.is_subvolume |= (has_standby or volume.wants_subvolume) and not self.in_use(name)
-        return volume
+    IMAGED = (*FakeVolumeDisk.IMAGED, "snapshots", "standbys")
 
     def standby_rows(self, name: str) -> Rows | None:
         found = self.standbys.get(name)
         return found and self.snapshots[name][found.snapshot_id].rows
 
-    def raise_stamp(self, name: str) -> int:
-        """A snapshot is taken, or a user creates the volume, or replaces, accepts or gives up its files."""
-        volume = self.volumes[name]
-        volume.stamp_ns = max(volume.stamp_ns + 1, self.now_ns())
-        return volume.stamp_ns
-
-    def put_in_trash(self, entry: TrashEntry) -> list[TrashEntry]:
-        """Give an entry its id and times, and return it if the trash takes it."""
-        if self.is_full and not (entry.is_pinned or entry.is_permanent or entry.cause.endswith("standby")):
-            return []
-        entry.id = entry.id or entry_id(self.new_id())
-        entry.removed_ns = entry.kept_since_ns = self.now_ns()
-        self.trash.append(entry)
-        self.on_trash()
-        return [entry]
-
-    def remove_volume(
-        self, name: str, cause: str = "remove", *, keep: bool = True, **marks: int
-    ) -> list[TrashEntry]:
-        """Remove a volume on request. `marks` are fields of its entry."""
-        rows = self.volumes.pop(name).rows
-        self.removed.add(name)
-        entry = TrashEntry(name, rows, cause=cause, created_ns=self.created_ns[name], **marks)
-        kept = self.put_in_trash(entry) if keep else []
-        self.on_volume(name)
-        return kept
-
-    def trash_report(self) -> TrashReport:
-        entries = (
-            ReportedTrash(**{name: getattr(each, name) for name in ReportedTrash.__struct_fields__})
-            for each in self.trash
+    def directory(self, name: str) -> ReportedVolume | None:
+        found = super().directory(name)
+        return (
+            replace(found, used=False, is_written=False)
+            if found and self.volumes[name].is_promoted
+            else found
         )
-        return TrashReport(tuple(entries), tuple(sorted(self.removed)))
+
+    def is_spare(self, name: str) -> bool:
+        return name in self.standbys and self.volumes[name].is_promoted
 
     def answer(self, request: NodeCallRequest) -> NodeCallResponse:
         kind = request.WhichOneof("kind")
@@ -153,7 +83,7 @@ class FakeStandbys:
         for name in sorted(request.names or (name for name, held in self.snapshots.items() if held)):
             held = found.standbys.add(name=name, held_ids=self.snapshots.get(name, {}))
             held.promoted = name in self.volumes and self.volumes[name].is_promoted
-            held.volume_created_ns = self.created_ns[name] if name in self.volumes else 0
+            held.volume_created_ns = self.volumes[name].created_ns if name in self.volumes else 0
             if standby := self.standbys.get(name):
                 held.snapshot_id, held.equal_at_ns, held.source_node_id, _ = standby
                 held.stamp_ns = self.snapshots[name][standby.snapshot_id].stamp_ns
@@ -163,15 +93,14 @@ class FakeStandbys:
         self.images.add(request.reference)
 
     def _take_snapshot(self, request: pb.TakeSnapshot) -> NodeCallResponse:
+        for name, mark in sorted(request.expected.items()):
+            self.require(name, from_message(mark, VolumeMark))
         if not set(request.names) <= self.volumes.keys():
             raise NotFound("there is no such volume")
         volumes, theirs = (
             {name: self.volumes[name] for name in request.names},
             {e.name: e for e in request.standbys},
         )
-        gone_back = [name for name, each in volumes.items() if each.stamp_ns < request.sent_ns.get(name, 0)]
-        if gone_back or request.only_check:
-            return NodeCallResponse(taken_snapshot=pb.TakenSnapshot(gone_back=gone_back))
         self._require_room()
         for name, volume in volumes.items():
             volume.is_subvolume, volume.wants_subvolume = volume.is_subvolume or not self.in_use(name), True
@@ -183,7 +112,7 @@ class FakeStandbys:
             return NodeCallResponse(taken_snapshot=pb.TakenSnapshot(id=ids.pop(), unchanged=True))
         taken = pb.TakenSnapshot(id=self.new_id())
         for name, files in now.items():
-            snapshot = Snapshot(*files, self.raise_stamp(name))
+            snapshot = Snapshot(*files, self._stamp_to_send(name))
             self._keep_only(name, *theirs[name].held_ids)
             common = (e for e in self.snapshots[name].items() if e[0] in theirs[name].held_ids)
             parent_id = next((id for id, each in common if each.data_id == snapshot.data_id), "")
@@ -196,6 +125,14 @@ class FakeStandbys:
                 stamp_ns=snapshot.stamp_ns,
             )
         return NodeCallResponse(taken_snapshot=taken)
+
+    def _stamp_to_send(self, name: str) -> int:
+        """Raise the stamp for a snapshot. That causes no report."""
+        on_change, self.on_change = self.on_change, lambda: None
+        try:
+            return self.raise_stamp(name).stamp
+        finally:
+            self.on_change = on_change
 
     def _keep_only(self, name: str, *ids: str) -> None:
         kept = {*ids, self.standbys[name].snapshot_id if name in self.standbys else ""}
@@ -239,28 +176,20 @@ class FakeStandbys:
         id = request.snapshot_id or found[0].snapshot_id
         if any(each.snapshot_id != id or each.equal_at_ns < request.not_before_ns for each in found):
             raise Conflict("the standby is not of the expected moment")
-        if any(name in self.volumes and not self.volumes[name].is_promoted for name in request.names):
-            raise AlreadyExists("the node has a volume of that name")
         for name in request.names:
-            data_id, rows, stamp_ns = self.snapshots[name][id]
+            is_taken = not self.make_way(name) or (name in self.volumes and self.directory(name).used)
+            if is_taken and not self.volumes[name].is_promoted:
+                raise AlreadyExists("the node has a volume of that name")
+        for name in request.names:
+            data_id, rows, stamp = self.snapshots[name][id]
+            mark = from_message(request.marks[name], VolumeMark)
+            mark = replace(mark, stamp=max(mark.stamp, stamp))
             self.volumes[name] = FakeVolume(
-                data_id, rows, is_subvolume=True, is_promoted=True, stamp_ns=stamp_ns
+                data_id, rows, mark, self.now_ns(), is_subvolume=True, is_promoted=True
             )
             self.standbys[name] = self.standbys[name]._replace(is_promoted=True)
-            self.created_ns[name] += 1
-            self.on_volume(name)
+        self.on_change()
         return self._read_standbys(pb.ReadStandbys(names=request.names))
-
-    def _demote_volume(self, request: pb.DemoteVolume) -> NodeCallResponse:
-        if (volume := self.volumes.get(request.name)) is None:
-            return _removed([])
-        if self.in_use(request.name):
-            raise FailedPrecondition("a task uses the volume")
-        if request.only_promoted and not volume.is_promoted:
-            raise AlreadyExists("the volume has data of its own")
-        cause = UNSENT_CAUSE if request.unsent else OLD_COPY_CAUSE
-        marks = {"is_permanent": request.unsent, "files_ns": request.files_ns, "is_pinned": request.pin}
-        return _removed(self.remove_volume(request.name, cause, keep=not volume.is_promoted, **marks))
 
     def _remove_standbys(self, request: pb.RemoveStandbys) -> NodeCallResponse:
         kept = [each for each in self.trash if request.entry_id and each.id == request.entry_id]
@@ -282,7 +211,7 @@ class FakeStandbys:
                 each.is_pinned = True
             elif each.id in request.unpin and each.is_pinned:
                 each.is_pinned, each.kept_since_ns = False, self.now_ns()
-        self.on_trash()
+        self.on_change()
 
 
 def _removed(entries: list[TrashEntry]) -> NodeCallResponse:

@@ -14,11 +14,14 @@ from cli.options import example
 from cli.risk_option import accept_risk_option
 from cli.volume_switch import moved_services
 from cli.wait_for import WaitTarget, wait_for
-from covey.client.cluster import connect
+from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
+from covey.client.stored_volumes import read_volumes
 from covey.client.volume_choices import use_volume
+from covey.errors import NotFound
 from covey.model.names import listed, node_name
 from covey.model.node_names import NodeNames
+from covey.model.objects import Volume
 from covey.model.states import NodeState
 
 _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
@@ -54,6 +57,17 @@ def move(host: Host, names: Sequence[str], target: str, source: str, quiet: bool
             wait_for(host, waited, quiet)
 
 
+async def _home_id(cluster: ClusterClient, host: Host, name: str, node: str) -> str:
+    """Return the id of a node, which may have been removed if it was the home of a volume."""
+    try:
+        return (await find_node(cluster, host, node)).id
+    except NotFound:
+        found = (await read_volumes(cluster, name)).all(Volume)
+        if len(ids := {each.home for each in found if node in (each.home, each.home_name)}) != 1:
+            raise
+        return ids.pop()
+
+
 @click.command(epilog=example("covey volume use data --node w1"))
 @click.argument("name", metavar="VOLUME")
 @click.option("--node", required=True, metavar="NODE", help="Node whose copy becomes the active one.")
@@ -83,7 +97,7 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
     async def work() -> list[WaitTarget]:
         async with connect(host) as cluster:
             found = await find_node(cluster, host, node)
-            from_id = source and (await find_node(cluster, host, source)).id
+            from_id = source and await _home_id(cluster, host, name, source)
             nodes = await cluster.nodes()
             await restarts.begin(cluster, volumes=[name])
             done = await use_volume(cluster, name, found, from_id)

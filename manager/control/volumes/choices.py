@@ -28,6 +28,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_BOUND, BY_NODE, BY_REPLACED, BY_VOLUME
 from manager.volumes import doubts, records, spares
+from manager.volumes.homes import Indexed
 from manager.volumes.rewinds import note_rewound
 from manager.volumes.upgrade import require_migrated, require_upgraded_node
 
@@ -139,9 +140,8 @@ class _Chooser:
         if same := [each for each in there if not fault_of(each, directory)]:
             found = min(same, key=lambda each: each.state is OLD)
             if mark.id == found.id and mark.generation > found.generation:
-                note_rewound(
-                    draft, found
-                )  # files were restored, and the report of that will show nothing new
+                note_rewound(draft, found)  # the report of that restore will show nothing new
+                found = spares.note_new_files(draft, found, self._now_ns)
                 found = replace(found, generation=mark.generation, stamp=mark.stamp, is_written=True)
             return found
         id = records.unused_id(draft, node.id, name, self._now_ns)
@@ -151,7 +151,7 @@ class _Chooser:
         return records.find(draft, replace(found, created_ns=directory.created_ns, stack=stack))
 
     def _from_trash(self, name: str) -> Volume | None:
-        """Return a stand-in for the files that the node has retired last, so that all is checked before their restore."""
+        """Return a stand-in for what the node has retired last, so that all is checked before a restore."""
         found = (
             each for each in self._draft.find(SpareCopy, BY_VOLUME, name) if each.node_id == self._node.id
         )
@@ -227,7 +227,7 @@ class _Chooser:
         """Give a slot the node's files for all that it has elsewhere. It goes on waiting for what is lost."""
         draft, to = self._draft, node_name(self._node)
         task = Task(service_id=slot.group.service.id, slot=slot.number)
-        for mount in list(bound_mounts(draft, slot.group.revision.spec, task)):
+        for mount in list(bound_mounts(Indexed(draft), slot.group.revision.spec, task)):
             source = draft.get(Volume, mount.volume.id)
             if source is None or source.state is OLD or source.home == self._node.id:
                 continue
@@ -238,8 +238,8 @@ class _Chooser:
                 continue  # the check of risks judges a folder that is left
             elif counts_as_written(draft, source, draft.find(Task, BY_NODE, source.home)):
                 raise FailedPrecondition(
-                    f"{slot.name} also needs volume {name}, and node {to} has no copy of it; make one: covey volume backup "
-                    f"--node {source.home_name} {name} | covey volume restore --node {to} {name}"
+                    f"{slot.name} also needs volume {name}, and node {to} has no copy of it; make one: covey volume "
+                    f"backup --node {source.home_name} {name} | covey volume restore --node {to} {name}"
                 )
 
     # --- the change ---
@@ -286,6 +286,7 @@ class _Chooser:
         self._changed.add(bound.id)
         if chosen.generation > bound.generation:
             note_rewound(draft, bound)
+            bound = spares.note_new_files(draft, bound, self._now_ns)
         records.remove(draft, chosen)
         if (home := draft.get(Node, bound.home)) is not None:
             left = records.leave(

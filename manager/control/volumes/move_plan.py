@@ -3,11 +3,10 @@
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from covey.derived.waits import data_wait_ns
-
 from covey import limits
 from covey.derived.bindings import bound_mounts, counts_as_written
 from covey.derived.known_copies import KnownCopies
+from covey.derived.waits import data_wait_ns
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from covey.model.binding_owners import is_of_node, owning_slot, services_of
 from covey.model.names import listed, node_name
@@ -15,6 +14,7 @@ from covey.model.node_names import NodeNames
 from covey.model.objects import Binding, Node, Service, SwitchRecord, Task, Volume, location_id
 from covey.model.one_offs import deciding_task
 from covey.model.quantity import plural
+from covey.model.specs import FOREVER_NS
 from covey.model.standbys import is_complete, is_restarting, standby_node
 from covey.model.states import NodeState, OperationKind, TaskState, VolumeFault, VolumeState
 from covey.model.volume_marks import mark_of
@@ -26,6 +26,7 @@ from covey.wording.ways_back import ways_text
 from manager.orchestrator.slots import is_live
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_BOUND, BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
+from manager.volumes.homes import Indexed
 from manager.volumes.upgrade import require_migrated, require_upgraded_node
 
 from .users import BoundSlot, MountingTask, Room, bound_slots, mounting_tasks
@@ -164,8 +165,8 @@ def _is_movable(volume: Volume) -> bool:
 def _can_do_without(view: View, slot: BoundSlot) -> bool:
     """Tell whether all volumes of a slot are given up after a limited wait."""
     spec, task = slot.group.revision.spec, Task(service_id=slot.group.service.id, slot=slot.number)
-    bindings = [each.binding for each in bound_mounts(view, spec, task)]
-    return bool(bindings) and all(data_wait_ns(view, each) >= 0 for each in bindings)
+    bindings = [each.binding for each in bound_mounts(Indexed(view), spec, task)]
+    return bool(bindings) and all(data_wait_ns(Indexed(view), each) != FOREVER_NS for each in bindings)
 
 
 def _find_source(view: View, name: str, node_id: str) -> Volume:

@@ -139,7 +139,7 @@ def check_switch(view: View, move: PlannedMove) -> None:
 
 
 def check_lost(view: View, move: PlannedMove) -> bool:
-    """Refuse to give up the files of a source that is up and has them all. Returns whether its node is down or removed."""
+    """Refuse to give up the files of a source that is up and has them all. Returns whether its node is away."""
     node = view.get(Node, move.from_node_id)
     if node is None or node.status.state is NodeState.DOWN:
         return True

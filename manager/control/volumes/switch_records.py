@@ -22,6 +22,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_node, find_service
 from manager.store.view import BY_NAME, View
 from manager.volumes import records
+from manager.volumes.homes import Indexed
 from manager.volumes.restores import check_not_restoring
 
 from .move_plan import find_bundles
@@ -85,7 +86,7 @@ def _volumes_of(view: View, service_name: str, place: str) -> list[Volume]:
     """List the volumes to which a slot is bound. The tasks of a global service take part in no switch."""
     found = [each for each in view.find(Service, BY_NAME, service_name) if place.isdecimal()]
     tasks = ((stable_revision(view, e).spec, Task(service_id=e.id, slot=int(place))) for e in found)
-    return [each.volume for spec, task in tasks for each in bound_mounts(view, spec, task)]
+    return [each.volume for spec, task in tasks for each in bound_mounts(Indexed(view), spec, task)]
 
 
 def lacking_volumes(view: View, record: SwitchRecord, restore: SwitchRestore) -> list[Volume]:

@@ -19,7 +19,7 @@ from manager.scheduler.placement import Placer, reject
 from manager.scheduler.sidecars import sidecar_services
 from manager.scheduler.task_group import DataNodes, TaskGroup, read_group
 from manager.store.view import BY_NODE, BY_SERVICE, View
-from manager.volumes.homes import satisfied
+from manager.volumes.homes import Indexed, satisfied
 
 
 class BoundSlot(NamedTuple):
@@ -91,10 +91,10 @@ def _slots_of(view: View, service: Service) -> Iterator[BoundSlot]:
             by_slot.setdefault(task.slot, []).append(task)
     for number, tasks in sorted((by_slot or ({1: []} if bindings else {})).items()):
         any_task = Task(service_id=service.id, slot=number)
-        found = {each.volume.name: each.volume for each in bound_mounts(view, spec, any_task)}
+        found = {each.volume.name: each.volume for each in bound_mounts(Indexed(view), spec, any_task)}
         for task in filter(is_live, tasks):  # it may be of an earlier revision, or read what nothing binds
             old = view.get(Revision, task.revision_id) or revision
-            own = [each.volume for each in bound_mounts(view, old.spec, any_task)]
+            own = [each.volume for each in bound_mounts(Indexed(view), old.spec, any_task)]
             for each in (*own, *filter(None, (view.get(Volume, id) for id in task.volume_ids))):
                 found.setdefault(each.name, each)
         yield BoundSlot(group, number, tasks, list(found.values()))

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from cli.hosts.moved_services import in_effect, place_text, return_commands, with_move
 from cli.hosts.reboot_rules import ClusterState
 from covey.client.views import ClusterStatus, ServiceDetail
-from covey.model.objects import Node, RebootMove, Service, VolumeLocation
-from covey.model.states import Availability
+from covey.model.objects import Node, RebootMove, Service, Volume
+from covey.model.states import Availability, VolumeState
 from covey.model.volume_moves import PlannedMove
 from tests.support.planners.data_cluster import DataCluster, mount
 
@@ -24,8 +24,8 @@ def with_db() -> tuple[DataCluster, RebootMove]:
     return cluster, RebootMove("a", "b", ("rows",), (cluster.deploy("db", "", mount("rows")),))
 
 
-def on(node_id: str) -> VolumeLocation:
-    return VolumeLocation(node_id=node_id, name="rows", used=True)
+def on(node_id: str) -> Volume:
+    return Volume(home=node_id, name="rows", state=VolumeState.READY, is_written=True)
 
 
 @pytest.mark.parametrize(("path", "away"), [("ab", "ab"), ("aba", ""), ("abc", "ac"), ("abca", "")])
@@ -51,8 +51,7 @@ def test_a_move_does_not_count_by_an_old_copy_or_without_its_service_or_first_no
     cluster, move = with_db()
     state = look(cluster)
     assert place_text(state, *in_effect([move], state, [on("b")])) == "db: now on b, moved from a"
-    assert in_effect([move], state, [replace(on("b"), superseded=True)]) == []
-    assert in_effect([move], state, [replace(on("b"), superseded=True, leftover=True)]) == []
+    assert in_effect([move], state, [replace(on("b"), state=VolumeState.OLD)]) == []
     assert in_effect([replace(move, service_ids=("removed",))], state, [on("b")]) == []
     assert in_effect([replace(move, first_node_id="removed")], state, [on("b")]) == []
 
