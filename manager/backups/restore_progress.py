@@ -9,10 +9,10 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup
-from covey.derived.bindings import binding_for, is_split, uses_own_node
+from covey.derived.bindings import uses_own_node
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.backups import series_name
-from covey.model.binding_owners import CLUSTER, node_owner, services_of, slot_owner
+from covey.model.binding_owners import node_owner, services_of
 from covey.model.chosen_backups import series_with
 from covey.model.names import node_name
 from covey.model.objects import (
@@ -29,13 +29,13 @@ from covey.model.services.slot_key import slot_number
 from covey.model.states import OperationKind, TaskState, VolumeFault, VolumeState
 from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_marks import mark_of
-from covey.model.volume_sharing import is_separate
 from covey.model.volume_states import has_directory
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_BOUND, BY_STATE, BY_VOLUME, View
 from manager.volumes import records
 from manager.volumes.doubts import settle_all
+from manager.volumes.homes import homes_of
 from manager.volumes.restores import end_restore
 from manager.volumes.rewinds import note_rewind, note_rewound
 from manager.volumes.spares import keep_survivors, note_chosen_backups, note_new_files
@@ -161,20 +161,15 @@ def _owners(draft: Draft, plan: RestorePlan, restored: RestoredVolume, volume: V
     """Name the owners to bind to a written volume. If it takes the place of one with another name, that becomes old."""
     if (service := draft.get(Service, plan.service_id)) is None or restored.mount is None:
         return []
-    spec, task = (
-        stable_revision(draft, service).spec,
-        Task(slot=slot_number(plan.place), node_id=plan.node.id),
-    )
     former = draft.get(Volume, restored.former_id)
     if former is not None and former.name != volume.name and former.operation is None:
         for binding in draft.find(Binding, BY_BOUND, former.id):
             records.unbind(draft, binding)
         records.supersede(draft, keep_survivors(draft, former), records.PINNED)
-    if binding_for(draft, spec, task, volume.name) is not None:
-        return []
-    if uses_own_node(spec):
+    if uses_own_node(spec := stable_revision(draft, service).spec):
         return [node_owner(plan.node.id)]
-    return [slot_owner(spec.name, task.slot) if is_separate(spec) or is_split(draft, spec) else CLUSTER]
+    wants = (each for each in homes_of(draft, spec, slot_number(plan.place)) if restored.mount in each.mounts)
+    return [each.owner for each in wants if each.binding is None and each.owner is not None]
 
 
 def _note_chosen(draft: Draft, plan: RestorePlan, restored: RestoredVolume, volume: Volume) -> None:

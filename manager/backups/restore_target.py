@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from covey.derived.bindings import bound_mounts
+from covey.derived.bindings import bound_mounts, uses_own_node
 from covey.derived.bindings import slots_of as slots_bound_to
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import series_name, slot_name
@@ -20,6 +20,7 @@ from manager.scheduler.sidecars import owner_service, sidecar_services
 from manager.scheduler.task_group import read_group
 from manager.store.lookup import find_service, get_cluster
 from manager.store.view import BY_BOUND, BY_NAME, BY_NODE, BY_REPLACED, BY_VOLUME, View
+from manager.volumes.homes import Indexed, homes_of
 from manager.volumes.restores import is_restoring
 from manager.volumes.upgrade import VOLUMES_SINCE
 
@@ -113,7 +114,9 @@ class RestoreTarget(NamedTuple):
 
 def _homes(view: View, service: Service) -> set[str]:
     """List the homes of the written volumes of a service's first slot."""
-    bound = bound_mounts(view, stable_revision(view, service).spec, Task(service_id=service.id, slot=1))
+    bound = bound_mounts(
+        Indexed(view), stable_revision(view, service).spec, Task(service_id=service.id, slot=1)
+    )
     return {each.volume.home for each in bound if each.volume.is_written}
 
 
@@ -145,7 +148,7 @@ def _heir(view: View, source: BackupSource) -> tuple[Service, int] | None:
 
     def slots(ids: Sequence[str]) -> list[tuple[Service, int]]:
         volumes = filter(None, (view.get(Volume, id) for id in ids))
-        return [slot for each in volumes for slot in slots_bound_to(view, each) if slot[1]]
+        return [slot for each in volumes for slot in slots_bound_to(Indexed(view), each) if slot[1]]
 
     def rank(slot: tuple[Service, int]) -> tuple[bool, bool, str, int]:
         service, number = slot
@@ -189,9 +192,13 @@ def target_at(view: View, name: str, service: Service | None, place: str) -> Res
         return RestoreTarget(name, None, ServiceSpec(), SlotVolumes(place, None))
     spec = stable_revision(view, service).spec
     absent = slot_at(view, spec, place, None) if is_global_place(place) else SlotVolumes(place, None)
-    return RestoreTarget(
-        name, service, spec, next((e for e in slots_of(view, service, spec) if e.place == place), absent)
-    )
+    slot = next((each for each in slots_of(view, service, spec) if each.place == place), absent)
+    if slot.bound and not uses_own_node(
+        spec
+    ):  # constraints may keep it apart from a volume that it has never had
+        own = [each.binding for each in homes_of(view, spec, slot_number(place))]
+        slot = slot._replace(bound=[each for each in slot.bound if each.binding in own])
+    return RestoreTarget(name, service, spec, slot)
 
 
 def choose_node(view: View, target: RestoreTarget, volumes: Collection[str]) -> Node:

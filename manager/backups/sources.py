@@ -32,6 +32,7 @@ from covey.model.volumes import volume_name
 from manager.images.catalog import images_in_use
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_BACKUP, BY_SERVICE, View
+from manager.volumes.homes import Indexed
 from manager.volumes.records import at_place
 
 
@@ -122,9 +123,9 @@ def slot_at(view: View, spec: ServiceSpec, place: str, task: Task | None) -> Slo
     node_id = place if is_global_place(place) else task.node_id if task else ""
     saved, bound = (
         saved_mounts(spec),
-        bound_mounts(view, spec, Task(slot=slot_number(place), node_id=node_id)),
+        bound_mounts(Indexed(view), spec, Task(slot=slot_number(place), node_id=node_id)),
     )
-    by_name = {each.volume.name: each for each in bound if each.mount in saved and not each.volume.is_remote}
+    by_name = {each.volume.name: each for each in bound if each.mount in saved}
     return SlotVolumes(place, task, [by_name[name] for name in sorted(by_name)])
 
 
@@ -224,7 +225,7 @@ def is_doubtful(view: View, item: BackupItem) -> bool:
     """Tell whether a backup may lack earlier writes: it has the files of a database that runs, whoever saves them."""
     if not item.source.volume or item.without:
         return False
-    slots = (slot for each in item.volumes for slot in slots_bound_to(view, each))
+    slots = (slot for each in item.volumes for slot in slots_bound_to(Indexed(view), each))
     return any(
         item.source.volume in database_volumes(view, each, slot) for each, slot in slots if not each.stopped
     )

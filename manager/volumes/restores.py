@@ -21,6 +21,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_BOUND, BY_STATE, BY_VOLUME, View
 
 from . import records
+from .homes import Indexed
 
 
 def is_restoring(volume: Volume) -> bool:
@@ -32,7 +33,7 @@ def restoring_volumes(view: View, service: Service, slot: int | None = None) -> 
     """List those that hold up a service, or one slot: its own, and those of its names that nothing is bound to."""
     spec, found = stable_revision(view, service).spec, list[Volume]()
     for volume in filter(is_restoring, view.find(Volume, BY_STATE, VolumeState.BUSY)):
-        slots = [number for each, number in slots_of(view, volume) if each.id == service.id]
+        slots = [number for each, number in slots_of(Indexed(view), volume) if each.id == service.id]
         if spec.mode.kind.everywhere or not view.find(Binding, BY_VOLUME, volume.name):
             node, mounts = view.get(Node, volume.home) or Node(), local_mounts(spec)
             tasks = (Task(slot=each, node_id=node.id) for each in range(spec.mode.replicas + 1))
