@@ -22,7 +22,7 @@ from covey.model.objects import Binding, MountInspection, Node, Revision, Task, 
 from covey.model.services.timeline import may_have_run
 from covey.model.states import VolumeFault
 from covey.model.volume_marks import fault_of, mark_of, owner_of
-from covey.model.volume_states import BUSY, IN_DOUBT, MISSING, NEW, OLD, READY, has_directory, is_told
+from covey.model.volume_states import BUSY, IN_DOUBT, MISSING, NEW, OLD, READY, is_told
 from covey.model.volumes import is_folder, volume_name
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
@@ -122,7 +122,7 @@ class _Report:
 
     def _old_agent_has_removed(self, volume: Volume) -> bool:
         trash = self._report.trash
-        if not self._is_old_agent or trash is None or volume.state is NEW or not has_directory(volume):
+        if not self._is_old_agent or trash is None or volume.state is NEW or not is_told(volume):
             return False
         entries = ((each.name, each.created_ns) for each in trash.entries)
         return volume.name in trash.removed or (volume.name, volume.created_ns) in entries
