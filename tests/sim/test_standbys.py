@@ -4,10 +4,10 @@ from collections import Counter
 
 import pytest
 
+from covey.derived import waits
 from covey.model.objects import Retirement
 from manager.control.volumes import moves
 from manager.standbys.progress import StandbyProgress
-from manager.volumes import service_volumes
 from tests.fakes.fake_standbys import FakeStandbys
 from tests.sim.__main__ import run_seeds
 from tests.sim.planted import Plant, assert_detected
@@ -30,6 +30,7 @@ def test_a_seed_gives_the_same_run_again() -> None:
 def test_each_kind_of_event_happens_in_some_run() -> None:
     missing = {"whole copy", "difference", "restart", "planned switch", "switch after a loss", "cancel"}
     missing |= {"rows given up", "removed node", "standby while a node is away", "switch under a new leader"}
+    missing |= {"move by copying", "choice from the trash"}
     for seed in range(1, 201):
         world = StandbysWorld(seed)
         world.run()
@@ -50,11 +51,11 @@ def switch_before_the_tasks_stop(patch: pytest.MonkeyPatch) -> None:
 
 
 def let_data_waits_end(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(service_volumes, "binds_for_ever", lambda *_: False)
+    patch.setattr(waits, "_is_never_left", lambda *_: False)
 
 
 def let_unsent_writes_expire(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(moves, "Retirement", lambda _: Retirement())
+    patch.setattr(moves, "Retirement", lambda *_, **__: Retirement())
 
 
 def accept_a_cut_stream(patch: pytest.MonkeyPatch) -> None:
@@ -66,8 +67,8 @@ def accept_a_cut_stream(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(RowChecker, "check_reported", lambda *_: None)
 
 
-def end_a_switch_on_any_report(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(moves, "is_reported", lambda *_: True)
+def give_the_target_a_stamp_that_it_lacks(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("manager.standbys.switches.to_message", lambda mark, kind: kind(id=mark.id))
 
 
 def leave_standbys_where_they_are(patch: pytest.MonkeyPatch) -> None:
@@ -77,7 +78,7 @@ def leave_standbys_where_they_are(patch: pytest.MonkeyPatch) -> None:
 PLANTED: dict[Plant, str] = {
     understate_the_lag: "older than reported",
     switch_before_the_tasks_stop: "starts without|older than reported",
-    end_a_switch_on_any_report: "the managers forget",
+    give_the_target_a_stamp_that_it_lacks: "for lost|\\(4\\)",
     leave_standbys_where_they_are: "has no standby while",
     let_data_waits_end: "start empty, although",
     let_unsent_writes_expire: "have vanished",

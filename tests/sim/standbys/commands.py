@@ -1,34 +1,33 @@
 """What the operator does. Each command runs beside the others, and ends at its first error."""
 
 from collections.abc import Awaitable, Callable
-from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from covey import errors
 from covey.derived.recovery_plan import RecoveryPlan, RecoverySwitch
-from covey.model.objects import Node, Service, VolumeLocation
+from covey.model.assignments import ReportedVolume
+from covey.model.objects import Binding, Node, Service, Volume, VolumeMark
 from covey.model.specs import ServiceSpec
 from covey.model.states import Availability, NodeState
 from covey.model.updates.stable_revision import current_revision
-from covey.model.volume_moves import PlannedMove
-from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.v1.standbys_pb2 import PromoteStandbys
+from covey.model.volume_moves import PlannedMove, moved_mark
 from manager.control.nodes import remove_node, update_node
 from manager.control.services.changes import update_service
+from manager.control.volumes.choices import InTrash, use_files
 from manager.control.volumes.move_plan import plan_drain, plan_moves
 from manager.control.volumes.moves import begin_move, end_move, renew_move, what_waits
-from manager.control.volumes.switch_plan import plan_switches
+from manager.control.volumes.switch_plan import awaits_retirement, plan_switches
 from manager.control.volumes.switch_records import cancel_switch, request_switches
 from manager.standbys.passes import read_standbys
-from manager.standbys.switches import what_waits_after_promotion
 from manager.store.draft import Draft
-from manager.store.view import BY_NAME, BY_NODE
-from tests.fakes.fake_standbys import FakeVolume
+from manager.store.view import BY_BOUND, BY_NAME, BY_NODE
+from tests.fakes.fake_standbys import FakeStandbys
 from tests.sim.operations.stack import with_constraints
 from tests.sim.standbys.coroutines import sleep
 from tests.sim.standbys.leader import StandbyLeader
+from tests.sim.standbys.switches import promote
 
 if TYPE_CHECKING:
     from tests.sim.standbys.world import StandbysWorld
@@ -51,6 +50,7 @@ async def move_volumes_away(world: "StandbysWorld", leader: StandbyLeader) -> No
 
 async def _switch_all(world: "StandbysWorld", leader: StandbyLeader, moves: list[PlannedMove]) -> None:
     for move in (each for each in moves if each.volumes == each.standby_volumes):
+        await _until(world, lambda move=move: not awaits_retirement(leader.view, move))
         await _pass(leader, move)
         await make_switch(world, leader, move)
 
@@ -109,21 +109,18 @@ async def make_switch(world: "StandbysWorld", leader: StandbyLeader, planned: Pl
     move = replace(planned, id=world.new_name("move"))
     world.trace(f"$ switch {move}")
     world.rows.on_switch(move)
-    is_verified = False
+    is_verified, made = False, ()
     await leader.update(lambda draft: begin_move(draft, move))
     try:
         await _wait(world, leader, move)
-        wanted = PromoteStandbys(names=move.volumes, not_before_ns=move.equal_at_ns)
-        wanted.snapshot_id = "" if move.equal_at_ns else await _pass(leader, move)
-        async with leader.holding(move.volumes):
-            what_waits(leader.view, move)
-            answer = await leader.call(NodeCallRequest(node_id=move.to_node_id, promote_standbys=wanted))
-        if world.choices.random() < 0.9:
-            await _wait(world, leader, move, partial(what_waits_after_promotion, promoted=answer.standbys))
-            is_verified = world.choices.random() < 0.9
+        made = await promote(leader, move, "" if move.equal_at_ns else await _pass(leader, move))
+        await sleep(world.clock, world.choices.choice((0, 0, 100, 4_000)))
+        is_verified = world.choices.random() < 0.8
     except errors.CoveyError as error:
         world.trace(f"  {move.id} fails: {error}")
-    await leader.update(lambda draft: end_move(draft, move, verified=is_verified, now_ns=leader.now_ns()))
+    await leader.update(
+        lambda draft: end_move(draft, move, verified=is_verified, made=made, now_ns=leader.now_ns())
+    )
     world.seen[
         ("switch after a loss" if move.equal_at_ns else "planned switch") if is_verified else "cancel"
     ] += 1
@@ -133,30 +130,84 @@ async def make_switch(world: "StandbysWorld", leader: StandbyLeader, planned: Pl
 async def reunite(
     world: "StandbysWorld", leader: StandbyLeader, node_id: str, name: str = "rows", source_id: str = ""
 ) -> None:
-    """Copy a volume to the node of a task's other one, as is advised once a switch has taken only one of the two."""
+    """Move a volume by copying, as is advised once a switch has taken only one of a task's two."""
     (planned,) = plan_moves(leader.view, [name], node_id, source_id)
     move = replace(planned, id=world.new_name("move"), standby_volumes=())
     world.trace(f"$ volume move {move}")
     await leader.update(lambda draft: begin_move(draft, move))
-    source, target = world.nodes[move.from_node_id], world.nodes[node_id]
-    for each in move.volumes:
-        target.volumes[each] = FakeVolume(target.new_id())
-        target.on_volume(each)
-    await _wait(world, leader, move)
-    for each in move.volumes:
-        target.volumes[each].rows = source.volumes[each].rows
-    await leader.update(lambda draft: end_move(draft, move, verified=True, now_ns=leader.now_ns()))
+    made = list[ReportedVolume]()
+    try:
+        await _wait(world, leader, move)
+        for each, mark in zip(move.volumes, move.marks, strict=True):
+            made.append(await _copy(leader, move, each, mark))
+        await leader.update(
+            lambda draft: end_move(draft, move, verified=True, made=made, now_ns=leader.now_ns())
+        )
+        world.seen["move by copying"] += 1
+    except errors.CoveyError:
+        await leader.update(lambda draft: end_move(draft, move, verified=False))
+        raise
 
 
-async def _wait(
-    world: "StandbysWorld",
-    leader: StandbyLeader,
-    move: PlannedMove,
-    waits_for: Callable[..., str] = what_waits,
-) -> None:
+async def _copy(leader: StandbyLeader, move: PlannedMove, name: str, mark: VolumeMark) -> ReportedVolume:
+    def send(disk: FakeStandbys) -> object:
+        disk.require(name, mark, stamp=0)
+        return disk.volumes[name].rows
+
+    def receive(disk: FakeStandbys) -> ReportedVolume:
+        if not disk.make_way(name) or (name in disk.volumes and disk.directory(name).used):
+            raise errors.AlreadyExists("the node has a volume of that name")
+        made = disk.receive_move(name, rows, moved_mark(mark))
+        disk.volumes[name].is_promoted = True  # as on a node, it counts as unused until a task has it
+        return made
+
+    rows = await leader.on_node(move.from_node_id, send)
+    return await leader.on_node(move.to_node_id, receive)
+
+
+async def copy_to_any_node(world: "StandbysWorld", leader: StandbyLeader) -> None:
+    await reunite(
+        world, leader, world.choices.choice(world.agents).name, world.choices.choice(("rows", "notes"))
+    )
+
+
+async def use_other_files(world: "StandbysWorld", leader: StandbyLeader) -> None:
+    """Go back to the files of `notes` that a node has, as `covey/client/volume_choices.py` does."""
+    node_id, name = world.choices.choice(world.agents).name, "notes"
+
+    def restore(disk: FakeStandbys) -> ReportedVolume:
+        entry = next((each for each in disk.trash if each.id == entry_id), None)
+        if entry is None or name in disk.volumes:
+            raise errors.NotFound("the entry has gone, or another command was faster")
+        disk.restore_entry(entry)
+        return disk.directory(name)
+
+    def use(draft: Draft) -> None:
+        use_files(
+            draft, name, node_id, leader.now_ns(), directories=[listed or ReportedVolume(name, lost=True)]
+        )
+        world.rows.on_choice(draft.get(Binding, f":{name}").volume_id, node_id)
+
+    await _until(world, lambda: not any(e.retirement for e in leader.view.find(Volume, BY_NODE, node_id)))
+    listed = await leader.on_node(node_id, lambda disk: disk.directory(name))
+    world.trace(f"$ volume use {name} --node {node_id}")
+    try:
+        await leader.update(use)
+    except InTrash as refusal:
+        entry_id = refusal.entries[name]
+        listed = await leader.on_node(node_id, restore)
+        await leader.update(use)
+        world.seen["choice from the trash"] += 1
+
+
+async def _wait(world: "StandbysWorld", leader: StandbyLeader, move: PlannedMove) -> None:
+    await _until(world, lambda: not what_waits(leader.view, move))
+    await leader.update(lambda draft: renew_move(draft, move))
+
+
+async def _until(world: "StandbysWorld", is_ready: Callable[[], bool]) -> None:
     for _ in range(_WAIT_MS // 100):
-        if not waits_for(leader.view, move):
-            await leader.update(lambda draft: renew_move(draft, move))
+        if is_ready():
             return
         await sleep(world.clock, 100)
     raise errors.Unavailable("the operator gives up")
@@ -215,8 +266,8 @@ async def remove_lost_node(world: "StandbysWorld", leader: StandbyLeader) -> Non
     """Remove a node that is off, unless it has the only copy of a volume. Its disk stays as it is."""
 
     def remove(draft: Draft) -> None:
-        claimed = [each for each in draft.find(VolumeLocation, BY_NODE, agent.name) if each.claims]
-        if not all(world.had_standby(each.name) for each in claimed):
+        bound = [e for e in draft.find(Volume, BY_NODE, agent.name) if draft.find(Binding, BY_BOUND, e.id)]
+        if not all(world.had_standby(each.name) for each in bound):
             raise errors.FailedPrecondition("the operator still needs it")
         remove_node(draft, agent.name, force=True)
 
@@ -228,6 +279,8 @@ COMMANDS: dict[Command, int] = {
     move_to_standby: 6,
     recover: 14,
     move_volumes_away: 2,
+    copy_to_any_node: 1,
+    use_other_files: 1,
     turn_on_or_off: 3,
     exclude_node: 1,
     drain_for_a_while: 1,

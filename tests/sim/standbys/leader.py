@@ -90,21 +90,21 @@ class StandbyLeader:
     # --- Nodes ---
 
     async def call(self, request: NodeCallRequest) -> NodeCallResponse:
-        return await self._on(request.node_id, lambda node: node.answer(request))
+        return await self.on_node(request.node_id, lambda node: node.answer(request))
 
     async def transfer(self, volume: pb.SnapshotVolume, from_node_id: str, to_node_id: str) -> None:
         self.world.seen["difference" if volume.parent_id else "whole copy"] += 1
-        stream = await self._on(from_node_id, lambda node: node.send(volume))
+        stream = await self.on_node(from_node_id, lambda node: node.send(volume))
         if not volume.parent_id and self.world.whole_copy_ms:
             await sleep(self.world.clock, self._rng.uniform(0, self.world.whole_copy_ms))
         if volume.parent_id and not self.world.faults_stopped and self._rng.random() < 0.03:
             raise errors.Corrupt("the difference cannot be applied")
         try:
-            await self._on(to_node_id, lambda node: node.receive(volume, stream))
+            await self.on_node(to_node_id, lambda node: node.receive(volume, stream))
         except errors.ResourceExhausted as error:
             raise DiskFull(str(error), to_node_id) from error
 
-    async def _on(self, node_id: str, act: Callable[[FakeStandbys], object]) -> Any:
+    async def on_node(self, node_id: str, act: Callable[[FakeStandbys], object]) -> Any:
         world, agent = self.world, self.world.agent(node_id)
         if self.has_ended():
             raise errors.NotLeader("this manager is no longer the leader")

@@ -1,13 +1,14 @@
-"""The invariants of the profile "standbys", whatever managers and agents believe.
+"""The invariants of the profile "standbys", whatever managers and agents believe. Those of ADR 79 are checked as well.
 
-A container writes one row to all of its volumes at once. The row is *committed* if the volume is the current copy.
+A container writes one numbered row to all of its volumes at once. The row is *committed* at the home of the bound volume.
 
 * A slot starts only on a complete snapshot: its volumes are of one moment, unless a switch has warned that it lacks one.
 * It never starts on one that is older than reported. It finds all committed rows, except after a switch for a loss, and
   then all those from before the time that the operator was told.
+* It gets another volume only by the operator's choice, or at the end of its wait if it has no standby.
 * A standby has all committed rows from before the time that the leader reports for it.
-* No row vanishes: one that a switch has given up stays in the old copy, or in the trash for good.
-* The managers never take a claimed copy for removed while its node has it.
+* No row vanishes: one that is given up stays in the trash for good.
+* No volume is taken for lost, since no disk fails. No stamp or generation falls.
 * The leader restarts the tasks of a volume once at most.
 """
 
@@ -15,11 +16,13 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
-from covey.model.objects import Node, VolumeLocation
-from covey.model.standbys import StandbyStatus, is_restarting
+from covey.model.objects import Binding, Volume
+from covey.model.standbys import StandbyStatus, is_complete, is_restarting, standby_node
+from covey.model.states import VolumeFault, VolumeState
 from covey.model.volume_moves import PlannedMove
 from manager.store.transaction import Commit
-from tests.fakes.fake_standbys import FakeVolume
+from manager.volumes.records import at_place
+from tests.fakes.fake_volume_disk import FakeVolume
 from tests.sim.checkers import InvariantViolation
 
 if TYPE_CHECKING:
@@ -40,59 +43,75 @@ class RowChecker:
         self._torn = set[Row]()  # what those have given up
         self._committed: dict[str, set[Row]] = defaultdict(set)  # by volume
         self._written: dict[str, set[Row]] = defaultdict(set)
-        self._current: dict[str, str] = {}  # the node of each volume
+        self._current: dict[str, Volume] = {}  # by name
         self._restarts = Counter[str]()
+        self._chosen = set[tuple[str, str]]()  # the volumes and nodes that `volume use` has named
 
     def on_write(self, node_id: str, row: Row) -> None:
-        if self.partial_ns and len({self._current[name] for name in row.volumes}) > 1:
+        if self.partial_ns and len({self._current[name].home for name in row.volumes}) > 1:
             self._torn.add(row)  # its node was only cut off, and the switch has taken one of its volumes
         for name in row.volumes:
             self._written[name].add(row)
-            if self._current[name] == node_id:
+            if self._is_current(name, node_id):
                 self._committed[name].add(row)
 
     def on_switch(self, move: PlannedMove) -> None:
         self.reported_ns[move.id] = move.equal_at_ns
 
+    def on_choice(self, volume_id: str, node_id: str) -> None:
+        self._chosen.add((volume_id, node_id))
+
+    def _is_current(self, name: str, node_id: str) -> bool:
+        return self._current[name].home == node_id
+
     def on_commit(self, commit: Commit) -> None:
+        earlier = {e.before.name: e.before for e in commit.changes if isinstance(e.before, Binding)}
         for change in commit.changes:
-            before, copy = change.before, change.after
-            if isinstance(before, VolumeLocation) and not (copy and copy.reported):
-                self._check_removed(before)
-            if not isinstance(copy, VolumeLocation) or not copy.claims:
-                continue
-            if self._current.setdefault(copy.name, copy.node_id) != copy.node_id:
-                self._on_new_node(copy, copy.moved_by if before and before.move else "")
-            if is_restarting(copy) and not is_restarting(before):
-                self.world.seen["restart"] += 1
-                self._restarts[copy.name] += 1
-                if self._restarts[copy.name] > 1:
-                    raise InvariantViolation(f"the tasks of volume {copy.name} are restarted again")
+            if isinstance(change.after, Volume):
+                self._check_change(change.before or change.after, change.after)
+        for binding in self.world.tables.all(Binding):
+            volume = self.world.tables.get(Volume, binding.volume_id)
+            before, self._current[volume.name] = self._current.get(volume.name, volume), volume
+            if (before.id, before.home) != (volume.id, volume.home):
+                self._on_other_files(before, volume, earlier.get(volume.name, binding))
 
-    def _check_removed(self, copy: VolumeLocation) -> None:
-        is_active = copy.claims and copy.reported and self.world.tables.get(Node, copy.node_id)
-        if is_active and copy.name in self.world.nodes[copy.node_id].volumes:
-            raise InvariantViolation(
-                f"the managers forget volume {copy.name}, which {copy.node_id} still has"
-            )
+    def _check_change(self, before: Volume, after: Volume) -> None:
+        if after.state is not VolumeState.OLD and after.fault not in (
+            VolumeFault.NONE,
+            VolumeFault.NODE_REMOVED,
+        ):
+            raise InvariantViolation(f"the managers take volume {after.name} for lost: {after.fault.name}")
+        if after.stamp < before.stamp or after.generation < before.generation:
+            raise InvariantViolation(f"the stamp or generation of volume {after.name} falls")
+        if is_restarting(after) and not is_restarting(before):
+            self.world.seen["restart"] += 1
+            self._restarts[f"{after.id} {after.home}"] += 1
+            if self._restarts[f"{after.id} {after.home}"] > 1:
+                raise InvariantViolation(f"the tasks of volume {after.name} are restarted again")
 
-    def _on_new_node(self, copy: VolumeLocation, move_id: str) -> None:
-        name, self._current[copy.name] = copy.name, copy.node_id
-        if at_ns := self.reported_ns.get(move_id):
-            has = self.world.nodes[copy.node_id].volumes[name].rows
-            kept = {row for row in self._committed[name] if row.at_ns < at_ns or row in has}
-            self.world.seen["rows given up"] += kept != self._committed[name]
-            self._committed[name] = kept
-            if at_ns in self.partial_ns:
-                self._torn |= self._written[name] - has
-        elif not move_id and self.world.had_standby(name):
+    def _on_other_files(self, before: Volume, after: Volume, binding: Binding) -> None:
+        name, has = after.name, self.world.nodes[after.home].rows_of(after.name)
+        self._restarts.pop(f"{after.id} {after.home}", None)
+        if before.id == after.id and before.operation is not None:
+            if at_ns := self.reported_ns.get(before.operation.id):
+                kept = {row for row in self._committed[name] if row.at_ns < at_ns or row in has}
+                self.world.seen["rows given up"] += kept != self._committed[name]
+                self._committed[name] = kept
+                self._torn |= self._written[name] - has if at_ns in self.partial_ns else set()
+        elif (after.id, after.home) in self._chosen:
+            self._committed[name] = set(has)
+        elif is_complete(before):
             raise InvariantViolation(f"the slots of volume {name} start empty, although it has a standby")
-        elif not move_id:  # its data wait has ended
-            self._committed[name], self._written[name], self._restarts[name] = set(), set(), 0
+        elif self._committed[name] and not binding.may_start_empty:
+            raise InvariantViolation(
+                f"the slots of volume {name} start empty, although their wait has not ended"
+            )
+        else:
+            self._committed[name] = set()
 
     def on_start(self, task_id: str, node_id: str, volumes: Mapping[str, FakeVolume]) -> None:
         for name, volume in volumes.items():
-            if self._current[name] != node_id:
+            if not self._is_current(name, node_id):
                 continue  # it was told to stop, and its agent does not know yet
             if lost := self._committed[name] - volume.rows:
                 raise InvariantViolation(f"task {task_id} starts without {len(lost)} rows of volume {name}")
@@ -108,13 +127,8 @@ class RowChecker:
     def check_reported(self, statuses: Iterable[StandbyStatus]) -> None:
         """Check what a leader says, unless it lags behind the committed state."""
         for each in statuses:
-            row = self.world.standby(each.source_node_id, each.volume)
-            if (
-                not each.equal_at_ns
-                or row is None
-                or row.node_id != each.node_id
-                or not row.standby.equal_at_ns
-            ):
+            volume = at_place(self.world.tables, each.source_node_id, each.volume)
+            if not (each.equal_at_ns and is_complete(volume) and standby_node(volume) == each.node_id):
                 continue
             has = self.world.nodes[each.node_id].standby_rows(each.volume) or frozenset()
             if any(row.at_ns < each.equal_at_ns for row in self._committed[each.volume] - has):

@@ -5,13 +5,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from covey import errors
+from covey.model.assignments import ReportedVolume
 from covey.model.objects import SwitchRecord
-from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.v1.standbys_pb2 import PromoteStandbys
-from manager.control.volumes.moves import what_waits
+from covey.model.volume_moves import PlannedMove
+from manager.control.volumes.moves import target_marks, what_waits
 from manager.control.volumes.switch_planner import CallOutcome, SwitchCall, SwitchPlanner
 from manager.control.volumes.switch_records import under_way
-from manager.standbys.switches import created_times
+from manager.standbys.switches import made_directories, promotion_request
 from tests.sim.standbys.coroutines import sleep, spawn
 
 if TYPE_CHECKING:
@@ -20,19 +20,24 @@ if TYPE_CHECKING:
 _PLAN_MS = 100
 
 
+async def promote(
+    leader: "StandbyLeader", move: PlannedMove, snapshot_id: str = ""
+) -> tuple[ReportedVolume, ...]:
+    async with leader.holding(move.volumes):
+        what_waits(leader.view, move)
+        marks = target_marks(leader.view, move)
+        answer = await leader.call(promotion_request(move, marks, snapshot_id))
+    return made_directories(answer.standbys, marks)
+
+
 async def carry_out_switches(leader: "StandbyLeader") -> None:
     world, planner, running = leader.world, SwitchPlanner(), set[SwitchCall]()
     watched = {each.id for each in under_way(leader.view)}
     world.seen["switch under a new leader"] += len(watched)
 
-    async def promote(call: SwitchCall) -> None:
-        move = call.move
-        wanted = PromoteStandbys(names=move.volumes, not_before_ns=move.equal_at_ns)
+    async def make(call: SwitchCall) -> None:
         try:
-            async with leader.holding(move.volumes):
-                what_waits(leader.view, move)
-                answer = await leader.call(NodeCallRequest(node_id=move.to_node_id, promote_standbys=wanted))
-            outcome = CallOutcome(created_ns=created_times(answer.standbys))
+            outcome = CallOutcome(made=await promote(leader, call.move))
         except errors.CoveyError as error:
             outcome = CallOutcome(str(error), isinstance(error, errors.Unavailable))
         finally:
@@ -49,7 +54,7 @@ async def carry_out_switches(leader: "StandbyLeader") -> None:
                 await leader.update(lambda draft: planner.plan(draft, leader.now_ms(), leader.now_ns()))
         for call in [each for each in planner.due(leader.view) if each not in running]:
             running.add(call)
-            spawn(world.clock, promote(call), partial(is_obsolete, call))
+            spawn(world.clock, make(call), partial(is_obsolete, call))
         for each in (e for e in leader.view.all(SwitchRecord) if e.has_ended and e.id in watched):
             watched.remove(each.id)
             world.trace(f"  {each.id} has ended: {each.error or 'complete'}")

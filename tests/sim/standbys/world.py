@@ -18,17 +18,17 @@ from msgspec.structs import replace
 
 from covey import errors, limits
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.assignments import TrashReport
-from covey.model.objects import Cluster, Node, VolumeLocation
+from covey.model.objects import Binding, Cluster, Node, Volume
 from covey.model.specs import ContainerSpec, DataWait, Mount, Placement, ServiceMode, ServiceSpec, TaskSpec
-from covey.model.standbys import is_complete, standby_id
+from covey.model.standbys import is_complete
 from covey.model.states import Availability, MountKind
 from manager.control.services.changes import create_service
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
-from manager.volumes.standby_records import all_standbys
+from manager.volumes.standby_records import with_standbys
 from tests.fakes.fake_standbys import FakeStandbys
+from tests.sim import volume_invariants
 from tests.sim.checkers import InvariantViolation, check_valid
 from tests.sim.clock import EPOCH_MS
 from tests.sim.containers import RunningContainer
@@ -63,13 +63,9 @@ def volumes_of(container: RunningContainer) -> list[str]:
 
 class _Starts(Promise):
     def on_start(self, container: RunningContainer) -> None:
-        world, has_standby = self.world, bool(container.revision.spec.standby_ns)
-        del world.containers.running[container.task.id]  # it does not have its volumes yet
-        node = world.nodes[container.node]
-        volumes = {name: node.mount(name, has_standby=has_standby) for name in volumes_of(container)}
-        world.containers.running[container.task.id] = container
-        world.rows.on_start(container.task.id, container.node, volumes)
-        world.agent(container.node).list_volumes()
+        disk = self.world.nodes[container.node]
+        volumes = {name: disk.volumes[name] for name in volumes_of(container)}
+        self.world.rows.on_start(container.task.id, container.node, volumes)
 
 
 class StandbysWorld(OperatorWorld):
@@ -81,10 +77,10 @@ class StandbysWorld(OperatorWorld):
     ways_ms = (*(5.0,) * 30, 60.0, 400.0, 1_500.0)  # of a call to a node, and of its answer
 
     def __init__(self, seed: int) -> None:
+        self.nodes = dict[str, FakeStandbys]()
         super().__init__(seed)
         self.choices, self.seen = Random(f"{seed} standbys"), Counter[str]()
         self.promises, self.rows = [_Starts(self)], RowChecker(self)
-        self.nodes = {name: self._disk(name) for name in self.new_node_ids(self.faults.nodes)}
         self.leaders = list[StandbyLeader]()
         self._complete = set[str]()  # the volumes that had a complete standby before the last commit
         faults = self.faults
@@ -92,27 +88,9 @@ class StandbysWorld(OperatorWorld):
         faults.kinds += [self._lose_power, self._lose_power, self._cut_off, faults.heal]
         faults.kinds += [faults.isolate, faults.stall] * (faults.managers > 1)
 
-    def _disk(self, node_id: str) -> FakeStandbys:
-        def in_use(name: str) -> bool:
-            return any(
-                each.node == node_id and name in volumes_of(each) for each in self.containers.running.values()
-            )
-
-        def on_volume(name: str) -> None:
-            agent = self.agent(node_id)
-            (agent.host.volumes.add if name in self.nodes[node_id].volumes else agent.host.volumes.discard)(
-                name
-            )
-            agent.host.created_ns[name] = self.nodes[node_id].created_ns[name]
-            agent.list_volumes()
-
-        def on_trash() -> None:
-            self.agent(node_id).list_volumes()
-
-        def now_ns() -> int:
-            return int((EPOCH_MS + self.clock.now_ms + self.agent(node_id).clock_skew_ms) * 1e6)
-
-        return self.disk_type(partial(self.new_name, "id"), in_use, on_volume, on_trash, now_ns)
+    def new_disk(self, node: str) -> FakeStandbys:
+        self.nodes[node] = self.disk_type(partial(self.new_name, "id"))
+        return self.nodes[node]
 
     # --- the phases of a run ---
 
@@ -170,7 +148,7 @@ class StandbysWorld(OperatorWorld):
                     int((EPOCH_MS + self.clock.now_ms) * 1e6), each.task.id, frozenset(volumes_of(each))
                 )
                 for name in row.volumes:
-                    self.nodes[each.node].volumes[name].rows |= {row}
+                    self.nodes[each.node].write(name, row)
                 self.rows.on_write(each.node, row)
 
     def _type(self) -> None:
@@ -233,7 +211,7 @@ class StandbysWorld(OperatorWorld):
             away.boot()
 
     def _mend(self) -> str:
-        """Undo drains and constraints, ask for all standbys, reunite the volumes of `db`, and remove old copies."""
+        """Undo drains and constraints, ask for all standbys, and reunite the volumes of `db`."""
 
         def change(draft: Draft) -> None:
             for agent in self.agents:
@@ -246,28 +224,18 @@ class StandbysWorld(OperatorWorld):
         if len(self.leaders) != 1:
             return "there is no leader"
         self.leaders[0].manager.update(change, lambda _: None)
-        nodes = {each.name: each.node_id for each in self.tables.all(VolumeLocation) if each.claims}
+        nodes = {e.name: self.tables.get(Volume, e.volume_id).home for e in self.tables.all(Binding)}
         if self.rows.partial_ns and nodes["rows"] != nodes["uploads"]:
             self._begin(partial(commands.reunite, node_id=nodes["uploads"]))
             return "the volumes of db are on two nodes"
-        for copy in self.tables.all(VolumeLocation):
-            if (
-                copy.name in (("notes", "rows") if self.rows.partial_ns else ("notes",))
-                and copy.reported  # `volume rm` goes through the agent, which has listed the volume by then
-                and (copy.superseded or not copy.used)
-                and not (copy.standby or copy.claims or copy.retirement or copy.leftover)
-            ):
-                if self.nodes[copy.node_id].in_use(copy.name):
-                    return "an old copy is in use"
-                if copy.name in self.nodes[copy.node_id].volumes:
-                    self.nodes[copy.node_id].remove_volume(copy.name, is_permanent=True)
-                self.nodes[copy.node_id].on_volume(copy.name)
         return ""
 
     def _problem(self) -> str:
         statuses = [each for leader in self.leaders for each in leader.statuses()]
         if len(self.containers.running) != 4:
             return f"{len(self.containers.running)} of 4 tasks run"
+        if wrong := next(volume_invariants.tasks_to_stop(self.tables), ""):
+            return wrong
         if len(statuses) != 3:
             return f"{len(statuses)} of 3 volumes have a standby"
         for each in statuses:
@@ -290,7 +258,8 @@ class StandbysWorld(OperatorWorld):
         if self.history.committed(commit, tables, self.clock.now_ms):
             self.tables = tables
             self.rows.on_commit(commit)
-            self._complete = {each.name for each in all_standbys(tables) if is_complete(each)}
+            volume_invariants.check_commit(commit, tables)
+            self._complete = {each.name for each in with_standbys(tables) if is_complete(each)}
             for agent in [each for each in self.agents if tables.get(Node, each.name) is None]:
                 self.seen["removed node"] += 1
                 self.agents.remove(agent)
@@ -300,15 +269,6 @@ class StandbysWorld(OperatorWorld):
 
     def had_standby(self, volume: str) -> bool:
         return volume in self._complete
-
-    def standby(self, source_node_id: str, volume: str) -> VolumeLocation | None:
-        return self.tables.get(VolumeLocation, standby_id(source_node_id, volume))
-
-    def trash_of(self, node: str) -> TrashReport:
-        return self.nodes[node].trash_report()
-
-    def holds_data(self, node: str, volume: str) -> bool:
-        return volume in self.nodes[node].volumes
 
     def database_targets(self, task_id: str) -> tuple[str, ...]:
         return ()
