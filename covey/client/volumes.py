@@ -39,8 +39,8 @@ class NodeVolume(Struct, frozen=True):
     `fault` says why no task can get it: `vanished`, `replaced` or `unmounted`.
     `awaited_by` are the tasks that wait for it or for a disk. `trash_off`: its node sets no files aside.
     `standby` is its standby copy, on the node named `standby_node`; only `covey volume ls` and `inspect` set these.
-    `id` is that of its record, and `state` as `covey.model.volume_states.state_word` has it. `home` names the nodes that have the present files of
-    its name: its own node, unless it is old.
+    `id` is that of its record, and `state` as `covey.model.volume_states.state_word` has it. `home` names the nodes that
+    have the present files of its name: its own node, unless it is old.
     """
 
     name: str

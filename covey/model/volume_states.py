@@ -96,7 +96,7 @@ RESTORING, GONE_BACK = "restoring", "gone back"
 
 
 def state_word(volume: Volume) -> str:
-    """Name the state of a volume for people. A busy one is `moving` or `restoring`; a missing one may have `gone back`."""
+    """Name the state of a volume for people. A busy one is `moving` or `restoring`, and an older one `gone back`."""
     if volume.operation is not None:
         return RESTORING if volume.operation.kind is OperationKind.RESTORE else "moving"
     is_older = volume.state is MISSING and volume.fault is VolumeFault.GONE_BACK

@@ -22,6 +22,7 @@ from . import (
     services,
     standbys,
     stored_data,
+    unattached,
 )
 from .facts import Finder, ProblemFacts
 from .releases import with_stack_remedies
@@ -55,6 +56,7 @@ FINDERS: tuple[Finder, ...] = (
     copies.gone_back,
     copies.left_pins,
     copies.pins_on_full_disks,
+    unattached.unattached_data,
     service_data.split_files,
     routes.failing,
     routes.certificates,

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from covey.derived.bindings import slots_of
+from covey.derived.bindings import bound_slots
 from covey.feature_level import Feature
 from covey.model.binding_owners import services_of
 from covey.model.objects import (
@@ -19,7 +19,9 @@ from covey.model.states import OperationKind, VolumeFault, VolumeState
 from covey.model.volume_states import has_directory
 from covey.version_gate import older_managers, refusal, require_nodes
 from manager.store.lookup import find_cluster
-from manager.store.view import BY_REPLACED, View
+from manager.store.view import BY_BOUND, BY_REPLACED, View
+
+from .homes import Indexed
 
 VOLUMES_SINCE = 9
 """The first feature level with volumes and bindings."""
@@ -48,19 +50,22 @@ def as_locations(view: View, volumes: Iterable[Volume]) -> list[VolumeLocation]:
     """Describe volumes for public answers, with one row for each node and name. One that is not old comes first."""
     ordered = sorted(volumes, key=lambda each: (each.state is not VolumeState.OLD, each.left_ns))
     rows = {location_id(each.home, each.name): each for each in ordered}
-    return [_location(view, id, rows[id]) for id in sorted(rows)]
+    indexed = Indexed(view)
+    return [_location(view, indexed, id, rows[id]) for id in sorted(rows)]
 
 
-def _location(view: View, id: str, volume: Volume) -> VolumeLocation:
+def _location(view: View, indexed: Indexed, id: str, volume: Volume) -> VolumeLocation:
     work, is_old = volume.operation, volume.state is VolumeState.OLD
     is_moving = work is not None and work.kind is OperationKind.MOVE
     left_by = {name for each in view.find(Binding, BY_REPLACED, volume.id) for name in services_of(each)}
+    slots = (slot for each in view.find(Binding, BY_BOUND, volume.id) for slot in bound_slots(indexed, each))
+    writers = (each for each in slots if each.writes and not each.spec.mode.kind.everywhere)
     return VolumeLocation(
         id,
         volume.meta,
         name=volume.name,
         node_id=volume.home,
-        claims=tuple(VolumeClaim(service.name, slot) for service, slot in slots_of(view, volume)),
+        claims=tuple(VolumeClaim(each.service.name, each.slot) for each in writers),
         reported=volume.state is not VolumeState.NEW and has_directory(volume),
         used=volume.is_written,
         shared=volume.is_remote,

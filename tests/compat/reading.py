@@ -22,7 +22,6 @@ from agent.volumes.io.snapshot_folders import SnapshotFolders
 from agent.volumes.io.trash import Trash
 from agent.volumes.volumes import Volumes
 from covey.model.nodes import node_config
-from covey.model.objects import KINDS
 from covey.trash.folders import TrashFolders
 from manager.backups.runner import open_archive
 from manager.raft.entry import EntryKind
@@ -67,7 +66,7 @@ async def manager(state: Path, cluster_id: str) -> Values:
     store = await open_alone(state, cluster_id)
     try:
         await store.barrier()
-        return _objects(each for kind in KINDS for each in store.all(kind))
+        return _objects(each for rows in store.stored_objects()[1].values() for each in rows.values())
     finally:
         await store.close()
 

@@ -29,10 +29,10 @@ from covey.model.objects import (
     Revision,
     Service,
     StoredFile,
-    VolumeLocation,
+    Volume,
 )
 from covey.model.specs import ServiceSpec
-from covey.model.states import NodeState
+from covey.model.states import NodeState, VolumeState
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 
 NODES = ("h1", "h2")
@@ -273,11 +273,11 @@ class ModelCluster:
             self.details[id], service=replace(self.details[id].service, stopped=stopped)
         )
 
-    async def list_volume_locations(self, name: str = "", node_id: str = "") -> list[VolumeLocation]:
+    async def stored_volumes(self, name: str = "") -> list[Volume]:
         return [
-            VolumeLocation(name=volume, node_id=node, used=bool(data))
+            Volume(f"{node}.{volume}", name=volume, home=node, state=VolumeState.READY, is_written=bool(data))
             for (node, volume), data in self.archives.items()
-            if name in ("", volume) and node_id in ("", node)
+            if name in ("", volume)
         ]
 
     async def _find_volumes(self, channel: None, nodes: Any, name: str, *, sizes: bool) -> NodeAnswers:

@@ -17,6 +17,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from covey.derived.bindings import bound_mounts
 from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
 from covey.io.waiting import cancel_and_wait
 from covey.model.cluster import bootstrap
@@ -28,6 +29,7 @@ from covey.model.objects import (
     Node,
     Revision,
     Task,
+    Volume,
     VolumeLocation,
 )
 from covey.model.reasons import NodeReason, TaskReason
@@ -49,7 +51,6 @@ from manager.leader.planning_loop import lead
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.store import Store
-from manager.store.view import BY_NODE
 from tests.compat.reading import RELEASES, STORED, differences
 from tests.support.store.store_alone import open_alone
 from tests.support.waiting import until
@@ -58,10 +59,11 @@ PLANNED = ("Task", "Endpoint")
 """The kinds that a leader replaces when a node is down."""
 MOVING = {
     "Cluster": {"feature_level", "epoch"},
+    "SpareCopy": {"source_id", "pinned_for"},
     "Node": {"status", "description"},
-    "Service": {"schedule", "update_status"},
+    "Service": {"schedule", "update_status", "left_files", "lost_data"},
 }
-"""The fields that follow events and the clock."""
+"""The fields that follow events and the clock, or that the migration of volumes changes."""
 WAITS_FOR_DATA = {TaskReason.AWAITS_DATA, TaskReason.AWAITS_DATA_FOREVER}
 
 
@@ -127,6 +129,20 @@ def lasting(objects: dict[str, dict[str, Any]]) -> dict[str, Any]:
     }
 
 
+def check_volumes(store: Store, copies: list[dict[str, Any]], waiting: list[Task]) -> None:
+    """Each copy is a volume, with its lineage as id. Every task is at the homes of its volumes."""
+    volumes = {(each.home, each.name): each for each in store.all(Volume)}
+    for copy in copies:
+        volume = volumes[copy["node_id"], copy["name"]]
+        assert volume.id == copy.get("lineage", volume.id)
+        assert volume.is_written >= copy.get("used", False)
+    for task in (each for each in store.all(Task) if each.node_id and each.desired_state.wants_up):
+        revision = store.get(Revision, task.revision_id)
+        assert revision is not None
+        homes = {each.volume.home for each in bound_mounts(store, revision.spec, task)}
+        assert homes == {task.node_id} if task in waiting else homes <= {task.node_id}
+
+
 def add_pipeline(draft: Draft) -> None:
     cluster = get_cluster(draft)
     draft.put(replace(cluster, client_certificates=(ClientCertificate(serial="1", name="ci", stack="blog"),)))
@@ -136,6 +152,9 @@ def add_pipeline(draft: Draft) -> None:
 @pytest.mark.parametrize("release", RELEASES)
 def test_a_leader_loses_nothing(release: str, is_restored: bool, tmp_path: Path) -> None:
     before = json.loads((STORED / release / "contents.json").read_text())["objects"]
+    copies = [each for each in before.pop("VolumeLocation", {}).values() if "standby" not in each]
+    for each in before["Cluster"].values():
+        assert not each["spec"].pop("data_wait", None), "the default wait, which is no longer stored"
     if is_restored:
         before.pop("SwitchRecord", None)  # a restored cluster makes no switch that was confirmed earlier
 
@@ -158,8 +177,8 @@ def test_a_leader_loses_nothing(release: str, is_restored: bool, tmp_path: Path)
                 assert down.description == old.description, "its level says what it has reported"
                 assert down.status.reason == NodeReason.NO_HEARTBEAT
                 assert {after["Task"][id].status.reason for id in bound} <= WAITS_FOR_DATA
-                claims = [c for each in store.find(VolumeLocation, BY_NODE, old.id) for c in each.claims]
-                assert {after["Task"][id].slot for id in bound} <= {each.slot for each in claims}
+                assert (cluster.volumes_migrated, store.count(VolumeLocation)) == (True, 0)
+                check_volumes(store, copies, [after["Task"][id] for id in bound])
                 await store.update(add_pipeline)
                 assert [each.stack for each in get_cluster(store).client_certificates] == ["blog"]
         finally:

@@ -9,3 +9,6 @@ The functions are pure. Nothing else reads the old records.
 
 `manager.store.shown_volumes` shows the result until the leader has stored it (`manager.volumes.migration`).
 """
+
+NO_VOLUME = "the upgrade found no volume for these backups, so they are kept, and get no successors"
+"""The `error` of a series that the migration has ended."""

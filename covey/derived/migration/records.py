@@ -20,13 +20,11 @@ from covey.model.objects_by_id import ObjectsById, rows_of
 from covey.model.specs import DataWait
 from covey.model.stored_objects import StoredObjects
 
+from . import NO_VOLUME
 from .bindings import bindings_of
 from .copies import Copies
 from .open_work import Rewrite, end_open_work
 from .volumes import new_pin, volumes_of
-
-NO_VOLUME = "the upgrade found no volume for these backups, so they are kept, and get no successors"
-"""The `error` of a series that the migration has ended."""
 
 
 class Migration(NamedTuple):

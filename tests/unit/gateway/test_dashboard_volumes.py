@@ -14,10 +14,15 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.model import objects as o
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import StandbyStatus
+from covey.model.states import OperationKind, VolumeFault, VolumeState
 from gateway.dashboard.page import Visit
 from gateway.dashboard.pages import volumes
 from gateway.read_model import StateTables
 from tests.support.monitoring.dashboard_pages import SECOND, html_of, visit_of
+
+DATA = o.Volume(
+    "v", name="data", home="a", state=VolumeState.READY, is_written=True, standby=o.VolumeStandby()
+)
 
 
 class Manager:
@@ -25,9 +30,16 @@ class Manager:
 
     def __init__(self, standbys: Sequence[StandbyStatus] | None, copies: Sequence[KnownCopy] = ()) -> None:
         self._standbys, self._copies = standbys, copies
+        self.stored: list[o.Volume | o.Binding] = [DATA]
 
-    async def list_volume_locations(self, node_id: str) -> list[o.VolumeLocation]:
-        return [o.VolumeLocation(id=o.location_id("a", "data"), name="data", node_id="a", used=True)]
+    async def nodes(self) -> list[o.Node]:
+        return []
+
+    async def stored_volumes(self, name: str) -> list[o.Volume | o.Binding]:
+        return self.stored
+
+    async def list_volume_locations(self, name: str) -> list[o.VolumeLocation]:
+        return [o.VolumeLocation(name="data", node_id="a", claims=(o.VolumeClaim("db", 1),))]
 
     async def list_standbys(self) -> Sequence[StandbyStatus]:
         if self._standbys is None:
@@ -70,6 +82,25 @@ def page_with(standbys: Sequence[StandbyStatus] | None, standby_ns: int = SECOND
 )
 def test_a_copy_has_the_node_and_lag_of_its_standby(standby: StandbyStatus, shown: str) -> None:
     assert re.search(shown, page_with([standby]))
+
+
+@pytest.mark.parametrize(
+    ("fields", "shown"),
+    [
+        ({}, r"Has the data.*services/db.>db.1<"),
+        ({"state": VolumeState.OLD}, r'warn">Old copy.*web started without this data'),
+        ({"state": VolumeState.IN_DOUBT}, "In doubt since the backup"),
+        ({"state": VolumeState.MISSING, "fault": VolumeFault.VANISHED}, "Files are missing"),
+        ({"state": VolumeState.MISSING, "fault": VolumeFault.GONE_BACK}, "Files are older than before"),
+        ({"home": "gone", "home_name": "host-gone"}, "host-gone.*Node was removed"),
+        ({"operation": o.VolumeOperation(to_node_id="b")}, "Moving to host-b"),
+        ({"operation": o.VolumeOperation(kind=OperationKind.RESTORE)}, "Being restored"),
+    ],
+)
+def test_a_volume_has_its_state_in_plain_words(fields: dict[str, Any], shown: str) -> None:
+    manager = Manager(())
+    manager.stored = [replace(DATA, **fields), o.Binding("web:data", owner="web", replaced_id=DATA.id)]
+    assert re.search(shown, html_of(volumes.volumes, visit_with(manager)), re.DOTALL)
 
 
 def test_the_volumes_are_listed_without_a_leader() -> None:

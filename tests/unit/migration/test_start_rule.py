@@ -22,7 +22,9 @@ from cli.migration.start_rule import (
 )
 from cli.migration.swarm_placement import written_folders
 from cli.migration.translation import Translation
-from covey.model.objects import Node, NodeDescription, VolumeLocation
+from covey.model.objects import Node, NodeDescription, Volume
+from covey.model.objects_by_id import ObjectsById, rows_of
+from covey.model.states import VolumeState
 
 H1, H2 = (Node(id=f"id-{name}", description=NodeDescription(hostname=name)) for name in ("h1", "h2"))
 DATA = {"Type": "volume", "Source": "data", "Target": "/data"}
@@ -306,11 +308,11 @@ def test_no_rollback_is_advised_after_the_stop() -> None:
 
 
 def test_a_volume_goes_back_from_where_it_was_moved_to() -> None:
-    locations = [
-        VolumeLocation(name="data", node_id=each.id, used=True, superseded=each is H1) for each in (H1, H2)
-    ]
+    states = {H1.id: VolumeState.OLD, H2.id: VolumeState.READY}
+    volumes = (Volume(id, name="data", home=id, state=state, is_written=True) for id, state in states.items())
+    stored = ObjectsById(rows_of(volumes))
     done = outcome(
-        SwarmActivity(is_off=True), service(DATA), started={"db": "id"}, locations=locations, nodes=[H1, H2]
+        SwarmActivity(is_off=True), service(DATA), started={"db": "id"}, stored=stored, nodes=[H1, H2]
     )
     assert [node for _, node in done.way_back("ssh://h1").copies] == ["h2"]
 
