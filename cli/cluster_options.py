@@ -54,7 +54,7 @@ _OPTIONS = (
         "--risky-changes",
         type=click.Choice(["refuse", "warn"]),
         help="What happens to a change that would take a task's data away, or split a database. With refuse, it "
-        "needs --accept-risk. [default: warn]",
+        "needs --accept-risk. [default: refuse]",
     ),
 )
 
@@ -102,4 +102,7 @@ def settings_in_fields(options: dict[str, Any]) -> dict[str, Any]:
 
 def init_arguments(options: dict[str, Any]) -> dict[str, Any]:
     """Return the given options as `DaemonClient.init` takes them."""
-    return settings_in_fields(options) | {"plain_networks": options.get("encrypt_networks") is False}
+    return settings_in_fields(options) | {
+        "plain_networks": options.get("encrypt_networks") is False,
+        "warn_of_risky_changes": options.get("risky_changes") == "warn",
+    }

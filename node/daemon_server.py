@@ -58,8 +58,8 @@ class DaemonServer:
             )
         if request.encrypt_networks or request.plain_networks:
             settings["encrypt_networks"] = request.encrypt_networks
-        if request.refuse_risky_changes:
-            settings["refuse_risky_changes"] = True
+        if request.refuse_risky_changes or request.warn_of_risky_changes:
+            settings["refuse_risky_changes"] = request.refuse_risky_changes
         own = set(own_addresses(addresses_by_interface()).values())
         preferred = request.preferred_address if len(own) > 1 and not request.listen_address else ""
         pools = pools_beside(request.address_pools, own)

@@ -25,8 +25,6 @@ from .prerequisites import (
     check_external,
     check_own_volumes,
     check_relative_binds,
-    warn_of_external_volumes,
-    warn_of_written_folders,
 )
 from .reading import ReadStack
 from .remove import wait_for_networks
@@ -96,12 +94,9 @@ def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -
                 await check_maker(cluster, read.name, read.specs.maker)
         await check_relative_binds(host, read.name, read.loaded, read.specs)
         await check_own_volumes(host, read.specs)
-        await warn_of_external_volumes(host, read.specs)
 
     _warn_of_files(read, warnings := FileWarnings(host, read.name))
     run(check)
-    if read.specs.maker is StackMaker.STACK:
-        warn_of_written_folders(read.loaded, read.specs)
     specs = with_built_images(host, read.name, read.loaded, read.specs, builds, warnings, quiet=quiet)
     return replace(specs, known_warnings=tuple(sorted(warnings.digests)))
 
@@ -183,7 +178,6 @@ def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImag
             if not (specs.maker is StackMaker.COMPOSE and is_dev_cluster(host)):  # there `up` makes them
                 await check_relative_binds(host, name, read.loaded, specs)
             await check_own_volumes(host, specs)
-            await warn_of_external_volumes(host, specs)
             plan = await cluster.deploy_stack(name, specs, resolve, prune=prune, plan=True)
             kept = {step.id for step in plan.steps if step.action is StackAction.KEEP}  # they have no plan
             unchanged = (each for each in await cluster.services() if each.service.id in kept)

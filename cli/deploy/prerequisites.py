@@ -14,11 +14,14 @@ from cli.compose import LoadedStack, Problem, StackError
 from covey import limits
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.client.volume_owners import check_of_no_project, stack_volumes
+from covey.client.stored_volumes import read_volumes
+from covey.client.volume_owners import check_of_no_project
 from covey.client.volumes import ask_nodes
+from covey.derived.stack_volumes import missing_volume_text, stack_volumes
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.names import listed, node_name
 from covey.model.networks import predefined
+from covey.model.objects import Volume
 from covey.model.specs import Mount, ServiceSpec, files_of
 from covey.model.stacks import StackSpecs, stack_of
 from covey.model.states import MountKind, ServiceModeKind
@@ -30,23 +33,26 @@ _NODES_AT_ONCE = 16  # most often the first ones have all paths
 
 
 async def check_external(cluster: ClusterClient, specs: StackSpecs) -> None:
-    """Raise `NotFound` with every external network, secret and config that is missing, and how to create it.
+    """Raise `NotFound` with every external network, volume, secret and config that is missing, and how to create it.
 
     Managers would refuse each service that uses one. Also refuses a network that is not internal as the files say.
     """
     used = {reference.file for spec in specs.services for reference in files_of(spec)}
     used |= {spec.endpoint.route_login for spec in specs.services}
     files = [(kind, name) for kind, name in specs.external_files if name in used]
-    if not specs.external_networks and not files:
+    volumes = [name for name in specs.external_volumes if "{{" not in name]
+    if not (specs.external_networks or files or volumes):
         return
     networks = {item.spec.name: item.spec for item in await cluster.networks() if not item.pending_delete}
     kinds = {kind for kind, _ in files}
     present = {(kind, file.spec.name) for kind in kinds for file in await cluster.files(kind)}
+    absent = [name for name in volumes if not any((await read_volumes(cluster, name)).all(Volume))]
 
     def missing() -> Iterator[str]:
         for name in specs.external_networks:
             if name not in networks and predefined.find(name) is None:
                 yield f"network {name} is external and does not exist; create it: covey network create {name}"
+        yield from map(missing_volume_text, absent)
         for kind, name in files:
             if (kind, name) not in present:
                 noun = enum_text(kind)
@@ -60,17 +66,6 @@ async def check_external(cluster: ClusterClient, specs: StackSpecs) -> None:
                 f"network {name} is external and not internal, so `internal: true` would not hold; use one from "
                 "`covey network create --internal`, or remove that key"
             )
-
-
-async def warn_of_external_volumes(host: Host, specs: StackSpecs) -> None:
-    """Warn of external volumes that no node has. Nodes create what is missing, so a typing error gives an empty one."""
-    wanted = {name for name in specs.external_volumes if "{{" not in name}
-    if not wanted:
-        return
-    async with choose_nodes(host, ()) as chosen:
-        if not wanted <= {each.name for each in await chosen.locations()}:
-            # The nodes are asked as well: one may not have reported a new volume yet.
-            print_warnings((await chosen.copies()).absence_warnings(wanted))
 
 
 async def check_own_volumes(host: Host, specs: StackSpecs) -> None:
@@ -95,16 +90,6 @@ def written_folders(loaded: LoadedStack, spec: ServiceSpec) -> list[Mount]:
         return []
     mounts = spec.task.container.mounts
     return [each for each in mounts if each.source in loaded.relative_binds and not each.read_only]
-
-
-def warn_of_written_folders(loaded: LoadedStack, specs: StackSpecs) -> None:
-    """Warn that the tasks of a stack do not stay with the folders that they write to."""
-    print_warnings(
-        f"service {spec.name} writes to {listed([each.source for each in mounts])} of its node, and its next task may "
-        "run on another node, as in Swarm; use a named volume or a constraint, or add `:ro` if it only reads"
-        for spec in specs.services
-        if (mounts := written_folders(loaded, spec)) and not spec.task.placement.constraints
-    )
 
 
 def make_relative_binds(name: str, loaded: LoadedStack, specs: StackSpecs) -> None:

@@ -28,7 +28,7 @@ from covey.model.project_data import (
 )
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackSpecs
-from covey.model.volumes import FOLDERS_LABEL, claimed_folders, folders_label
+from covey.model.volumes import FOLDERS_LABEL, folders_label
 from covey.v1.containers_pb2 import ListContainers
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
@@ -186,10 +186,10 @@ def note_tied_services(host: Host, steps: Collection[StackStep]) -> None:
 
 def tied_text(spec: ServiceSpec) -> str:
     """Say why a service of one replica stays on its node, and how to free it; empty if nothing ties it."""
-    paths = sorted({*kept_volumes(spec), *(each.target for each in claimed_folders(spec))})
+    paths = sorted(kept_volumes(spec))
     if not paths or spec.mode.replicas != 1 or spec.mode.kind.everywhere:
         return ""
     return (
-        f"{spec.name} stays on its node, which has its files in {listed(paths)}, and waits while the node is down; add "
-        "`:ro` to a mount that it only reads, or set `x-data-wait` to let it start elsewhere without them"
+        f"{spec.name} stays on its node, which has its files in {listed(paths)}, and waits while the node is down; set "
+        "`x-data-wait` to let it start elsewhere without them"
     )

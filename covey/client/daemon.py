@@ -136,11 +136,13 @@ class DaemonClient:
         preferred_address: str = "",
         refuse_risky_changes: bool = False,
         plain_networks: bool = False,
+        warn_of_risky_changes: bool = False,
     ) -> Initialised:
         """Create a cluster with this host as its first manager. Empty values and None mean the defaults.
 
         A host with several addresses advertises `preferred_address`, unless another argument chooses one.
         The networks are encrypted, unless `plain_networks` is set, or they use a VPN and `encrypt_networks` is not.
+        Risky changes are refused, unless `warn_of_risky_changes` is set.
         """
         await self._require_options(encrypts_by_default=not encrypt_networks and not plain_networks)
         request = pb.InitRequest(
@@ -161,6 +163,7 @@ class DaemonClient:
             preferred_address=preferred_address,
             refuse_risky_changes=refuse_risky_changes,
             plain_networks=plain_networks,
+            warn_of_risky_changes=warn_of_risky_changes,
         )
         answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=_FOUNDING_S)
         return from_message(answer, Initialised)

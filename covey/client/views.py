@@ -75,6 +75,7 @@ class Plan(Part, frozen=True):
     """The steps that a request would cause, in the order in which they would begin.
 
     `harms` are the `warnings` that say that the service would have no running task, or that tasks would lack their data.
+    If the request would be refused as risky, `risk_code` accepts it.
     """
 
     steps: tuple[PlanStep, ...] = ()
@@ -84,6 +85,7 @@ class Plan(Part, frozen=True):
     lingering: str = ""
     notes: tuple[str, ...] = ()
     harms: tuple[str, ...] = ()
+    risk_code: str = ""
 
 
 class ServicePlan(Part, frozen=True):
@@ -99,6 +101,7 @@ class NodePlan(Part, frozen=True):
 
     services: tuple[ServicePlan, ...] = ()
     warnings: tuple[str, ...] = ()
+    risk_code: str = ""
 
 
 class ResolveImages(IntEnum):
@@ -149,6 +152,7 @@ class StackRollback(Part, frozen=True):
     notes: tuple[str, ...] = ()
     target: int = 0
     skipped: tuple[str, ...] = ()
+    risk_code: str = ""
 
 
 class StackDeployment(Part, frozen=True):

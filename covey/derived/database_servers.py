@@ -13,7 +13,7 @@ from covey.model.states import MountKind
 from covey.model.volume_sharing import EXCLUSIVE
 from covey.model.volumes import member_mounts, writable_volumes
 
-from .server_programs import data_directory, database_of_image
+from .server_programs import data_directory, database_of_image, database_of_program
 
 OWN_VOLUMES = (
     "run one replica, or put {{.Task.Slot}} in the volume's name and copy the data to the new volumes"
@@ -84,6 +84,17 @@ def database_server(spec: ServiceSpec, tasks: Iterable[Task] = ()) -> DatabaseSe
     if is_exclusive or not (held or (evidence is Evidence.NAME and _found_nothing(reports))):
         held = list(member_mounts(spec)) or mounts
     return DatabaseServer(title, tuple(held), evidence)
+
+
+def is_tool(spec: ServiceSpec, tasks: Sequence[Task] = ()) -> bool:
+    """Tell whether a service at most works with a database's files: its node, or else its command, shows no server."""
+    if (server := database_server(spec, tasks)) is None or server.is_certain:
+        return server is None
+    if any(each.database and each.inspection for each in newest_reports(tasks)):
+        return True
+    words = " ".join((*spec.task.container.command, *spec.task.container.args)).split()
+    has_own_command = bool(words) and not words[0].startswith("-")
+    return has_own_command and not any(database_of_program(word.rpartition("/")[2]) for word in words)
 
 
 def writable_mounts(spec: ServiceSpec) -> list[Mount]:

@@ -6,6 +6,7 @@ from msgspec import field
 from msgspec.structs import replace
 
 from covey import limits
+from covey.model.project_data import as_given
 from covey.model.specs import ContainerSpec, FileReference, HealthCheck, Mount, TmpfsOptions, file_target
 from covey.model.states import MountKind
 from covey.model.templates.secret_variables import docker_target, variables_of
@@ -290,7 +291,7 @@ def container_spec(spec: ContainerSpec, defaults: bool) -> DockerContainerSpec:
         Image=image(spec),
         Privileges=_privileges(spec),
         Init=spec.init,
-        Mounts=tuple(_mount(mount) for mount in spec.mounts),
+        Mounts=tuple(map(_mount, as_given(spec.mounts))),
         StopGracePeriod=spec.stop_grace_ns
         if defaults or spec.stop_grace_ns != limits.stop_grace_ns
         else None,

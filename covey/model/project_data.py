@@ -1,10 +1,9 @@
-"""How the data of a Compose project outlives its tasks (ADR 46). Pure.
+"""How anonymous volumes outlive their tasks (ADR 46). Pure.
 
 Compose keeps a container's anonymous volumes when it replaces the container. So managers give those of a project names,
-one for each slot. From then on they are volumes like any other: slots claim them, and no prune takes them. The names have
-the id of the service, so a service that is removed and created again gets new ones.
-
-A folder of the project that a service writes to is claimed like a volume, under its path.
+one for each slot, and likewise those of database servers (`covey.derived.database_volumes`). From then on they are volumes
+like any other, and no prune takes them. The names have the id of the service, so a service that is removed and created
+again gets new ones.
 """
 
 import hashlib
@@ -24,6 +23,7 @@ GENERATION_LABEL = "covey.stack.anonymous-volumes"
 
 FIRST_GENERATION = "1"
 """The value at first. A deploy with it names the volumes that have no names yet, even if that replaces tasks."""
+_OF_IMAGE_LABEL = "covey.image-volume"
 _OF_SLOT = "-{{.Service.ID}}-{{.Task.Slot}}"
 
 
@@ -47,11 +47,26 @@ def _is_anonymous(mount: Mount) -> bool:
 
 def kept_volumes(spec: ServiceSpec) -> dict[str, str]:
     """Return the names that a service's anonymous volumes were given, by their targets."""
-    return {
-        mounted_at(each.target): each.source
-        for each in spec.task.container.mounts
-        if ANONYMOUS_LABEL in each.labels and maker_of(each.labels) is StackMaker.COMPOSE
-    }
+    return {mounted_at(each.target): each.source for each in spec.task.container.mounts if is_kept(each)}
+
+
+def is_kept(mount: Mount) -> bool:
+    """Tell whether a mount is of an anonymous volume that managers have named."""
+    is_project = maker_of(mount.labels) is StackMaker.COMPOSE
+    return ANONYMOUS_LABEL in mount.labels and (is_project or mount.source.endswith(_OF_SLOT))
+
+
+def as_given(mounts: Iterable[Mount]) -> tuple[Mount, ...]:
+    """Return the mounts of a database server as its user gave them, so that Docker's clients read back what they sent."""
+
+    def given(mount: Mount) -> Mount:
+        if not is_kept(mount) or maker_of(mount.labels) is StackMaker.COMPOSE:
+            return mount
+        return replace(
+            mount, source="", labels={k: v for k, v in mount.labels.items() if k != ANONYMOUS_LABEL}
+        )
+
+    return tuple(given(each) for each in mounts if _OF_IMAGE_LABEL not in each.labels)
 
 
 def kept_volume_name(service: str, target: str, generation: str) -> str:
@@ -61,14 +76,28 @@ def kept_volume_name(service: str, target: str, generation: str) -> str:
     return "-".join(filter(None, (service, word, digest))) + _OF_SLOT
 
 
+def is_kept_name(service: str, name: str) -> bool:
+    """Tell whether a volume is called like an anonymous one of a service with this name."""
+    return bool(re.fullmatch(rf"{re.escape(service)}-(.+-)?[0-9a-f]{{6}}-[0-9a-z]{{20,}}-[0-9a-z]+", name))
+
+
 def with_kept_volumes(spec: ServiceSpec, names: dict[str, str]) -> ServiceSpec:
     """Return a spec that mounts these volumes, by their targets, in place of anonymous ones."""
-    labels = with_maker({NAMESPACE_LABEL: stack_of(spec.labels), ANONYMOUS_LABEL: ""}, StackMaker.COMPOSE)
+    labels, of_image = {ANONYMOUS_LABEL: ""}, {_OF_IMAGE_LABEL: ""}
+    if maker_of(spec.labels) is StackMaker.COMPOSE:
+        labels, of_image = (
+            with_maker({NAMESPACE_LABEL: stack_of(spec.labels)} | labels, StackMaker.COMPOSE),
+            {},
+        )
+    elif stack := stack_of(spec.labels):
+        of_image[NAMESPACE_LABEL] = stack
     mounts, left = list[Mount](), dict(names)
     for each in spec.task.container.mounts:
         name = left.pop(mounted_at(each.target), "")
         mounts.append(replace(each, source=name, labels=each.labels | labels) if name else each)
-    mounts += (Mount(MountKind.VOLUME, left[target], target, labels=labels) for target in sorted(left))
+    mounts += (
+        Mount(MountKind.VOLUME, left[target], target, labels=labels | of_image) for target in sorted(left)
+    )
     container = replace(spec.task.container, mounts=tuple(mounts))
     return replace(spec, task=replace(spec.task, container=container))
 

@@ -910,7 +910,7 @@ class ClusterSpec(Spec, frozen=True):
     encrypt_networks: Annotated[bool | None, Option(since=5, label="--encrypt-networks")] = None
     """Whether every overlay network is encrypted. None: nobody has chosen. An update cannot change it."""
     refuse_risky_changes: Annotated[bool | None, Option(since=7, label="--risky-changes")] = None
-    """Whether a change with a risk is refused unless its caller accepts that. An update with None keeps it."""
+    """Only with False is a change with a risk made that nobody has accepted. An update with None keeps it."""
     strict_confinement: Annotated[bool | None, Option(since=7, label="--confinement")] = None
     """Whether new tasks and build steps are refused what Docker refuses. Clusters of earlier releases have None."""
     over_vpn: Annotated[bool | None, Option(since=9, label="overlay networks that stay in a VPN")] = None

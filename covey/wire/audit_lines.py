@@ -105,6 +105,8 @@ class AuditLine:
         self._text = " ".join((f"{who}: {action}", *(word for part in parts for word in self._words(part))))
         if caller.accepts_risk:
             self._text += " accept_risk=true"
+        elif caller.risk_code:
+            self._text += f" accept_risk={caller.risk_code}"
         if not isinstance(method, Unary):
             log.info("%s: begun", self._text)
 

@@ -32,6 +32,7 @@ from .metadata import (
     READ,
     RELAY,
     STALE,
+    read_code,
     read_user,
 )
 from .method import CERTIFIED_PEOPLE, Caller, Method, Role
@@ -69,8 +70,12 @@ def authenticate_local(context: Any, find_operator: FindOperator) -> Caller:
 
 def _call_options(metadata: Mapping[str, str]) -> dict[str, Any]:
     """Read the fields of `Caller` that a client chooses. A manager that forwards a call passes them on."""
-    accepts_risk = metadata.get(ACCEPT_RISK) == "1"
-    return {"stale": metadata.get(READ) == STALE, "user": read_user(metadata), "accepts_risk": accepts_risk}
+    return {
+        "stale": metadata.get(READ) == STALE,
+        "user": read_user(metadata),
+        "accepts_risk": metadata.get(ACCEPT_RISK) == "1",
+        "risk_code": read_code(metadata),
+    }
 
 
 def role_of_client(role: ClientRole, is_pipeline: bool) -> Role:

@@ -16,7 +16,7 @@ from covey.errors import CoveyError, Interrupted
 from covey.feature_level import FEATURE_LEVEL
 
 from . import tls
-from .metadata import LEVEL, Metadata
+from .metadata import LEVEL, Metadata, MetadataPairs
 from .method import Bidirectional, ClientStream, Method, RequestT, ResponseT, ServerStream, Unary
 from .receiving import received
 
@@ -66,6 +66,10 @@ class Channel:
     def with_metadata(self, metadata: Metadata) -> "Channel":
         """Return this channel with `metadata` added to each call. Closing either closes both."""
         return Channel(self.address, self._channel, metadata, self._own_problem, self._uploads, self._check)
+
+    def adding_metadata(self, pairs: MetadataPairs) -> "Channel":
+        """Return this channel with `pairs` added to the metadata that it has. Closing either closes both."""
+        return self.with_metadata(Metadata((*(self._metadata.sent if self._metadata else ()), *pairs)))
 
     def with_check(self, check: CheckCall) -> "Channel":
         """Return this channel with `check` before each call that has one request. Closing either closes both."""

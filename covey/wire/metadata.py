@@ -26,6 +26,7 @@ CALLER_SERIAL: Final = "covey-caller-serial"  # of an operator's certificate
 RELAY: Final = "covey-relay"
 USER: Final = "covey-user"
 ACCEPT_RISK: Final = "covey-accept-risk"
+RISK_CODE: Final = "covey-risk-code"
 LEVEL: Final = "covey-level"  # the feature level of the program that calls
 
 MetadataPairs = tuple[tuple[str, str], ...]
@@ -68,9 +69,19 @@ def risk_metadata(accepts_risk: bool) -> MetadataPairs:
     return ((ACCEPT_RISK, "1"),) if accepts_risk else ()
 
 
+def code_metadata(code: str) -> MetadataPairs:
+    """Say that a change is to be made if its risks have this code."""
+    return ((RISK_CODE, code),) if code else ()
+
+
 def read_user(metadata: Mapping[str, str]) -> str:
     """Read the name of the user, without characters that a terminal cannot show."""
     return _plain(metadata.get(USER, ""))
+
+
+def read_code(metadata: Mapping[str, str]) -> str:
+    """Read the code of the risks that the caller accepts."""
+    return _plain(metadata.get(RISK_CODE, ""))
 
 
 def read_level(metadata: Mapping[str, str]) -> int:
@@ -101,5 +112,6 @@ def on_behalf_of(caller: Caller) -> MetadataPairs:
         *(((CALLER_SERIAL, caller.serial),) if caller.serial else ()),
         *user_metadata(caller.user),
         *risk_metadata(caller.accepts_risk),
+        *code_metadata(caller.risk_code),
         *stale,
     )

@@ -68,6 +68,7 @@ class Caller(Struct, frozen=True):
     wants_relay: bool = False  # an agent cannot reach the leader; never set with `via`
     stack: str = ""  # of a pipeline
     accepts_risk: bool = False  # `--accept-risk`
+    risk_code: str = ""  # it accepts only the risks with this code
 
     def __str__(self) -> str:
         """Name the caller in a log line or a refusal."""

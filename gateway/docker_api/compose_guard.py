@@ -5,15 +5,15 @@ requests do not say what the file calls external. So what a project gets by its 
 spells out can be used. It removes nothing of a stack in either case.
 """
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from covey.client.volumes import NodeVolume
-from covey.derived.copy_state import OLD, copy_state
 from covey.errors import FailedPrecondition
 from covey.model.names import listed
-from covey.model.objects import VolumeLocation
+from covey.model.objects import Volume
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import StackMaker, maker_of, stack_of
+from covey.model.states import VolumeState
 
 from ..read_model import StateTables
 
@@ -28,7 +28,7 @@ def is_compose(headers: Mapping[str, str]) -> bool:
 def check_project(tables: StateTables, project: str) -> None:
     """Raise `FailedPrecondition` if nothing may be created for a project."""
     networks = (each.spec.labels for each in tables.network.values() if not each.pending_delete)
-    for labels in (*(each.labels for each in _services(tables)), *networks):
+    for labels in (*(each.labels for each in service_specs(tables)), *networks):
         if stack_of(labels) == project:
             raise FailedPrecondition(
                 f"project {project} has the name of a stack; give it another one with -p. {_hand_over(labels)}"
@@ -49,16 +49,15 @@ def check_container(
             check_network(network.spec.name, network.spec.labels)
 
 
-def check_current_copies(spec: ServiceSpec, node_id: str, locations: Collection[VolumeLocation]) -> None:
-    """Refuse a container whose node has only the old copy of a volume. People are advised to delete such copies."""
+def check_current_copies(spec: ServiceSpec, node_id: str, volumes: Iterable[Volume]) -> None:
+    """Refuse a container whose volume has left its node. It would begin an empty one, since the old one is retired."""
     mounted = {each.source for each in spec.task.container.mounts}
-    for each in locations:
-        if each.name in mounted and each.node_id == node_id and copy_state(each) in OLD:
-            raise FailedPrecondition(
-                f"this node has only an old copy of volume {each.name}, and a project stays on its node. To bring the "
-                f"data back: `covey volume rm --node {node_id} {each.name}`, then "
-                f"`covey volume move {each.name} --to {node_id}`"
-            )
+    here = [each for each in volumes if each.name in mounted and each.home == node_id]
+    if left := {e.name for e in here} - {e.name for e in here if e.state is not VolumeState.OLD}:
+        raise FailedPrecondition(
+            f"this node has only an old copy of volume {min(left)}, and a project stays on its node. To bring the "
+            f"data back: `covey volume move {min(left)} --to {node_id}`"
+        )
 
 
 def check_network(name: str, labels: Labels) -> None:
@@ -98,7 +97,7 @@ def check_volume_removal(tables: StateTables, name: str, labels: Labels) -> None
 
 def check_build(tables: StateTables, names: Collection[str]) -> None:
     """Refuse to move the name `STACK-SERVICE` of a stack's build. The request does not name its project."""
-    for spec in _services(tables):
+    for spec in service_specs(tables):
         stack, image = stack_of(spec.labels), spec.task.container.image.removesuffix(":latest")
         if stack and image.startswith(f"{stack.lower()}-") and f"{image}:latest" in names:
             raise FailedPrecondition(
@@ -109,14 +108,15 @@ def check_build(tables: StateTables, names: Collection[str]) -> None:
 
 def check_image_removal(tables: StateTables, name: str, digest: str) -> None:
     """Refuse to remove an image of the cluster that a service has. Builds of stacks get the same names as a project's."""
-    for spec in _services(tables):
+    for spec in service_specs(tables):
         if spec.task.container.image_digest == digest:
             raise FailedPrecondition(
                 f"service {spec.name} uses image {name}, so the image is kept; leave out --rmi"
             )
 
 
-def _services(tables: StateTables) -> Iterator[ServiceSpec]:
+def service_specs(tables: StateTables) -> Iterator[ServiceSpec]:
+    """Yield the specs of all services, without single containers."""
     revisions = (
         tables.revision.get(each.revision_id) for each in tables.service.values() if not each.pending_delete
     )
@@ -126,7 +126,7 @@ def _services(tables: StateTables) -> Iterator[ServiceSpec]:
 def _mounts(tables: StateTables, name: str) -> Iterator[tuple[ServiceSpec, Mount]]:
     return (
         (spec, each)
-        for spec in _services(tables)
+        for spec in service_specs(tables)
         for each in spec.task.container.mounts
         if each.source == name
     )

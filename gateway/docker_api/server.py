@@ -16,11 +16,13 @@ from aiohttp.http import HttpProcessingError
 
 from covey import docker_json, limits
 from covey.client.host import Host
+from covey.client.risk_codes import accepting
 from covey.client.views import ClusterStatus
 from covey.errors import Bug, CoveyError, Unavailable
 from covey.io import call_errors
 from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Node
+from covey.model.risks import ACCEPT_RISK_HEADER
 from covey.v1.containers_pb2 import ListContainers
 from covey.wire.authorization import authorize_docker
 from covey.wire.method import Role
@@ -237,7 +239,8 @@ class DockerServer:
         async with self._manager.connect(
             await self._with_user(request, host, confirm=unconfirmed)
         ) as cluster:
-            change = handler(ChangeRequest(read, read_again, cluster, body, request.headers), wanted)
+            client = accepting(cluster, request.headers.get(ACCEPT_RISK_HEADER, ""))
+            change = handler(ChangeRequest(read, read_again, client, body, request.headers), wanted)
             done = await (self._follower.unless_silent(change) if unconfirmed else change)
         return change_answer(done)
 

@@ -9,7 +9,7 @@ from covey.model.names import node_name
 from covey.model.networks.encryption import ENCRYPT_COMMAND, PLAIN_COMMAND
 from covey.model.nodes.refused_nodes import nodes_ahead
 from covey.model.objects import Cluster, Node, UnlockKeys
-from covey.model.specs import ClusterSpec, RouteSettings
+from covey.model.specs import ClusterSpec, DataWait, RouteSettings
 from covey.validation.errors import check_bounds, check_labels, invalid
 from covey.validation.routes import check_route_settings
 from manager.allocator.routes import check_proxy_ports
@@ -18,6 +18,7 @@ from manager.group.bootstrap.epoch import next_epoch
 from manager.notifications.receivers import with_notify_settings
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster, get_cluster
+from manager.volumes import doubts
 
 _FIXED = {
     "default-addr-pool": "address_pools",
@@ -36,6 +37,8 @@ def accept_loss(draft: Draft, now_ns: int) -> list[str]:
             "no node has seen changes that the managers lack, so there is no loss to accept"
         )
     draft.put(replace(cluster, epoch=next_epoch(cluster.epoch, now_ns)))
+    if cluster.volumes_migrated:
+        doubts.doubt_all(draft)
     return sorted(node_name(node) for node in ahead)
 
 
@@ -66,6 +69,8 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     check_cluster(spec)
     if spec.data_wait is None:
         spec = replace(spec, data_wait=present.spec.data_wait)
+    elif spec.data_wait == DataWait():  # `auto`
+        spec = replace(spec, data_wait=None)
     if spec.closed_ingress is None:
         spec = replace(spec, closed_ingress=present.spec.closed_ingress)
     if spec.strict_confinement is None:
@@ -81,9 +86,8 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     denies = spec.new_node_routes_denied
     denies = present.spec.new_node_routes_denied if denies is None else denies
     spec = replace(spec, new_node_routes_denied=denies or None)
-    refuses = spec.refuse_risky_changes
-    refuses = present.spec.refuse_risky_changes if refuses is None else refuses
-    spec = replace(spec, refuse_risky_changes=refuses or None)
+    if spec.refuse_risky_changes is None:
+        spec = replace(spec, refuse_risky_changes=present.spec.refuse_risky_changes)
     spec = with_notify_settings(draft, spec, present.spec)
     spec = with_backup_setting(draft, spec, present.spec)
     changed = replace(present, spec=spec, unlock_keys=keys)

@@ -4,15 +4,15 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from covey.derived.copy_state import has_local_data
 from covey.derived.lost_data import last_standbys_on, services_needing
 from covey.errors import Conflict, FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
-from covey.model.objects import Cluster, Node, NodeReboot, VolumeLocation
+from covey.model.objects import Cluster, Node, NodeReboot, Volume
 from covey.model.routing.address_records import AUTO, dns_address_setting
 from covey.model.specs import NodeSpec
-from covey.model.standbys import is_complete
-from covey.model.states import NodeRole, NodeState
+from covey.model.standbys import is_complete, standby_node
+from covey.model.states import NodeRole, NodeState, VolumeState
+from covey.model.volume_states import has_directory
 from covey.wording.nodes import unfinished_reboot_text
 from manager.ca.admission import check_feature_level
 from manager.group.roles import quorum
@@ -21,9 +21,7 @@ from manager.images.catalog import only_copies_on
 from manager.raft.entry import Member
 from manager.store.draft import Draft
 from manager.store.view import BY_NODE, View
-from manager.volumes.awaited_backups import awaited_backups
-from manager.volumes.claims import forget_node, of_present_services
-from manager.volumes.standby_records import standby_of
+from manager.volumes.reports import node_removed
 
 
 def update_node(
@@ -66,11 +64,10 @@ def check_one_reboot(draft: Draft, node_id: str) -> None:
             raise FailedPrecondition(unfinished_reboot_text(other))
 
 
-def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]:
+def remove_node(draft: Draft, node_id: str, force: bool) -> list[Volume]:
     """Remove a node from the cluster. Its certificate is refused from then on.
 
-    Returns its volumes that have data, with the claims of the services that now go on without it. Those that wait
-    for their backups are left out.
+    Returns its volumes that have data, as they were. The tasks that are bound to them go on waiting.
     """
     node = _get_node(draft, node_id)
     name = node_name(node)
@@ -89,35 +86,30 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]
             "the node until another one has a copy, load the image again, or use --force to lose it"
         )
     _check_standbys(draft, node, force=force)
-    forgotten = forget_node(draft, node_id, name)
+    found = (each for each in draft.find(Volume, BY_NODE, node_id) if each.is_written and has_directory(each))
+    lost = [each for each in found if not each.is_remote and each.state is not VolumeState.OLD]
+    node_removed(draft, node)
     draft.delete(Node, node_id)
-    awaited = {each.volume for each in awaited_backups(draft) if each.node_id == node_id}
-    return [
-        replace(each, claims=tuple(of_present_services(draft, each.claims)))
-        for each in sorted(forgotten, key=lambda each: each.name)
-        if has_local_data(each) and each.name not in awaited
-    ]
+    return sorted(lost, key=lambda each: each.name)
 
 
 def _check_standbys(draft: Draft, node: Node, *, force: bool) -> None:
-    """Refuse to remove a node whose slots would then start empty, although their data has a standby, or that keeps
-    the standby of a lost volume.
+    """Refuse to remove a node whose needed volume has a standby to switch to, or that keeps the standby of a lost one.
 
     A cluster that is recovered on new hosts removes all old nodes by force, and they may keep each other's standbys.
     """
     unheard = {id for cluster in draft.all(Cluster) for id in cluster.unheard_nodes}
-    for copy in draft.find(VolumeLocation, BY_NODE, node.id):
-        standby = standby_of(draft, copy)
-        if standby is None or (force and {node.id, standby.node_id} <= unheard):
+    for volume in draft.find(Volume, BY_NODE, node.id):
+        if force and {node.id, standby_node(volume)} <= unheard:
             continue
-        if is_complete(standby) and (services := services_needing(draft, copy)):
+        if is_complete(volume) and (services := services_needing(draft, volume)):
             name, service = node_name(node), services[0]
             keep = f"covey node update --availability drain --move-volumes {name}"
             give_up = f"covey service update --standby off {service}"
             if node.status.state is not NodeState.READY:
                 keep, give_up = f"covey node recover {name}", f"covey service start --empty {service}"
             raise FailedPrecondition(
-                f"node {name} has volume {copy.name} of service {service}, which has a standby; switch to that "
+                f"node {name} has volume {volume.name} of service {service}, which has a standby; switch to that "
                 f"first ({keep}), or give it up ({give_up})"
             )
     if not force and (sources := last_standbys_on(draft, node.id)):

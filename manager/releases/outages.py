@@ -11,6 +11,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from covey import limits
+from covey.model.data_waits import awaits_data
 from covey.model.objects import Service, Task
 from covey.model.reasons import TaskReason
 from covey.model.services.serving import is_open_to_clients, serves
@@ -96,7 +97,7 @@ def _has_completed(tasks: Sequence[Task]) -> bool:
 
 def _waits_for_node(view: View, tasks: Sequence[Task]) -> bool:
     wanted = (task for task in tasks if task.desired_state.wants_up)
-    return any(not is_open_to_clients(view, each) if each.node_id else each.missing_data for each in wanted)
+    return any(not is_open_to_clients(view, each) if each.node_id else awaits_data(each) for each in wanted)
 
 
 def _ended_by_itself(view: View, task: Task) -> bool:

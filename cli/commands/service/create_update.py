@@ -233,10 +233,11 @@ async def _update(
     echo(service)
     image = image_of(after) if "image" in chosen else ""
     if after.revision.number == before.revision.number:
-        was, now = before.service, after.service
-        if len(now.left_files) + len(now.lost_data) < len(was.left_files) + len(was.lost_data):
+        if len(after.left_data) < len(before.left_data):
             print_notes(
-                [f"{was.name} goes on without its earlier data; that is no longer listed as a problem"]
+                [
+                    f"{after.service.name} goes on without its earlier data; that is no longer listed as a problem"
+                ]
             )
         return dataclasses.replace(_unchanged(before, only_image), image=image)
     restarts = after.revision.restart_generation != before.revision.restart_generation

@@ -1,7 +1,8 @@
 """Scales, stops, starts, restarts, rolls back and promotes services, and drains and activates nodes.
 
 A GET shows the plan and the command, in a form with the version of the object for which the plan was made. The POST is
-for that version only: if the object has changed, nothing is done, and the new plan is shown.
+for that version only: if the object has changed, nothing is done, and the new plan is shown. A risky change
+needs a confirmation, which sends the code of the plan's risks.
 """
 
 # shell: asks a manager for plans, and for changes
@@ -15,6 +16,7 @@ from msgspec.structs import replace
 
 from covey.client import actions
 from covey.client.cluster import ClusterClient
+from covey.client.risk_codes import accepting
 from covey.client.views import Plan, ServiceDetail
 from covey.errors import Conflict, InvalidArgument, Refused
 from covey.model.difference import FieldChange
@@ -125,12 +127,13 @@ async def plan_for_service(visit: Visit) -> Html:
         warnings=plan.warnings,
         harms=plan.harms,
         refusal=refusal,
+        risk_code=plan.risk_code,
     )
 
 
 async def act_on_service(visit: Visit) -> SeeOther:
     """Do what the plan showed."""
-    client = visit.client()
+    client = confirmed_client(visit)
     detail = await client.get_service(visit.match["name"])
     action = _service_action(visit, client, detail)
     done = await act_if_unchanged(visit, detail.service.meta.version, action.fields, action.act)
@@ -164,18 +167,24 @@ async def plan_for_node(visit: Visit) -> Html:
         warnings=warnings,
         harms=warnings[: len(set(node_plan_harms(plan)))],  # they come first
         refusal="",
+        risk_code=plan.risk_code,
     )
 
 
 async def act_on_node(visit: Visit) -> SeeOther:
     """Do what the plan showed."""
-    client = visit.client()
+    client = confirmed_client(visit)
     node = await client.get_node(visit.match["node"])
     version = node.meta.version
     done = await act_if_unchanged(
         visit, version, {}, partial(client.update_node, node.id, version, _wanted(visit, node))
     )
     return SeeOther(url("nodes", node.id) if done else visit.here(changed=1))
+
+
+def confirmed_client(visit: Visit) -> ClusterClient:
+    """Return a client that accepts the risks which the form has confirmed, and no others."""
+    return accepting(visit.client(), visit.form.get("risk", ""))
 
 
 async def act_if_unchanged(

@@ -18,7 +18,7 @@ from covey.wording.plan import task_lines
 from covey.wording.releases import image_text, shown_services, target_text
 
 from ..page import Html, SeeOther, Visit, stack_url
-from .actions import act_if_unchanged
+from .actions import act_if_unchanged, confirmed_client
 from .service import network_names
 from .services import shown_release
 
@@ -87,6 +87,7 @@ async def plan_rollback(visit: Visit) -> Html:
         target=target,
         refusal=refusal,
         harms=harms,
+        risk_code=plan.risk_code,
         warnings=list(dict.fromkeys([*harms, *plan.warnings, *of_tasks])),
         notes=plan.notes,
         steps=[
@@ -105,7 +106,7 @@ async def plan_rollback(visit: Visit) -> Html:
 async def roll_back(visit: Visit) -> SeeOther:
     """Do what the plan showed."""
     name, to, last = visit.match["name"], visit.number("to", 0), visit.number("last", 0)
-    act = partial(visit.client().roll_back_stack, name, to=to, last_release=last)
+    act = partial(confirmed_client(visit).roll_back_stack, name, to=to, last_release=last)
     version = _version((await _members(visit)).values())
     is_done = await act_if_unchanged(visit, version, {"to": to, "last": last}, act)
     return SeeOther(stack_url(name) if is_done else visit.here(to=to, changed=1))

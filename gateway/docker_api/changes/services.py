@@ -8,9 +8,12 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.client.retry import retry_on_conflict, under_free_name
+from covey.client.stored_volumes import read_volumes
 from covey.client.views import ServiceDetail
-from covey.client.volume_owners import check_of_no_project, stack_volumes
+from covey.client.volume_owners import check_of_no_project
+from covey.derived.stack_volumes import foreign_volume_texts, missing_volume_text, stack_volumes
 from covey.docker_json import DockerServiceSpec, revision_spec, wording_of
+from covey.docker_json.containers import DockerContainerSpec
 from covey.docker_json.parse import no_effect
 from covey.docker_json.parse.registry import registry_auth
 from covey.docker_json.parse.services import (
@@ -22,11 +25,15 @@ from covey.docker_json.parse.services import (
 from covey.errors import FailedPrecondition, NotFound, Refused
 from covey.ids import abbreviates, short_id_text
 from covey.model.names import default_name
+from covey.model.objects import Volume
 from covey.model.services.autoscaling import requested_version
 from covey.model.specs import ServiceSpec
+from covey.model.stacks import stack_of
 from covey.model.updates.history import previous_revision
 from covey.model.updates.task_changes import needs_new_tasks
+from covey.model.volumes import is_volume_name
 
+from ..compose_guard import service_specs
 from ..docker_request import DockerRequest
 from ..errors import Outdated
 from .request import ChangeRequest, DockerAnswer, Routes
@@ -62,7 +69,7 @@ async def _create_on(
     request: ChangeRequest, asked: DockerServiceSpec, networks: Mapping[str, str]
 ) -> DockerAnswer:
     spec = _with_login(request, new_service(asked, networks))
-    await check_of_no_project(request.cluster, stack_volumes([spec]))
+    await _check_volumes(request, asked, spec, None)
 
     async def create(name: str) -> tuple[str, Sequence[str]]:
         return await request.cluster.create_service(
@@ -103,7 +110,7 @@ async def _replace_spec(
     """
     current, shown = found.revision.spec, revision_spec(found.revision)
     spec = updated_service(current, asked, _networks(request.read, asked), shown)
-    await check_of_no_project(request.cluster, stack_volumes([spec]) - stack_volumes([current]))
+    await _check_volumes(request, asked, spec, current)
     new_tasks = needs_new_tasks(current, spec) or (spec.mode.kind.job and spec != current)
     warnings = await request.cluster.update_service(
         found.service.id,
@@ -113,6 +120,30 @@ async def _replace_spec(
         docker_wording=wording_of(asked, spec),
     )
     return (*no_effect.of_service(request.body), *warnings)
+
+
+async def _check_volumes(
+    request: ChangeRequest, asked: DockerServiceSpec, spec: ServiceSpec, current: ServiceSpec | None
+) -> None:
+    """Refuse the volumes that a stack cannot have.
+
+    `docker stack deploy` sends each volume with options, which have the stack's label unless it is external. A plain
+    `--mount-add` has none.
+    """
+    had = [current] if current else []
+    await check_of_no_project(request.cluster, own := stack_volumes([spec]) - stack_volumes(had))
+    sent = (asked.TaskTemplate.ContainerSpec or DockerContainerSpec()).Mounts
+    names = {each.Source for each in sent if each.VolumeOptions is not None and is_volume_name(each.Source)}
+    names -= {mount.source for each in had for mount in each.task.container.mounts}
+    if not (names and (stack := stack_of(spec.labels))):
+        return
+    volumes = [each for name in names for each in (await read_volumes(request.cluster, name)).all(Volume)]
+    faults = [missing_volume_text(each) for each in sorted(names - own - {each.name for each in volumes})]
+    faults += foreign_volume_texts(
+        stack, own, volumes, list(service_specs((await request.read_again()).tables))
+    )
+    if faults:
+        raise FailedPrecondition("\n".join(faults))
 
 
 async def _roll_back(request: ChangeRequest, found: ServiceDetail) -> Sequence[str]:

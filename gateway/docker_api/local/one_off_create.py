@@ -13,6 +13,7 @@ from covey.client.cluster import ClusterClient
 from covey.client.cluster_images import ClusterImages
 from covey.client.image_lists import find_anywhere
 from covey.client.one_offs import NotStarted, OneOffs
+from covey.client.stored_volumes import read_volumes
 from covey.docker_json.containers import DockerContainerConfig
 from covey.docker_json.parse import decode, no_effect
 from covey.docker_json.parse.one_off_wording import image_defaults, one_off_wording
@@ -21,8 +22,8 @@ from covey.errors import AlreadyExists, InvalidArgument, NotFound
 from covey.model.cluster_images import as_tags, has_repo_digest, is_pinned_name
 from covey.model.containers.compose_client import project_of
 from covey.model.images.reference import parse
-from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
+from covey.model.objects import Volume
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, follows_docker, generated_name, on_node
 from covey.model.placement.sidecars import with_owner
 from covey.model.specs import ServiceSpec
@@ -71,7 +72,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
             check_project(tables, project)
             volumes = {each.name: each.labels for each in await find_volumes(request)}
             check_container(tables, project, spec, volumes)
-            check_current_copies(spec, status.answered_by, await cluster.list_volume_locations())
+            check_current_copies(spec, status.answered_by, (await read_volumes(cluster)).all(Volume))
         if spec.task.network_of:
             spec = with_owner(
                 spec, await _owners_id(request, OneOffs(cluster), spec.task.network_of, project)
@@ -124,7 +125,7 @@ async def _prepare(
     if removes:
         hold_until_started(request.host, made.service_id, made.task_id)
     try:
-        left = left_data(await runs.wait_prepared(made.service_id, made.task_id))
+        await runs.wait_prepared(made.service_id, made.task_id)
         if spec.task.container.tty and len(console) == 2 and all(0 < each <= 0xFFFF for each in console):
             await resize_terminal(request, made.task_id, console[0], console[1])
     except BaseException as error:
@@ -135,7 +136,7 @@ async def _prepare(
         if isinstance(error, NotStarted):
             raise start_error(error) from error
         raise
-    return made.service_id, (*made.warnings, *([borrowed_text(left)] if left else []))
+    return made.service_id, made.warnings
 
 
 async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) -> _FoundImage:

@@ -3,6 +3,7 @@
 # shell: asks the agent of this node
 
 import json
+import logging
 from collections.abc import Sequence
 from functools import partial
 
@@ -10,11 +11,12 @@ import msgspec
 from aiohttp import web
 
 from covey import docker_json
+from covey.client.created_volumes import wait_for_record
 from covey.client.volume_owners import find_copies
 from covey.client.volume_removal import VolumeRemoval, prune_on_host, remove_on_host
 from covey.client.volumes import NodeVolume, volume_from
 from covey.docker_json.parse.decode import decode
-from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
+from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.model.containers.compose_client import OWNER_LABEL, project_of
 from covey.v1.containers_pb2 import ContainerDetails
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
@@ -27,6 +29,8 @@ from ..http_answers import HEADERS, json_answer
 from .local_request import LocalRequest, LocalRoute, id_of, is_one_off
 
 _ON_MANAGERS = "Run `docker compose` on the socket of a manager"
+
+log = logging.getLogger(__name__)
 
 
 class _VolumeWanted(msgspec.Struct):
@@ -89,7 +93,13 @@ async def _create(request: LocalRequest) -> web.Response:
         name=wanted.Name, driver=wanted.Driver, labels=labels, options=wanted.DriverOpts or {}
     )
     answer = await _ask(request, NodeCallRequest(create_volume=message))
-    return json_answer(201, docker_json.volume(volume_from(answer.volumes.volumes[0])))
+    created = volume_from(answer.volumes.volumes[0])
+    try:
+        async with request.manager() as cluster:
+            await wait_for_record(cluster, created.name)
+    except Unavailable as error:  # a node creates volumes also without a manager
+        log.debug("not waiting for the record of volume %s: %s", created.name, error)
+    return json_answer(201, docker_json.volume(created))
 
 
 async def _remove(request: LocalRequest) -> web.Response:

@@ -1,13 +1,10 @@
 """The report of a dry run: what happened to a service's tasks, as steps in the order in which they began."""
 
-from collections.abc import Iterator
-
 from msgspec.structs import replace
 
-from covey.model.data_waits import waits_for_ever
-from covey.model.missing_data import awaited_data, left_data, left_text
-from covey.model.names import listed
-from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
+from covey.model.data_reports import left_data
+from covey.model.data_waits import awaits_data, waits_for_ever
+from covey.model.objects import Node, Revision, Service, Task
 from covey.model.quantity import counted
 from covey.model.services.dependencies import describe_wait, held_for, waits_for
 from covey.model.services.jobs import extent
@@ -16,8 +13,6 @@ from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.specs import ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, TaskState, UpdateOrder
 from covey.model.updates.stable_revision import current_revision
-from covey.model.volume_sharing import SEPARATE
-from covey.model.volumes import local_mounts, volume_name
 from covey.v1.control_pb2 import (
     PLAN_ACTION_CREATE,
     PLAN_ACTION_KEEP,
@@ -26,9 +21,8 @@ from covey.v1.control_pb2 import (
     PlanAction,
     PlanStep,
 )
-from manager.store.lookup import name_of_node
 from manager.store.transaction import Change
-from manager.store.view import BY_SERVICE, BY_VOLUME, View
+from manager.store.view import BY_SERVICE, View
 from manager.volumes.data_notes import notes
 
 INCOMPLETE = "the plan is incomplete: computing all of it would take too long"
@@ -109,25 +103,7 @@ class PlanReport:
         may_get_node = any(not (task.node_id or task.status.err) for task in left)
         is_down = self._served and not (may_serve or may_get_node or self._kind.job)
         outage = [f"{service.name} would have no running task"] if is_down else []
-        return [*outage, *notes(service, self._on_empty_volumes()), *self._data_warnings(service)]
-
-    def _on_empty_volumes(self) -> Iterator[tuple[Task, str]]:
-        """Find new replicas whose volume has its data on other nodes. Global services are meant to have one on each."""
-        for task in () if self._kind.everywhere else self._latest.values():
-            node, revision = self._view.get(Node, task.node_id), self._view.get(Revision, task.revision_id)
-            if node is None or revision is None or task.id in self._had_node or task.missing_data is not None:
-                continue
-            is_intended = revision.spec.task.placement.volume_sharing == SEPARATE
-            for mount in () if is_intended else local_mounts(revision.spec):
-                name = volume_name(mount, revision.spec, task, node)
-                copies = self._view.find(VolumeLocation, BY_VOLUME, name)
-                holders = {each.node_id for each in copies if each.used}
-                if holders and node.id not in holders and not any(each.shared for each in copies):
-                    where = listed(sorted(name_of_node(self._view, id) for id in holders))
-                    yield (
-                        task,
-                        f"would start with an empty volume {name}: its data is on node {where}, and is not copied",
-                    )
+        return [*outage, *self._data_warnings(service)]
 
     def _data_warnings(self, service: Service) -> list[str]:
         """Say which tasks wait for their data although no step shows them, and whose wait would run out.
@@ -136,13 +112,14 @@ class PlanReport:
         """
         texts = list[tuple[Task, str]]()
         for task in self._latest.values():
-            if awaited_data(task) and task.id not in self._made:
+            if awaits_data(task) and task.id not in self._made:
                 texts.append((task, task.status.err))
             elif (left := left_data(task)) is not None and task.id not in self._had_node:
-                node_exists = self._view.get(Node, left.node_id) is not None
                 if waited := self._waited.get(slot_key(self._kind, task)):
                     texts.append((task, waited))
-                    texts.append((task, left_text(left, node_exists=node_exists, verb="would start")))
+                    texts.append(
+                        (task, f"would start without its data in {left.volume} on node {left.node_name}")
+                    )
         return notes(service, texts)
 
     def _why_stopped(self, task: Task, service: Service) -> str:
@@ -160,7 +137,7 @@ class PlanReport:
 
     def _take(self, task: Task) -> None:
         self._latest[task.id] = task
-        if awaited_data(task) and not waits_for_ever(task):
+        if awaits_data(task) and not waits_for_ever(task):
             self._waited[slot_key(self._kind, task)] = task.status.err
         if task.revision_id not in self._numbers:
             revision = self._view.get(Revision, task.revision_id)

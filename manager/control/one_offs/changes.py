@@ -5,8 +5,11 @@ from random import Random
 
 from msgspec.structs import replace
 
+from covey.derived.bindings import counts_as_written
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import new_id
+from covey.model.binding_owners import CLUSTER
+from covey.model.names import node_name
 from covey.model.nodes.past_agents import has_kept_files
 from covey.model.objects import Meta, Node, Revision, Service, Task, TaskStatus
 from covey.model.one_offs import check_takes_tasks, newest_task, node_with_files
@@ -20,7 +23,8 @@ from manager.control.services.sidecars import require_owner, with_joined_task
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.lookup import confines_strictly
-from manager.store.view import BY_SERVICE
+from manager.store.view import BY_NODE, BY_SERVICE
+from manager.volumes.homes import allowed_nodes, homes_of
 
 from .host_ports import check_host_ports
 
@@ -40,11 +44,25 @@ def create(
         raise InvalidArgument(
             "one-off: the spec describes a service, not a single container; use `covey service create`"
         )
+    _check_reach(draft, spec)
     service = put_service(draft, with_joined_task(draft, spec), rng, author, docker_wording=wording)
     draft.put(replace(service, unstarted=True, one_off=True))
     if leased:
         set_leased(draft, service.id, leased=True)
     return _put_task(draft, current_revision(draft, service), rng, now_ns)
+
+
+def _check_reach(draft: Draft, spec: ServiceSpec) -> None:
+    """Refuse a container whose constraints keep it from a volume that services have. It would wait for ever."""
+    wants = homes_of(draft, spec, 1) if spec.task.container.mounts else ()
+    for volume in (e for want in wants if want.binding and want.owner == CLUSTER for e in want.volumes):
+        home = draft.get(Node, volume.home)
+        has_data = counts_as_written(draft, volume, draft.find(Task, BY_NODE, volume.home))
+        if home is not None and has_data and home.id not in allowed_nodes(draft, spec):
+            raise FailedPrecondition(
+                f"volume {volume.name} is on node {node_name(home)}, which the constraints exclude; run the container "
+                "there, or give it another volume"
+            )
 
 
 def prepare(

@@ -6,15 +6,17 @@ Its revisions, one for each start, are changed in place. The allocator and its a
 from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument
+from covey.model.binding_owners import owning_service
 from covey.model.networks import predefined
-from covey.model.objects import Revision, Task, VolumeLocation
+from covey.model.objects import Binding, Revision, Task, Volume
 from covey.model.one_offs import is_over, starts_once
 from covey.model.specs import ServiceSpec
 from manager.allocator.address_claims import claim_addresses
 from manager.control.services.changes import check_no_container_named, with_networks, with_wording
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
-from manager.volumes.copies import with_claims_amended
+from manager.volumes import records
+from manager.volumes.upgrade import require_migrated
 
 from .changes import get_one_off, mark_handled
 
@@ -69,6 +71,18 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
         claim_addresses(draft, replace(spec, name=service.name), before)
     draft.touch(replace(service, name=spec.name, ended=ended))
     mark_handled(draft, tasks if ended else ())
-    for location in draft.find(VolumeLocation, BY_SERVICE, service.name):
-        claims = (replace(c, service=spec.name) if c.service == service.name else c for c in location.claims)
-        draft.put(with_claims_amended(location, dict.fromkeys(claims)))
+    if spec.name != service.name:
+        _rename_bindings(draft, service.name, spec.name)
+
+
+def _rename_bindings(draft: Draft, old: str, new: str) -> None:
+    """Bindings know a container by its name."""
+    for binding in draft.find(Binding, BY_SERVICE, old):
+        require_migrated(draft, "renaming a container that has a volume")
+        users = (replace(each, service=new) if each.service == old else each for each in binding.users)
+        renamed = replace(binding, users=tuple(dict.fromkeys(users)))
+        if owning_service(binding) == old and (volume := draft.get(Volume, binding.volume_id)) is not None:
+            own = records.bind(draft, new + binding.owner.removeprefix(old), volume)
+            records.unbind(draft, binding)
+            renamed = replace(renamed, id=own.id, meta=own.meta, owner=own.owner)
+        draft.put(renamed)

@@ -1,12 +1,12 @@
 """Creates, changes, rolls back, stops, starts and removes services, as people ask.
 
 * `changes` does this in a draft. Its functions are called again if what they read has changed in the meantime, so they
-  must do nothing else. `host_names` adds the host name that a server needs to find its data.
+  must do nothing else. `host_names` and `database_volumes` add the names that a server needs to keep its data.
 * `kept_protections` decides which allow lists, logins, backups and standbys a deploy keeps, also one by Docker's API.
 * `change_warnings` collects the warnings of updates, deploys and rollbacks. `image_volumes` says which of an image's
   volumes they are about.
-* `volume_notes` warns of tasks that write to the same files, and of volumes that get several copies; `member_notes`
-  of members that get new addresses.
+* `volume_notes` warns of tasks that write to the same files, and of volumes that are on one node only;
+  `member_notes` of members that get new addresses.
 * `details` collects what people see of a service and its history; `notes` has the notes and warnings about it,
   and `access_notes` and `backup_notes` those about its limits and its backups; `route_notes` has those about
   requests that go to another service, or in another protocol.

@@ -11,7 +11,7 @@ from covey.model.services.service_counts import count_tasks
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, TaskState
 from covey.model.updates.stable_revision import current_revision, stable_revision
-from covey.model.volumes import claimed_folders, local_mounts
+from covey.model.volumes import local_mounts, writes_files
 from covey.v1.control_pb2 import ServiceDetail
 from covey.v1.objects_pb2 import Revision as RevisionMessage
 from covey.v1.objects_pb2 import Service as ServiceMessage
@@ -26,7 +26,7 @@ from manager.store.view import BY_SERVICE, BY_STATE, View
 from manager.timeline import with_start_of_traffic
 from manager.volumes.data_notes import awaited_notes, left_notes
 
-from .volume_notes import sharing_notes
+from .volume_notes import split_notes
 
 
 def service_detail(view: View, service: Service) -> ServiceDetail:
@@ -41,9 +41,9 @@ def add_data_notes(
     detail: ServiceDetail, view: View, service: Service, revisions: Sequence[Revision], tasks: Sequence[Task]
 ) -> None:
     """Say which tasks wait for their data, and which data the service went on without."""
-    if any(local_mounts(each.spec) or claimed_folders(each.spec) for each in revisions):
+    if any(local_mounts(each.spec) or writes_files(each.spec) for each in revisions):
         detail.awaited_data.extend(awaited_notes(service, tasks))
-        detail.left_data.extend([*left_notes(view, service, tasks), *sharing_notes(view, service)])
+        detail.left_data.extend([*left_notes(view, service, tasks), *split_notes(view, service)])
 
 
 def revisions_detail(view: View, service: Service) -> ServiceDetail:

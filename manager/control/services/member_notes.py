@@ -1,14 +1,14 @@
 """Warns of members of clustered software that start on their old data with new addresses (ADR 60). Pure."""
 
 from covey.model.names import listed
-from covey.model.objects import Node, Task, VolumeLocation
+from covey.model.objects import Binding, Node, Task, Volume
 from covey.model.specs import ServiceSpec
 from covey.model.volumes import has_members, member_mounts, volume_name
 from manager.store.view import BY_VOLUME, View
 
 
 def address_warnings(view: View, spec: ServiceSpec) -> list[str]:
-    """The addresses are kept in the claims, which end when a volume is removed, even if its files come back."""
+    """The addresses are kept in the bindings, which end when a volume is removed, even if its files come back."""
     if not (has_members(spec) and spec.task.networks):
         return []
     names = (
@@ -25,5 +25,5 @@ def address_warnings(view: View, spec: ServiceSpec) -> list[str]:
 
 
 def _has_returned(view: View, name: str) -> bool:
-    copies = view.find(VolumeLocation, BY_VOLUME, name)
-    return any(each.restored_ns and each.used for each in copies) and not any(each.claims for each in copies)
+    is_restored = any(each.generation and each.is_written for each in view.find(Volume, BY_VOLUME, name))
+    return is_restored and not view.find(Binding, BY_VOLUME, name)

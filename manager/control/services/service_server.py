@@ -25,7 +25,7 @@ from manager.control.dryrun.dry_runner import DryRunner, WriteChange
 from manager.control.paging import split_pages
 from manager.control.stacks.makers import check_member
 from manager.control.volumes.empty_start import start_empty
-from manager.data_check.check import check_change
+from manager.data_check.check import check_change, judge
 from manager.orchestrator.deletion import awaits_only_down_nodes
 from manager.releases.records import record_image_changes
 from manager.store.draft import Draft
@@ -35,7 +35,7 @@ from manager.store.store import Store
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged
-from manager.volumes.unfinished_restores import check_no_unfinished_restore
+from manager.volumes.restores import check_not_restoring
 
 from . import changes, details
 from .change_warnings import rollback_warnings
@@ -107,7 +107,7 @@ class ServiceServer:
             service = changes.create_service(draft, spec, self._rng, author, docker_wording=wording)
             if request.stopped:
                 changes.stop_service(draft, service.id)
-            return service, check_change(draft, accepted=caller.accepts_risk)
+            return service, check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code)
 
         service, risks = await self._store.update(create)
         return pb.CreateServiceResponse(service_id=service.id, warnings=[*warnings, *risks], risks=risks)
@@ -139,7 +139,7 @@ class ServiceServer:
                 docker_wording=request.docker_wording,
             )
             record_image_changes(draft, time.time_ns())
-            return check_change(draft, accepted=caller.accepts_risk, named=[spec.name])
+            return check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code, named=[spec.name])
 
         warnings += (risks := await self._store.update(update))
         if spec.autoscale is not None and (service := self._store.get(Service, request.service_id)):
@@ -190,7 +190,7 @@ class ServiceServer:
             spec = present_spec()
             warnings = [f"service {spec.name} {text}" for text in kept_by_rollback(spec, restored.spec)]
             warnings += rollback_warnings(draft, [spec], [before])
-            risks = check_change(draft, accepted=caller.accepts_risk)
+            risks = check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code)
             return pb.RollBackServiceResponse(
                 revision=restored.number, warnings=warnings + risks, risks=risks
             )
@@ -217,9 +217,8 @@ class ServiceServer:
         self, request: pb.StartServiceRequest, caller: Caller
     ) -> pb.StartServiceResponse:
         def start(draft: Draft) -> list[str]:
-            check_no_unfinished_restore(draft, changes.get_service(draft, request.service_id))
-            changes.start_service(draft, request.service_id)
-            return check_change(draft, accepted=caller.accepts_risk)
+            _start(draft, request.service_id)
+            return check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code)
 
         risks = await self._store.update(start)
         return pb.StartServiceResponse(warnings=risks, risks=risks)
@@ -228,13 +227,15 @@ class ServiceServer:
         self, request: pb.StartServiceEmptyRequest, caller: Caller
     ) -> pb.StartServiceEmptyResponse:
         slot = request.slot if request.HasField("slot") else None
-        tasks = await self._store.update(lambda draft: start_empty(draft, request.service_id, slot))
+        tasks = await self._store.update(
+            lambda draft: start_empty(draft, request.service_id, slot, time.time_ns())
+        )
         return pb.StartServiceEmptyResponse(tasks=[details.task_message(self._store, task) for task in tasks])
 
     async def _plan_service(self, request: pb.PlanServiceRequest, caller: Caller) -> pb.PlanServiceResponse:
         write_change, warnings = await self._change_to_plan(request)
         write_change(draft := Draft(self._store), self._rng)
-        risks = check_change(draft, accepted=caller.accepts_risk, plan=True)
+        risks, code = judge(draft, accepted=caller.accepts_risk, code=caller.risk_code, plan=True)
         result = await self._dry_runner.run(write_change)
         before = result.before if result.before is not None else ServiceSpec()
         names = {network.id: network.spec.name for network in self._store.all(Network)}
@@ -249,6 +250,7 @@ class ServiceServer:
             rollout=result.rollout,
             lingering=result.lingering,
             notes=result.notes,
+            risk_code=code,
         )
 
     async def _change_to_plan(self, request: pb.PlanServiceRequest) -> tuple[WriteChange, list[str]]:
@@ -265,7 +267,7 @@ class ServiceServer:
             return service_id
 
         def stop_or_start(draft: Draft, _rng: Random) -> str:
-            (changes.stop_service if request.stopped else changes.start_service)(draft, service_id)
+            (changes.stop_service if request.stopped else _start)(draft, service_id)
             return service_id
 
         if request.HasField("stopped"):
@@ -404,6 +406,11 @@ class ServiceServer:
             response.tasks.extend([details.task_message(self._store, task) for task in page])
             await give_way(begun_s)
         return response
+
+
+def _start(draft: Draft, service_id: str) -> None:
+    check_not_restoring(draft, changes.get_service(draft, service_id))
+    changes.start_service(draft, service_id)
 
 
 def _concerns(change: Change, service_id: str) -> bool:

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.database_volumes import kept_server
 from covey.errors import CoveyError, Refused, Unavailable
 from covey.feature_level import FEATURE_LEVEL, needed_by_managers
 from covey.images.registry import ResolvedImage
@@ -28,6 +29,7 @@ from manager.store.store import Store
 from . import changes
 from .backup_notes import has_new_backups
 from .change_warnings import SpecChange, SpecOrigin, change_warnings
+from .database_volumes import keeps_tasks, with_database_volumes
 from .kept_protections import keep_in_docker_update
 from .last_image import last_image
 from .older_clients import with_unknown_fields
@@ -99,7 +101,11 @@ class SpecChecker:
         if by_docker:
             spec = replace(spec, task=replace(spec.task, placement=sent.task.placement))
         is_new = has_new_backups(spec, before if spec.one_off is None else None)
-        declared = await self._declared_volumes(spec) if is_new else ()
+        present = self._store.get(Service, service_id)  # its revision may have gone during the look-up
+        may_name = bool(kept_server(spec)) and (force or not keeps_tasks(self._store, present, spec))
+        declared = await self._declared_volumes(spec) if is_new or may_name else ()
+        present = self._store.get(Service, service_id)
+        spec = with_database_volumes(self._store, spec, present, declared, force=force)
         change = SpecChange(spec, before, declared, force)
         return spec, [*kept, *warnings, *change_warnings(self._store, SpecOrigin.UPDATE, [change])]
 

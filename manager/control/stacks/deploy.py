@@ -8,12 +8,13 @@ from random import Random
 from msgspec import Struct
 from msgspec.structs import replace
 
+from covey.derived.stack_volumes import foreign_volume_texts, stack_volumes
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
 from covey.model.containers.compose_client import project_of
 from covey.model.difference import FieldChange, changes
 from covey.model.names import listed
 from covey.model.networks import network_options
-from covey.model.objects import FileContent, Network, Service, StoredFile, content_id
+from covey.model.objects import FileContent, Network, Service, StoredFile, Volume, content_id
 from covey.model.services.autoscaling import scales_itself
 from covey.model.specs import FileReference, NetworkSpec, ServiceSpec
 from covey.model.stacks import NewFile, StackMaker, stack_of
@@ -21,7 +22,6 @@ from covey.model.states import FileKind
 from covey.model.templates.file_template import InvalidFile
 from covey.model.updates.known_warnings import known_warnings, warning_digest
 from covey.model.updates.stable_revision import current_revision
-from covey.model.updates.task_changes import needs_new_tasks
 from covey.v1.control_pb2 import (
     STACK_ACTION_CREATE,
     STACK_ACTION_KEEP,
@@ -40,9 +40,9 @@ from manager.control.services.changes import (
     create_service,
     get_service,
     remove_service,
-    requested_spec,
     update_service,
 )
+from manager.control.services.database_volumes import keeps_tasks, with_database_volumes
 from manager.control.services.details import removal_warnings
 from manager.control.services.image_volumes import unused_volume_notes
 from manager.control.services.kept_protections import (
@@ -58,7 +58,7 @@ from manager.releases.records import record_deploy
 from manager.releases.returning_images import returning_image_warnings
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
-from manager.store.view import BY_NAME, file_key
+from manager.store.view import BY_NAME, BY_VOLUME, file_key
 
 from .anonymous_volumes import anonymous_warnings, with_named_volumes
 from .kept_settings import with_kept_replicas_of, with_kept_settings
@@ -168,6 +168,7 @@ class _StackWriter:
         present = services_of(self._draft, self._stack.name)
         before = {name: current_revision(self._draft, each).spec for name, each in present.items()}
         parts = list[DeployedPart]()
+        self._check_volumes()
         if self._stack.services:  # first, so that others can have their ports
             parts += self._others(present)
         for network in self._stack.networks:
@@ -273,6 +274,16 @@ class _StackWriter:
                     self._warnings += removal_warnings(self._draft, service)
                 action = STACK_ACTION_REMOVE if self._stack.prune else STACK_ACTION_KEEP
                 yield DeployedPart(action, "service", service.id, name)
+
+    def _check_volumes(self) -> None:
+        """Refuse the volumes of other stacks. Call it before any service is written."""
+        draft, names = self._draft, stack_volumes(self._stack.services)
+        services = (e for e in (draft.all(Service) if names else ()) if not (e.pending_delete or e.one_off))
+        specs = [current_revision(draft, each).spec for each in services]
+        volumes = [each for name in names for each in draft.find(Volume, BY_VOLUME, name)]
+        self._refusals += map(
+            FailedPrecondition, foreign_volume_texts(self._stack.name, names, volumes, specs)
+        )
 
     def _check_ports(self, parts: list[DeployedPart], before: dict[str, ServiceSpec]) -> None:
         """Refuse ports and routes that two services have now that all are written. Until then, they may be on the move.
@@ -438,20 +449,12 @@ class _StackWriter:
         )
 
     def _with_named_volumes(self, spec: ServiceSpec, service: Service | None) -> ServiceSpec:
-        """Name the anonymous volumes of a Compose project, so that they outlive its tasks."""
-        if self._stack.maker is not StackMaker.COMPOSE:
-            return spec
-        before = None if service is None else current_revision(self._draft, service)
-
-        def keeps_tasks(wanted: ServiceSpec) -> bool:
-            if service is None or before is None or service.stopped:
-                return False
-            after = requested_spec(self._draft, before, wanted, force=False)
-            stays = after.task.placement.constraints == before.spec.task.placement.constraints
-            return stays and not needs_new_tasks(before.spec, after)
-
+        """Name the anonymous volumes of a Compose project or a database server, so that they outlive its tasks."""
         declared = self._stack.image_volumes.get(spec.name, ())
-        return with_named_volumes(spec, None if before is None else before.spec, declared, keeps_tasks)
+        if self._stack.maker is StackMaker.COMPOSE:
+            before = None if service is None else current_revision(self._draft, service).spec
+            spec = with_named_volumes(spec, before, declared, partial(keeps_tasks, self._draft, service))
+        return with_database_volumes(self._draft, spec, service, declared or ())
 
     def _warn_of_volumes(self, spec: ServiceSpec, *, has_new_tasks: bool) -> None:
         if has_new_tasks:

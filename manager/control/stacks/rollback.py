@@ -50,6 +50,7 @@ class RolledBackStack(Struct, frozen=True):
     target: int
     risks: tuple[str, ...] = ()
     skipped: tuple[str, ...] = ()
+    risk_code: str = ""
 
 
 def roll_back_stack(

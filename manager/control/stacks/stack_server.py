@@ -11,6 +11,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.database_volumes import kept_server
 from covey.errors import Conflict, CoveyError, FailedPrecondition, Refused
 from covey.feature_level import needed_by_managers
 from covey.images.registry import ResolvedImage
@@ -33,7 +34,7 @@ from manager.control.services.changes import with_credentials
 from manager.control.services.details import author_of
 from manager.control.services.older_clients import with_unknown_fields
 from manager.control.services.spec_checker import FindImageVolumes, SpecChecker
-from manager.data_check.check import check_change
+from manager.data_check.check import check_change, judge
 from manager.images.catalog import image_meant_by
 from manager.releases.stacks import services_of
 from manager.store.draft import Draft
@@ -93,14 +94,14 @@ class StackServer:
         warnings += unread
         author = author_of(self._store, caller, self._node_id)
         if request.plan:
-            planned = self._write(Draft(self._store), stack, author, accepted=caller.accepts_risk, plan=True)
+            planned = self._write(Draft(self._store), stack, author, caller, plan=True)
             tasks = await self._plan_tasks(
                 planned.parts, lambda draft, rng: deploy_stack(draft, stack, rng, time.time_ns()).parts
             )
             return _response(planned.parts, [*warnings, *planned.warnings], tasks)
         prunes_later = request.prunes_later if request.rolls_back else None
         try:
-            done = await self._commit(stack, author, prunes_later, accepted=caller.accepts_risk)
+            done = await self._commit(stack, author, prunes_later, caller)
         except _UnannouncedError as error:
             return pb.DeployStackResponse(undoes=error.undoes)
         parts = [part for each in done for part in each.parts]
@@ -124,8 +125,14 @@ class StackServer:
         def write(draft: Draft, rng: Random = self._rng) -> RolledBackStack:
             name, to, last = request.name, request.to, request.last_release
             done = roll_back_stack(draft, name, rng, time.time_ns(), author, to=to, last_release=last)
-            risks = check_change(draft, accepted=caller.accepts_risk, plan=request.plan, others=done.risks)
-            return replace(done, warnings=(*risks, *done.warnings), risks=tuple(risks))
+            risks, code = judge(
+                draft,
+                accepted=caller.accepts_risk,
+                code=caller.risk_code,
+                plan=request.plan,
+                others=done.risks,
+            )
+            return replace(done, warnings=(*risks, *done.warnings), risks=tuple(risks), risk_code=code)
 
         if request.plan:
             done = write(Draft(self._store))
@@ -140,6 +147,7 @@ class StackServer:
             target=done.target,
             risks=() if request.plan else done.risks,
             skipped=done.skipped,
+            risk_code=done.risk_code,
         )
 
     def _checked(self, request: pb.DeployStackRequest) -> WantedStack:
@@ -212,7 +220,7 @@ class StackServer:
     async def _with_image_volumes(
         self, stack: WantedStack, warned: Sequence[str]
     ) -> tuple[WantedStack, list[str]]:
-        """Read which volumes the images declare. Where that only serves a warning, an image is read when it is new."""
+        """Read which volumes the images declare. Where that only serves a warning, only a new image is read."""
         present, keeps = services_of(self._store, stack.name), stack.maker is StackMaker.COMPOSE
         places, warnings = asyncio.Semaphore(STACK_IMAGE_LOOKUPS_MAX), list[str]()
 
@@ -220,7 +228,7 @@ class StackServer:
             service = present.get(spec.name)
             before = None if service is None else current_revision(self._store, service).spec
             is_new = before is None or not has_same_digest(before, spec)
-            may_warn = is_new or has_new_backups(spec, before)
+            may_warn = is_new or has_new_backups(spec, before) or bool(kept_server(spec))
             is_needed = keeps or (may_warn and bool(spec.task.container.image_digest))
             if self._image_volumes is None or spec.mode.kind.job or not is_needed:
                 return ()
@@ -243,19 +251,19 @@ class StackServer:
         return replace(stack, image_volumes=declared), sorted(warnings)
 
     async def _commit(
-        self, stack: WantedStack, author: str, prunes_later: Sequence[str] | None, *, accepted: bool
+        self, stack: WantedStack, author: str, prunes_later: Sequence[str] | None, caller: Caller
     ) -> list[Deployment]:
         """Change everything at once, if a log entry can hold it. If `prunes_later` is None, there is no follow-up."""
         done, parts = list[Deployment](), parts_of(stack)
         # What cannot be done must not be half done, and only the whole shows what moves from one part to another.
         whole = Deployment((), (), known_warnings=stack.known_warnings)
         if len(parts) > 1:
-            whole = self._write(Draft(self._store), stack, author, accepted=accepted)
+            whole = self._write(Draft(self._store), stack, author, caller)
 
         def write(draft: Draft) -> Deployment:
             continues = stack.continues or any(earlier.release for earlier in done)
             part = replace(parts[len(done)], continues=continues, known_warnings=whole.known_warnings)
-            written = self._write(draft, replace(part, is_part=len(parts) > 1), author, accepted=accepted)
+            written = self._write(draft, replace(part, is_part=len(parts) > 1), author, caller)
             if prunes_later is not None and len(done) + 1 == len(parts):
                 store_follow_up(draft, stack.name, [*done, written], prunes_later)
             return written
@@ -279,16 +287,15 @@ class StackServer:
         draft: Draft,
         stack: WantedStack,
         author: str,
+        caller: Caller,
         *,
-        accepted: bool,
         plan: bool = False,
     ) -> Deployment:
         """Write a stack, and check what that does to data. The risks of a part were reported for the whole."""
-        done, named = (
-            deploy_stack(draft, stack, self._rng, time.time_ns(), author),
-            [e.name for e in stack.services],
-        )
-        risks = check_change(draft, accepted=accepted, plan=plan or stack.is_part, named=named)
+        done = deploy_stack(draft, stack, self._rng, time.time_ns(), author)
+        named = [each.name for each in stack.services] if caller.accepts_risk else []
+        accepted = caller.accepts_risk or stack.is_part
+        risks = check_change(draft, accepted=accepted, code=caller.risk_code, plan=plan, named=named)
         if stack.warns_first and done.undoes and not stack.is_part:
             raise _UnannouncedError(done.undoes)
         return done if stack.is_part else replace(done, warnings=(*risks, *done.warnings), risks=tuple(risks))

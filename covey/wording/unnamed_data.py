@@ -1,0 +1,35 @@
+"""Says how to keep the files of a database server whose task has them in a volume without a name."""
+
+import shlex
+
+from covey.derived.database_volumes import kept_server
+from covey.model.node_names import NodeNames
+from covey.model.objects import Node, Task
+from covey.model.specs import ServiceSpec
+from covey.model.stored_objects import StoredObjects
+from covey.model.templates.expansion import hostname_of, mounted_at
+from covey.model.volume_sharing import most_replicas
+
+
+def unnamed_data_text(view: StoredObjects, spec: ServiceSpec, task: Task, path: str) -> str:
+    """Say that replacing a task loses the files at a path, with the commands that give them a named volume."""
+    node, volume = view.get(Node, task.node_id) or Node(id=task.node_id), f"{spec.name}-data"
+    is_given = any(mounted_at(each.target) == path for each in spec.task.container.mounts)
+    options = ["--mount-rm", path] if is_given else []
+    options += ["--mount-add", f"type=volume,source={volume},target={path}"]
+    if kept_server(spec) == "RabbitMQ":  # it finds its files by that
+        options += ["--hostname", hostname_of(spec, task, node)]
+    entry, typed = shlex.quote(f"{spec.name}:{path}"), NodeNames(view.all(Node)).typed(node.id)
+    commands = (
+        f"covey service stop {spec.name}",
+        f"covey trash restore --node {typed} {entry} --into {volume}",
+        f"covey service update {shlex.join(options)} {spec.name}",
+        f"covey service start {spec.name}",
+    )
+    is_single = most_replicas(spec) <= 1 and not spec.mode.kind.everywhere
+    keep = f"then run `{' && '.join(commands)}`" if is_single else "and load it after the change"
+    return (
+        f"service {spec.name} has its database at {path} in a volume without a name, which ends with its task, so the "
+        f"next task starts empty. To keep the files, first save a dump (a full disk keeps nothing in its trash), {keep}"
+        f"{'. If a stack file has the service, add that mount to it' if is_single else ''}"
+    )

@@ -1,0 +1,230 @@
+"""The rules `other-files` and `other-directory`: a service would no longer find its data at a path."""
+
+import posixpath
+import shlex
+from collections.abc import Iterator
+from pathlib import PurePosixPath
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from covey.derived.bindings import data_folders, is_database, is_separate, uses_own_node
+from covey.derived.copied_folder import folder_text
+from covey.derived.database_volumes import (
+    is_directory_chosen,
+    is_same_directory,
+    server_directory,
+    usual_volume,
+)
+from covey.model.binding_owners import owning_slot
+from covey.model.node_names import NodeNames
+from covey.model.objects import Binding, Node, Revision, Storage, Task, Volume
+from covey.model.project_data import is_kept, is_kept_name
+from covey.model.risks import Risk, RiskKind
+from covey.model.specs import Mount, ServiceSpec
+from covey.model.states import MountKind, VolumeState
+from covey.model.storage import may_hold_data, mount_at, storage_at, storage_of, storage_text
+from covey.model.templates.expansion import mounted_at
+from covey.model.volume_states import USABLE
+from covey.model.volumes import is_folder, writable_volumes
+from manager.store.view import BY_BOUND, BY_VOLUME, View
+
+from .comparison import Comparison, Side, is_written
+
+
+class _Held(NamedTuple):
+    """The data that a slot has at a path, and the mount by which it does. `node_id` is empty if all nodes see it."""
+
+    path: str
+    storage: Storage
+    slot: int
+    node_id: str
+    mount: Mount
+
+    def below(self, path: str) -> "_Held":
+        inner = posixpath.normpath(posixpath.join(self.storage.path, posixpath.relpath(path, self.path)))
+        return self._replace(path=path, storage=replace(self.storage, path=inner))
+
+
+def path_risks(change: Comparison) -> list[Risk]:
+    """List the paths with data that get other files. If there are none, a database may still look elsewhere."""
+    held = list(_of_users(change) if change.old is None else _of_spec(change.old))
+    found = dict[str, Risk]()
+    for each in (*held, *_hidden(change, held)):
+        if each.path not in found and (risk := _other_files(change, each)):
+            found[each.path] = risk
+    return list(found.values() or _other_directory(change, held))
+
+
+def _of_spec(side: Side) -> Iterator[_Held]:
+    """Yield what a service has written. Of an anonymous volume beside a database's files, nothing counts."""
+    view, spec = side.view, side.spec
+    bound = {(slot, mount.target): want for slot, want in side.wants for mount in want.mounts}
+    for mount in filter(may_hold_data, spec.task.container.mounts):
+        if is_kept(mount) and side.server and mount not in side.server.mounts:
+            continue
+        for slot in side.slots:
+            want = bound.get((slot, mount.target))
+            volumes = [each for each in (want.volumes if want else ()) if not each.is_remote]
+            homes = [each.home for each in volumes if is_written(view, each)]
+            for node_id in homes if volumes else _unbound_data(side, mount, slot):
+                storage = storage_of(mount, side.source_of(mount, slot, node_id))
+                assert storage is not None, "it may hold data"
+                yield _Held(mounted_at(mount.target), storage, slot, node_id, mount)
+
+
+def _unbound_data(side: Side, mount: Mount, slot: int) -> list[str]:
+    """List the nodes with data of a mount that has no binding: those of a global service, or all for a file server."""
+    view, is_global = side.view, uses_own_node(side.spec)
+    tasks = [each for each in side.tasks if each.node_id and _has_mount(view, each, mount)]
+    if mount.kind is MountKind.BIND:
+        seen = [
+            (e.node_id, e.status.inspection) for e in tasks if e.status.inspection and may_hold_data(mount, e)
+        ]
+        written = [(node_id, each) for node_id, each in seen if mount.target not in each.unwritten_targets]
+        if mount not in data_folders(side.spec) or (
+            is_separate(side.spec) and not is_database(side.spec, side.tasks)
+        ):
+            return []
+        on_server = any(mount.target in each.shared_targets for _, each in written)
+        return [""] if on_server else [node_id for node_id, _ in written if is_global]
+    volumes = view.find(Volume, BY_VOLUME, side.source_of(mount, slot))
+    storage = storage_of(mount, mount.source)
+    if any(each.is_remote for each in volumes) or (storage and storage.server and tasks):
+        return [""]
+    bound = (view.get(Volume, each.volume_id) for each in side.bindings if is_global)
+    own = [each for each in bound if each and each.name == side.source_of(mount, slot, each.home)]
+    return [each.home for each in own if is_written(view, each)]
+
+
+def _has_mount(view: View, task: Task, mount: Mount) -> bool:
+    revision = view.get(Revision, task.revision_id)
+    return revision is not None and mount in revision.spec.task.container.mounts
+
+
+def _of_users(change: Comparison) -> Iterator[_Held]:
+    """Yield what an earlier service of this name has written. Its removal has renewed its anonymous volumes."""
+    for binding in change.new.bindings:
+        volume = change.before.get(Volume, binding.volume_id)
+        if volume is None or is_kept_name(change.name, volume.name) or not is_written(change.before, volume):
+            continue
+        kind = MountKind.BIND if is_folder(volume.name) else MountKind.VOLUME
+        for user in (each for each in binding.users if each.service == change.name and each.target):
+            mount = Mount(kind, volume.name, user.target, subpath=user.subpath)
+            storage = storage_of(mount, volume.name)
+            assert storage is not None, "it has a name"
+            yield _Held(
+                mounted_at(user.target), storage, _slot_of(change, binding, volume), volume.home, mount
+            )
+
+
+def _slot_of(change: Comparison, binding: Binding, volume: Volume) -> int:
+    """Find the slot for which a template means the name of a binding. It may be one that the service lacks now."""
+    side = change.new
+    mounts = [each for each in side.spec.task.container.mounts if "{{" in each.source]
+    slots = range(1, len(side.bindings) + len(side.slots) + 1) if mounts else ()
+    meant = (n for n in slots if any(side.source_of(each, n, volume.home) == volume.name for each in mounts))
+    return owning_slot(binding) or next(meant, side.slots[0])
+
+
+def _hidden(change: Comparison, held: list[_Held]) -> Iterator[_Held]:
+    """Yield the parts of the data that are below a new volume. A new bind mount may be meant to replace some files."""
+    for path in (mounted_at(each.target) for each in writable_volumes(change.new.spec)):
+        around = [each for each in held if PurePosixPath(path).is_relative_to(each.path)]
+        outer = change.old and mount_at(change.old.spec, path)
+        inner = (
+            mounted_at(outer.target) if outer else max((each.path for each in around), key=len, default="")
+        )
+        yield from (e.below(path) for e in around if e.path == inner != path and not e.mount.read_only)
+
+
+def _storage_at(change: Comparison, held: _Held, spec: ServiceSpec, path: str) -> Storage | None:
+    if change.old is None:  # the options of the earlier mounts are not known
+        mounts = tuple(replace(each, volume_options={}) for each in spec.task.container.mounts)
+        spec = replace(spec, task=replace(spec.task, container=replace(spec.task.container, mounts=mounts)))
+    return storage_at(spec, path, lambda mount: change.new.source_of(mount, held.slot, held.node_id))
+
+
+def _other_files(change: Comparison, held: _Held) -> Risk | None:
+    mount, new = mount_at(change.new.spec, held.path), _storage_at(change, held, change.new.spec, held.path)
+    is_renewed = (
+        is_kept(held.mount) and mount is not None and is_kept(mount) and mount.target == held.mount.target
+    )
+    if new == held.storage or is_renewed or (new is not None and _is_prepared(change, held, new)):
+        return None
+    names = NodeNames(change.before.all(Node))
+    where = f" on node {names.shown(held.node_id)}" if change.before.get(Node, held.node_id) else ""
+    gets = "no volume or folder" if new is None else storage_text(new)
+    text = (
+        f"service {change.name} will have {gets} at {held.path}, instead of its data in {storage_text(held.storage)}"
+        f"{where}; {_remedy(change, held, new, names.typed(held.node_id) if where else 'NODE')}"
+    )
+    return Risk(RiskKind.OTHER_FILES, change.name, held.path, f"{_named(held.mount)} {_named(mount)}", text)
+
+
+def _named(mount: Mount | None) -> str:
+    storage = mount and storage_of(mount, mount.source)
+    return "" if storage is None else storage_text(storage)
+
+
+def _written(view: View, name: str) -> list[Volume]:
+    return [e for e in view.find(Volume, BY_VOLUME, name) if e.is_written and e.state is not VolumeState.OLD]
+
+
+def _is_prepared(change: Comparison, held: _Held, new: Storage) -> bool:
+    """Tell whether a volume was filled for this change: by a restore that nothing uses yet, or from that very folder."""
+    volumes = _written(change.before, new.volume) if new.volume != held.storage.volume else []
+    if len(volumes) != 1 or (volume := volumes[0]).state not in USABLE:
+        return False
+    if not volume.copied_from:
+        return volume.generation > 0 and not change.before.find(Binding, BY_BOUND, volume.id)
+    tasks = change.old.tasks if change.old else ()
+    may_write = any(each.node_id == held.node_id and not each.status.state.terminal for each in tasks)
+    is_same = posixpath.normpath(f"{volume.copied_from}/{new.path}") == posixpath.normpath(
+        folder_text(held.storage)
+    )
+    return is_same and volume.home == held.node_id and not (may_write or held.storage.server)
+
+
+def _remedy(change: Comparison, held: _Held, new: Storage | None, node: str) -> str:
+    """Say how to keep the data. It is never to be copied over a volume that has some."""
+    old, keep, stop = (
+        held.storage,
+        "to keep the data, leave the mounts as they were",
+        f"covey service stop {change.name}",
+    )
+    if new is None or (new.volume and (new.volume == old.volume or _written(change.before, new.volume))):
+        return keep
+    if new.volume and new.path == "/" and not old.server:
+        copy = f"covey volume copy-folder --node {node} {shlex.quote(folder_text(old))} {new.volume}"
+        if old.volume and old.path == "/":
+            copy = f"covey volume backup {old.volume} > FILE, then covey volume restore --node {node} {new.volume} FILE"
+        return f"{keep}, or first stop the service ({stop}) and copy it ({copy})"
+    if not (old.volume or old.server or new.volume or new.server):
+        keep += " (with relative paths, deploy from the same folder as before)"
+    return f"{keep}, or first stop the service ({stop}) and copy the files, unless these are its earlier ones"
+
+
+def _other_directory(change: Comparison, held: list[_Held]) -> Iterator[Risk]:
+    if change.old is None or (server := change.old.server) is None:
+        return
+    old, new = (_directory(server.title, each.spec) for each in (change.old, change.new))
+    outer = mount_at(change.old.spec, old) if old else None
+    for each in (each for each in held if new and each.mount == outer and not is_same_directory(old, new)):
+        if each.below(old).storage != _storage_at(change, each, change.new.spec, new):
+            text = (
+                f"service {change.name}: its database will use the directory {new}, instead of its data in {old}, and "
+                "starts empty or fails; keep the directory, or first stop the service and move the files. Another "
+                "major version of PostgreSQL needs a dump and its restore"
+            )
+            text = text if server.title == "PostgreSQL" else text.rpartition(". ")[0]
+            yield Risk(RiskKind.OTHER_DIRECTORY, change.name, old, new, text)
+            return
+
+
+def _directory(title: str, spec: ServiceSpec) -> str:
+    """Return a server's data directory; empty if unknown. Images may change the usual one, so that needs a mount."""
+    path = server_directory(title, spec)
+    usual = usual_volume(path)
+    is_mounted = any(PurePosixPath(each.target).is_relative_to(usual) for each in spec.task.container.mounts)
+    return path if is_directory_chosen(title, spec) or (path and is_mounted) else ""
