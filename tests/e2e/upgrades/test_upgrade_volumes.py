@@ -81,7 +81,7 @@ def test_every_task_keeps_its_files(dev: SeveralManagers, release: Release) -> N
     assert database_services.rows(dev, "postgres") == saved
     counts = [_until_writing(dev, "split", node) for node in WRITERS["split"]]
     print(
-        f"rows: postgres {len(saved.splitlines())}, split {counts}, mirrored {before_loss} of {recovered}, away {len(away)}"
+        f"rows: postgres {len(saved.splitlines())}, split {counts}, mirrored {before_loss}, away {len(away)}"
     )
 
     dev.covey("volume", "move", "postgres", "--to", "w1", timeout_s=180)

@@ -35,7 +35,9 @@ from covey.wire.services import NodeCallBrokerService
 from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.node_calls import NodeCallServer
 from manager.images.runner.image_copier import ImageCopier
+from manager.store.lookup import get_cluster
 from manager.store.store import Store
+from manager.volumes import migration
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.faults.injected_bug import bug
 from tests.support.hosts.pki import Authority
@@ -230,6 +232,26 @@ def test_only_a_manager_itself_makes_calls_for_standbys() -> None:
         assert [each.data async for each in parts.leader.calls.call_for_manager(asked)] == [b"done"]
 
     asked = NodeCallRequest(node_id=NODE, demote_volume={"name": "db"})
+    with_calls(scenario)
+
+
+@pytest.mark.parametrize("kind", ["restore_volume", "revert_volume", "restore_trash"])
+def test_a_restore_needs_upgraded_managers_and_an_upgraded_node(kind: str) -> None:
+    async def refusal(parts: Parts) -> str:
+        asked = NodeCallRequest(node_id=NODE)
+        getattr(asked, kind).SetInParent()
+        with pytest.raises(FailedPrecondition) as refused:
+            async with call_node(parts.channel, asked) as call:
+                await anext(call.responses)
+        return str(refused.value)
+
+    async def scenario(parts: Parts) -> None:
+        assert "a restore can be used once all managers run this release" in await refusal(parts)
+        upgraded = replace(get_cluster(parts.leader.store), feature_level=FEATURE_LEVEL)
+        await parts.leader.store.update(lambda draft: draft.put(upgraded))
+        await parts.leader.store.migrate(migration.next_step)
+        assert "a restore can be used once the node runs this release" in await refusal(parts)
+
     with_calls(scenario)
 
 

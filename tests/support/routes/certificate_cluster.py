@@ -53,7 +53,7 @@ class CertificateCluster:
         self.ca: Callable[[CaCall | DnsCall], CaAnswer] = self.willing_ca
         self.are_nodes_ready = True
         self.lifetime_days = 90.0
-        self.write(lambda draft: draft.put(Cluster(id="c", feature_level=level)))
+        self.write(lambda draft: draft.put(Cluster(id="c", feature_level=level, volumes_migrated=True)))
         self.elect()
 
     def elect(self) -> None:

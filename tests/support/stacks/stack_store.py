@@ -60,7 +60,7 @@ class StackStore:
     def __init__(self) -> None:
         self.tables = Tables()
         self.rng = Random(1)
-        change(self.tables, Cluster(id="c"))
+        change(self.tables, Cluster(id="c", volumes_migrated=True))
 
     def deploy(self, wanted: WantedStack) -> Deployment:
         draft = Draft(self.tables)
