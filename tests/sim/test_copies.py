@@ -1,13 +1,18 @@
 """A few seeds of the profile "copies", and planted bugs that its checks must find."""
 
+import sys
 from collections import Counter
 
 import pytest
+from msgspec.structs import replace
 
 from covey.derived.known_copies import KnownCopies
+from covey.model import volume_marks
+from covey.model.assignments import ReportedVolume
+from covey.model.objects import Volume
+from covey.model.states import VolumeFault
 from manager.control import node_recovery
 from manager.volumes import spares
-from tests.fakes.fake_standbys import FakeStandbys
 from tests.sim.__main__ import run_seeds
 from tests.sim.copies.storage import Disk
 from tests.sim.copies.world import CopiesWorld
@@ -60,27 +65,33 @@ def forget_the_trash_and_backups(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(KnownCopies, "_series", {})
 
 
-def say_nothing_of_old_disks(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("covey.problems.copies.gone_back_words", lambda *_: ("", ""))
+def say_nothing_of_copies(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("covey.wording.ways_back.advice_command", lambda *_: "")
 
 
 def compare_no_stamps(patch: pytest.MonkeyPatch) -> None:
-    take = FakeStandbys._take_snapshot
-    patch.setattr(FakeStandbys, "_take_snapshot", lambda self, it: it.sent_ns.clear() or take(self, it))
+    fault_of = volume_marks.fault_of
+
+    def lenient(volume: Volume, directory: ReportedVolume | None) -> VolumeFault:
+        return fault_of(replace(volume, stamp=0), directory)
+
+    for module in [each for each in list(sys.modules.values()) if vars(each).get("fault_of") is fault_of]:
+        patch.setattr(module, "fault_of", lenient)
 
 
 def keep_the_stamp_of_a_restored_volume_low(patch: pytest.MonkeyPatch) -> None:
     replace_files = Disk.replace_files
 
-    def replace(self: Disk, name: str, *rest: object) -> None:
-        replace_files(self, name, *rest)
-        self.volumes[name].stamp_ns = 0
+    def low(self: Disk, name: str, *rest: object, **more: object) -> None:
+        replace_files(self, name, *rest, **more)
+        self.volumes[name].mark = replace(self.volumes[name].mark, stamp=0)
 
-    patch.setattr(Disk, "replace_files", replace)
+    patch.setattr(Disk, "replace_files", low)
 
 
 def pin_for_ever(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(spares, "is_out_of_reach", lambda *_: True)
+    patch.setattr(spares, "is_back", lambda *_: False)
     patch.setattr("covey.derived.known_copies.KnownCopy.stands_for", lambda *_: False)
 
 
@@ -88,12 +99,12 @@ PLANTED: dict[Plant, str] = {
     pin_nothing: r"\(a\) (expiry|eviction) deletes",
     prefer_any_standby: r"\(b\) the advice ends on",
     forget_the_trash_and_backups: r"\(b\) a text does not name",
-    say_nothing_of_old_disks: r"\(c\) a slot starts",
+    say_nothing_of_copies: r"\(b\) (a text does not name|all advice was followed)",
     compare_no_stamps: r"\(d\) an old disk overwrites",
     keep_the_stamp_of_a_restored_volume_low: r"\(d\) a false alarm",
     pin_for_ever: r"\(d\) .* stays pinned",
 }
-QUICK = (say_nothing_of_old_disks, compare_no_stamps)  # most seeds find them, so a stale one costs little
+QUICK = (say_nothing_of_copies, compare_no_stamps)  # most seeds find them, so a stale one costs little
 
 
 @pytest.mark.parametrize(

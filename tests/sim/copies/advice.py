@@ -7,19 +7,16 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
+from msgspec.structs import replace
+
 from covey import errors
 from covey.derived.recovery_plan import RecoveryPlan
+from covey.model.objects import Advice
+from covey.model.states import AdviceKind
+from covey.wording.advice import advice_steps
 from covey.wording.node_recovery import plan_text, switch_warnings
 from tests.sim.copies import commands
-from tests.sim.copies.texts import (
-    EMPTY,
-    MOVE,
-    Hint,
-    check_no_false_loss,
-    check_text,
-    hints_in,
-    mentions,
-)
+from tests.sim.copies.texts import Hint, check_no_false_loss, check_text, hints_about, mentions
 from tests.sim.standbys.commands import reunite
 
 if TYPE_CHECKING:
@@ -38,7 +35,7 @@ class _Way(NamedTuple):
 
     @property
     def rank(self) -> tuple[int, bool]:
-        return self.hint.at_ns, not self.hint.command.startswith(EMPTY)
+        return self.hint.at_ns, self.hint.advice.kind is not AdviceKind.START_EMPTY
 
 
 async def follow_advice(world: "CopiesWorld") -> None:
@@ -70,25 +67,27 @@ class _Recovery:
     def __init__(self, world: "CopiesWorld", troubled: list[str]) -> None:
         self._world, self._troubled = world, troubled
         self._taken_ns: dict[str, int] = {}  # by volume: the moment of the copy that was brought back
-        self._tried = Counter[Hint]()
+        self._tried = Counter[Advice]()
         # A service runs on files of these that the operator has chosen, while another one waits.
         self._kept = {
             each for each in troubled if world.nodes_serving(each) and not world.has_old_files(each)
         }
-        self._read, self._began_ns = set[str](), next(iter(world.nodes.values())).now_ns()
+        self._read, self._restored_on = set[str](), dict[str, str]()
         self.taken_along = set[str]()  # the volumes that went back to an old copy, as the advice had said
 
     async def take_step(self) -> bool:
         """Take the best way, and tell whether there was any."""
         world = self._world
-        texts, plans = [*world.shown(), *reversed(world.printed)], dict[str, RecoveryPlan]()
-        asked = [f"covey node recover {id}" for id in world.down_nodes()]
-        asked += [e.command for text in texts for e in hints_in(text) if " recover " in e.command]
-        for command in asked:  # it grows
-            if command not in plans and (plan := await self._plan(command)):
-                plans[command] = plan
+        texts, plans = [*world.shown(), *reversed(world.printed)], dict[Advice, RecoveryPlan]()
+        hints = {name: hints_about(world.tables, name) for name in self._troubled}
+        recoveries = [e for some in hints.values() for e in some if e.advice.kind is AdviceKind.RECOVER]
+        asked = [Advice(AdviceKind.RECOVER, node_id=id) for id in world.down_nodes()]
+        asked += [e.advice for e in recoveries if any(map(e.is_in, texts))]
+        for advice in asked:  # it grows
+            if advice not in plans and (plan := await self._plan(advice)):
+                plans[advice] = plan
                 texts += (said := _texts_of(plan))
-                asked += [e.command for text in said for e in hints_in(text) if " recover " in e.command]
+                asked += [e.advice for e in recoveries if any(map(e.is_in, said))]
         ways = list[_Way]()
         for name in self._troubled:
             about = [each for each in texts if world.is_about(each, name)]
@@ -98,30 +97,33 @@ class _Recovery:
             if world.waits_for(name) and name not in self._taken_ns:
                 copies = [e for e in world.rows.copies(name, reachable=True) if world.rows.newest_ms(e.rows)]
                 for text in (each for each in about if each not in world.printed):
-                    check_text(text, copies)
-            ways += filter(self._is_worth, self._ways(name, about, plans))
+                    check_text(text, [e for some in hints.values() for e in some], copies)
+            ways += filter(self._is_worth, self._ways(name, hints[name], about, plans))
         if ways:
             await self._take(max(ways, key=lambda each: each.rank))
         return bool(ways)
 
-    async def _plan(self, command: str) -> RecoveryPlan | None:
-        _, noun, _, *options, name = command.split()
+    async def _plan(self, advice: Advice) -> RecoveryPlan | None:
+        service, replaced = ("", [advice.service]) if advice.force else (advice.service, [])
         try:
-            return await commands.plan_recovery(self._world, **{noun: name}, replaced=options[1:])
+            return await commands.plan_recovery(self._world, advice.node_id, service, replaced)
         except errors.Refused as refusal:
-            self._world.trace(f"  {command}: {refusal}")
+            self._world.trace(f"  recover {advice.service} {advice.node_id}: {refusal}")
             return None
 
-    def _ways(self, name: str, texts: list[str], plans: dict[str, RecoveryPlan]) -> Iterator[_Way]:
-        for command, plan in plans.items():
+    def _ways(
+        self, name: str, hints: list[Hint], texts: list[str], plans: dict[Advice, RecoveryPlan]
+    ) -> Iterator[_Way]:
+        for advice, plan in plans.items():
             if at_ns := self._moments(plan).get(name):
-                yield _Way(name, Hint(command, at_ns), plan)
-        for hint in (each for text in texts for each in hints_in(text)):
-            if (
-                " recover " not in hint.command
-                and not hint.is_for_later
-                and self._concerns(hint.command, name)
-            ):
+                yield _Way(name, Hint(advice, f"recover {advice.service} {advice.node_id}", at_ns), plan)
+        for hint in hints:
+            advice = hint.advice
+            is_own = advice.kind is not AdviceKind.START_EMPTY or advice.service in self._world.services_of(
+                name
+            )
+            is_open = advice.kind is not AdviceKind.RECOVER and not hint.is_for_later
+            if is_own and is_open and any(map(hint.is_in, texts)):
                 yield _Way(name, hint)
 
     def _moments(self, plan: RecoveryPlan) -> dict[str, int]:
@@ -137,52 +139,37 @@ class _Recovery:
             for backup in each.backups
         }
 
-    def _concerns(self, command: str, name: str) -> bool:
-        world = self._world
-        entries = [e.id for disk in world.nodes.values() for e in disk.trash if e.name == name]
-        series = [each for each in world.destination.names() if world.destination.volume_of(each) == name]
-        return mentions(command, [name, *entries, *series, *world.services_of(name)])
-
     def _is_worth(self, way: _Way) -> bool:
-        if self._tried[way.hint] >= (_ROUNDS_MAX if way.plan else 1):
+        advice = way.hint.advice
+        if self._tried[advice] >= (_ROUNDS_MAX if way.plan else 1):
             return False
-        if way.hint.command.startswith((EMPTY, MOVE)):
+        if advice.kind in (AdviceKind.START_EMPTY, AdviceKind.MOVE):
             return self._world.waits_for(way.volume)
         if self._completes_restore(way):
             return True
-        if way.volume in self._kept and way.hint.at_ns and (not way.plan or "--replace" in way.hint.command):
+        if way.volume in self._kept and way.hint.at_ns and (not way.plan or advice.force):
             return False
         taken_ns = self._taken_ns.get(way.volume)
         return taken_ns is None or way.hint.at_ns > taken_ns + _CLEARLY_NEWER_NS
 
     def _completes_restore(self, way: _Way) -> bool:
-        """Tell whether a hint sends running services to the copy that the operator has last restored."""
-        world, name = self._world, way.volume
-        restored = [(each.host.restored_ns.get(name, 0), each.name) for each in world.agents]
-        at_ns, node = max(restored)
-        is_elsewhere = not world.waits_for(name) and node not in world.nodes_serving(name)
-        takes_it = way.hint.command == f"covey volume use {name} --node {node}" or (
-            way.hint.command.startswith(f"covey volume backup --node {node} {name} |")
-        )
-        return at_ns >= self._began_ns and is_elsewhere and takes_it
+        """Tell whether a hint sends the services to the copy that the operator has last restored."""
+        advice, node = way.hint.advice, self._restored_on.get(way.volume)
+        source = {AdviceKind.USE: advice.node_id, AdviceKind.RESTORE_ARCHIVE: advice.source}.get(advice.kind)
+        return node is not None and node == source and node not in self._world.nodes_serving(way.volume)
 
     async def _take(self, way: _Way) -> None:
-        world, name = self._world, way.volume
+        world, name, advice = self._world, way.volume, way.hint.advice
         world.trace(f"$ {way.hint.command}")
-        self._tried[way.hint] += 1
-        keeps_moment = way.hint.command.startswith(MOVE) or self._completes_restore(way)
-        is_entry = " trash restore " in way.hint.command  # it may name the entries of several volumes
-        names = [
-            each
-            for each in self._troubled
-            if each == name or (is_entry and self._concerns(way.hint.command, each))
-        ]
+        self._tried[advice] += 1
+        keeps_moment = advice.kind is AdviceKind.MOVE or self._completes_restore(way)
+        entries = (e for disk in world.nodes.values() for e in disk.trash if e.id in advice.source.split())
+        names = {name, *(each.name for each in entries)}
         try:
             if way.plan:
                 await commands.carry_out(world, way.plan)
             else:
-                for command in way.hint.command.split(" && "):
-                    await self._run(name, command)
+                await self._run(name, advice)
         except (errors.Refused, errors.Unavailable) as error:
             world.print(str(error))
         else:
@@ -190,43 +177,52 @@ class _Recovery:
                 self._taken_ns |= (
                     self._moments(way.plan) if way.plan else dict.fromkeys(names, way.hint.at_ns)
                 )
-            self.taken_along |= {way.hint.also_takes} - {""}
+            self.taken_along.update(way.hint.also_takes)
 
-    async def _run(self, name: str, command: str) -> None:
+    async def _run(self, name: str, advice: Advice) -> None:
+        try:
+            await commands.stop(self._world, advice.stop)
+            for step in advice_steps(advice):
+                await self._insist(name, step)
+                if step.kind is AdviceKind.RESTORE_TRASH:
+                    self._restored_on[name] = step.node_id
+        finally:
+            await commands.start(self._world, advice.stop)
+
+    async def _insist(self, name: str, step: Advice) -> None:
         """Run a command. If it is refused, stop the services or add `--force`, as the refusal says."""
         world = self._world
         try:
-            await _run(world, command.split(), force="--force" in command)
+            await _execute(world, step)
         except errors.FailedPrecondition as refusal:
             if not mentions(str(refusal), ["service stop", "force"]):
                 raise
             world.trace(f"  {refusal}")
             try:
                 await commands.stop(world, world.services_of(name))
-                await _run(world, command.split(), force=True)
+                await _execute(world, replace(step, force=True))
             finally:
                 await commands.start(world, world.services_of(name))
 
 
-async def _run(world: "CopiesWorld", words: list[str], *, force: bool) -> None:
-    match words[1:]:
-        case ["trash", "restore", *ids]:
-            for id in ids:
+async def _execute(world: "CopiesWorld", step: Advice) -> None:
+    match step.kind:
+        case AdviceKind.RESTORE_TRASH:
+            for id in step.source.split():
                 await commands.restore_trash(world, id)
-        case ["volume", "backup", "--node", source, name, *_, target, _]:
-            await commands.copy_volume(world, name, source, target)
-        case ["volume", "move", name, "--to", node, *source]:
-            await reunite(world, world.leading, node, name, *source[1:])
-        case ["volume", "use", name, "--node", node]:
-            await commands.use(world, name, node)
-        case ["backup", "restore", *options, name]:
-            node = options[options.index("--node") + 1] if "--node" in options else ""
-            await commands.restore_backups(world, [name], node, force=force)
-        case ["service", "start", "--empty", slot]:
-            await commands.start_without_data(world, slot)
+        case AdviceKind.RESTORE_ARCHIVE:
+            await commands.copy_volume(world, step.volume, step.source, step.node_id)
+        case AdviceKind.MOVE:
+            await reunite(world, world.leading, step.node_id, step.volume, step.source)
+        case AdviceKind.USE:
+            await commands.use(world, step.volume, step.node_id, step.source)
+        case AdviceKind.RESTORE_BACKUP:
+            await commands.restore_backups(world, [step.source], step.node_id, force=step.force)
+        case AdviceKind.START_EMPTY:
+            await commands.start_without_data(world, step.service, step.slot)
             world.seen["empty start"] += 1
         case _:
-            raise AssertionError(f"the operator does not know {words}")
+            raise AssertionError(f"the operator does not know {step}")
 
 
 def _texts_of(plan: RecoveryPlan) -> list[str]:

@@ -1,25 +1,33 @@
 """What the commands of `covey` do, by the managers' own functions. They raise the errors that the user would read."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from covey import errors
 from covey.backups.selection import ChosenBackup, choose_backups
+from covey.derived.lost_data import choice_after_restore
 from covey.derived.recovery_plan import RecoveryPlan
+from covey.model.assignments import ReportedVolume
+from covey.model.objects import Volume, VolumeMark
+from covey.v1 import objects_pb2, volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallResponse
+from covey.wire.codec import to_message
 from manager.backups.known_series import live_series, with_losses, without_earlier_series
 from manager.backups.restore_plan import RestoredVolume, RestorePlan, plan_restore
 from manager.backups.runner.restorer import Restorer
 from manager.control import lost_nodes, node_recovery
 from manager.control.services.changes import start_service, stop_service
+from manager.control.volumes.choices import InTrash, use_files
 from manager.control.volumes.empty_start import start_empty
-from manager.control.volumes.other_copy import use_volume
 from manager.data_check.check import check_change
 from manager.standbys.passes import read_standbys
 from manager.standbys.sets import node_fault
 from manager.store.draft import Draft
 from manager.store.lookup import find_service
-from tests.fakes.fake_standbys import Rows
+from manager.store.view import BY_NODE
+from tests.fakes.fake_volume_disk import Rows
+from tests.sim.copies.storage import Disk
 from tests.sim.standbys.commands import make_switch
 from tests.sim.standbys.coroutines import sleep
 
@@ -27,15 +35,21 @@ if TYPE_CHECKING:
     from tests.sim.copies.world import CopiesWorld
 
 
-async def change(world: "CopiesWorld", write: Callable[[Draft], object]) -> None:
-    """Make a change that passes the check for data, and read its warnings."""
+async def change(world: "CopiesWorld", write: Callable[[Draft], object], insists: float = 1.0) -> None:
+    """Make a change, and read its warnings. If it is refused as risky, the operator may insist with `--accept-risk`."""
     warnings = list[str]()
 
-    def checked(draft: Draft) -> None:
+    def checked(draft: Draft, accepted: bool) -> None:
         write(draft)
-        warnings[:] = check_change(draft, accepted=False)
+        warnings[:] = check_change(draft, accepted=accepted)
 
-    await world.leading.update(checked)
+    try:
+        await world.leading.update(partial(checked, accepted=False))
+    except errors.FailedPrecondition as refusal:
+        if "--accept-risk" not in str(refusal) or world.choices.random() > insists:
+            raise
+        world.print(str(refusal))
+        await world.leading.update(partial(checked, accepted=True))
     world.print(*warnings)
 
 
@@ -52,11 +66,9 @@ async def start(world: "CopiesWorld", names: Sequence[str]) -> None:
         await change(world, lambda draft, name=name: start_service(draft, find_service(draft, name).id))
 
 
-async def start_without_data(world: "CopiesWorld", slot: str) -> None:
-    name, _, number = slot.partition(".")
-    await world.leading.update(
-        lambda draft: start_empty(draft, find_service(draft, name).id, int(number) if number else None)
-    )
+async def start_without_data(world: "CopiesWorld", name: str, slot: str) -> None:
+    number, now_ns = int(slot) if slot else None, world.leading.now_ns()
+    await world.leading.update(lambda draft: start_empty(draft, find_service(draft, name).id, number, now_ns))
 
 
 # --- recovery ---
@@ -100,7 +112,7 @@ async def carry_out(world: "CopiesWorld", plan: RecoveryPlan) -> None:
 # --- restores ---
 
 
-def _write_files(world: "CopiesWorld", node: str, name: str, rows: Rows, cause: str) -> None:
+def _writable_disk(world: "CopiesWorld", node: str, name: str, rows: Rows) -> Disk:
     disk = world.nodes[node]
     if not world.is_up(node):
         raise errors.Unavailable(f"node {node} does not answer")
@@ -108,11 +120,19 @@ def _write_files(world: "CopiesWorld", node: str, name: str, rows: Rows, cause: 
         raise errors.FailedPrecondition(
             f"volume {name} is in use; stop its services first: covey service stop"
         )
-    if name in disk.volumes:
-        world.rows.released |= disk.volumes[name].rows - rows
-    disk.replace_files(name, rows, cause)
-    world.agent(node).host.restored_ns[name] = disk.now_ns()
-    disk.on_volume(name)
+    disk.make_way(name)
+    world.rows.released |= disk.rows_of(name) - rows
+    return disk
+
+
+async def _hand_over(world: "CopiesWorld", node: str, name: str) -> None:
+    """Do what `covey/client/volume_restores.py` does after a restore."""
+    await world.until(lambda: world.agent(node).listed_ms + 300 < world.clock.now_ms)
+    if choice := choice_after_restore(world.tables, name, node):
+        try:
+            await use(world, name, node, choice.source, alone=True)
+        except errors.Refused as refusal:
+            world.print(str(refusal))
 
 
 class _Store:
@@ -141,14 +161,19 @@ class _Restorer(Restorer):
         made = self._world.destination.made[chosen.series.name] if chosen else ()
         return next((each.rows for each in made if each.id == chosen.backup.id), frozenset())
 
-    async def _find_volume(self, name: str) -> None:
-        return None
+    async def _find_volume(self, name: str) -> volumes_pb2.Volume | None:
+        if (found := self._world.nodes[self._plan.node.id].directory(name)) is None:
+            return None
+        mark = to_message(found.mark, objects_pb2.VolumeMark)
+        return volumes_pb2.Volume(name=name, created_ns=found.created_ns, mark=mark)
 
-    async def _replace_files(self, volume: RestoredVolume) -> NodeCallResponse:
+    async def _replace_files(self, volume: RestoredVolume, mark: VolumeMark) -> NodeCallResponse:
         # Nobody reads a database before its dump is loaded, so the volume gets the writes at once.
         rows = self._rows(volume.chosen or self._plan.dump)
-        _write_files(self._world, self._plan.node.id, volume.name, rows, "restore")
-        self._is_changed = True
+        _writable_disk(self._world, self._plan.node.id, volume.name, rows).replace_files(
+            volume.name, rows, mark
+        )
+        self._may_be_written = True
         return NodeCallResponse()
 
     async def _load_in_time(self, *_: object) -> NodeCallResponse:
@@ -178,32 +203,47 @@ async def restore_trash(world: "CopiesWorld", id: str) -> None:
     if not found:
         raise errors.NotFound(f"there is no entry {id}")
     ((node, entry),) = found
-    disk = world.nodes[node]
-    if entry.created_ns and entry.name not in disk.volumes and world.is_up(node):
-        disk.created_ns[entry.name] = entry.created_ns
-    _write_files(world, node, entry.name, entry.rows, "trash-restore")
-    await sleep(world.clock, 300)  # an agent reports the entry until the restore has ended
-    if entry in disk.trash:
-        disk.trash.remove(entry)
-    disk.on_trash()
+    disk, name = _writable_disk(world, node, entry.name, entry.rows), entry.name
+    if name in disk.volumes or disk.told.in_use(name) or entry.cause.endswith("restore"):
+        disk.replace_files(name, entry.rows, cause="trash-restore")
+        await sleep(world.clock, 300)  # an agent reports the entry until the restore has ended
+        if entry in disk.trash:
+            disk.trash.remove(entry)
+        disk.on_change()
+    else:
+        disk.restore_entry(entry)
     world.seen["restored entry"] += 1
-    world.rows.note_resumed(entry.name, world.rows.newest_ms(entry.rows))
-    await world.until(lambda: world.agent(node).listed_ms + 300 < world.clock.now_ms)
+    world.rows.note_resumed(name, world.rows.newest_ms(entry.rows))
+    await _hand_over(world, node, name)
 
 
 async def copy_volume(world: "CopiesWorld", name: str, source: str, target: str) -> None:
     """Do what `covey volume backup | covey volume restore` does."""
     if not world.is_up(source) or name not in world.nodes[source].volumes:
         raise errors.Unavailable(f"node {source} does not send volume {name}")
-    _write_files(world, target, name, world.nodes[source].volumes[name].rows, "restore")
-    await world.until(lambda: world.agent(target).listed_ms + 300 < world.clock.now_ms)
+    rows = world.nodes[source].rows_of(name)
+    _writable_disk(world, target, name, rows).replace_files(name, rows)
+    await _hand_over(world, target, name)
 
 
-async def use(world: "CopiesWorld", name: str, node: str) -> None:
-    """Do what `covey volume use` does."""
+async def use(world: "CopiesWorld", name: str, node: str, source: str = "", *, alone: bool = False) -> None:
+    """Do what `covey/client/volume_choices.py` does."""
     if not world.is_up(node):
         raise errors.Unavailable(f"node {node} does not answer")
-    leader = world.leading
-    await leader.update(lambda draft: use_volume(draft, name, node, "", world.choices, leader.now_ns()))
-    world.rows.on_old_disks.discard((node, name))
+    leader, disk = world.leading, world.nodes[node]
+
+    def choose(draft: Draft) -> None:
+        listed = [disk.directory(each) or ReportedVolume(each, lost=True) for each in names]
+        use_files(draft, name, node, leader.now_ns(), from_node_id=source, directories=listed, alone=alone)
+
+    names = [name]
+    await world.until(lambda: not any(each.retirement for each in leader.view.find(Volume, BY_NODE, node)))
+    try:
+        await leader.update(choose)
+    except InTrash as refusal:
+        for entry in [each for each in disk.trash if each.id in refusal.entries.values()]:
+            disk.restore_entry(entry)
+            names.append(entry.name)
+        await leader.update(choose)
+    world.rows.old_directories.pop((node, name), None)
     world.seen["volume use"] += 1

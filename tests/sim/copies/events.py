@@ -8,10 +8,12 @@ from msgspec.structs import replace
 
 from covey.model.objects import Service
 from covey.model.specs import ServiceSpec
+from covey.model.standbys import is_complete, standby_node
 from manager.control.nodes import remove_node
 from manager.control.services.changes import create_service, remove_service
 from manager.store.lookup import find_service
 from manager.store.view import BY_NAME
+from manager.volumes.records import at_place
 from tests.sim.agent import Agent
 from tests.sim.copies import commands, services
 from tests.sim.copies.advice import follow_advice
@@ -97,20 +99,19 @@ async def put_back_old_disk(world: "CopiesWorld") -> bool:
     names = [name for name in disk.volumes if disk.in_use(name)]
     if len(names) < len(disk.volumes) or not all(_has_newer_standby(world, node, name) for name in names):
         return False
-    keepers = [world.standby(node, name).node_id for name in names]
-    world.trace(f"! {node} gets an old disk, with {[*image.volumes]}")
+    keepers = [standby_node(at_place(world.tables, node, name)) for name in names]
+    world.trace(f"! {node} gets an old disk, with {[*image['volumes']]}")
     (agent := world.agent(node)).power_off()
     ids = {each.id for each in disk.trash}
-    world.rows.returned_pins |= {each.id for each in image.trash if each.is_pinned} - ids
+    world.rows.returned_pins |= {each.id for each in image["trash"] if each.is_pinned} - ids
     for entry in (each for each in disk.trash if each.is_pinned):  # it is gone, and so is its pin
         elsewhere = (each.rows for each in world.rows.copies(entry.name) if each.node != node)
         world.rows.released |= entry.rows.difference(*elsewhere) - world.rows.expected[entry.name]
     disk.put_back(world.images.pop(node))
     world.rows.old_disk_ms |= dict.fromkeys(names, world.clock.now_ms)
-    world.rows.on_old_disks |= {(node, name) for name in (*names, *disk.volumes)}
+    for name in (*names, *disk.volumes):
+        world.rows.old_directories[node, name] = disk.volumes[name].data_id if name in disk.volumes else None
     world.rows.lost_ms = world.clock.now_ms
-    for name in world.volumes_used:
-        world.sync_volume(node, name)
     await sleep(world.clock, world.choices.choice((300, 7_000)))
     world.boot(agent)
     # The manual promises nothing if the standby's node has failed together with the leader.
@@ -121,15 +122,15 @@ async def put_back_old_disk(world: "CopiesWorld") -> bool:
 
 
 def _has_newer_standby(world: "CopiesWorld", node: str, name: str) -> bool:
-    row, old = world.standby(node, name), world.images[node].volumes.get(name)
-    if row is None or not row.standby.equal_at_ns or world.agent(row.node_id).is_lost:
+    volume, old = at_place(world.tables, node, name), world.images[node]["volumes"].get(name)
+    if volume is None or not is_complete(volume) or world.agent(keeper_id := standby_node(volume)).is_lost:
         return False
-    if row.node_id in world.failed_with_leader and not world.is_up(row.node_id):
+    if keeper_id in world.failed_with_leader and not world.is_up(keeper_id):
         return False  # the manual states this limit
     present = (each for each in world.services_of(name) if world.tables.find(Service, BY_NAME, each))
     if not any(world.file[each].standby_ns for each in present):
         return False  # it has just been turned off, or its service removed
-    keeper = world.nodes[row.node_id]
+    keeper = world.nodes[keeper_id]
     held = keeper.standbys.get(name)
     if held is None or held.source_node_id != node:
         return False
@@ -215,7 +216,7 @@ async def remove_down_node(world: "CopiesWorld") -> bool:
     id, force = world.choices.choice(down), world.choices.random() < 0.3
     world.trace(f"$ node rm {id}, {force=}")
     was_lost = world.agent(id).is_lost
-    await commands.change(world, lambda draft: remove_node(draft, id, force))
+    await commands.change(world, lambda draft: remove_node(draft, id, force), insists=0.7)
     if not was_lost:
         world.rows.lost_ms = world.clock.now_ms
         await world.add_host()
@@ -271,7 +272,7 @@ async def give_up_entry(world: "CopiesWorld") -> bool:
             world.trace(f"$ trash rm {entry.id}")
             disk.trash.remove(entry)
             world.rows.released |= entry.rows - world.rows.expected[entry.name]
-            disk.on_trash()
+            disk.on_change()
             world.seen["deleted entry"] += 1
             return True
     return False

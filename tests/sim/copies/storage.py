@@ -1,13 +1,13 @@
 """Where copies are: on disks, and at the destination. Both tell the checks what they delete by themselves."""
 
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from typing import Any, NamedTuple
 
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from manager.backups.planner import BackupAttempt
 from manager.backups.sources import BackupItem
-from tests.fakes.fake_standbys import Committed, FakeStandbys, FakeVolume, Rows, Snapshot, TrashEntry
+from tests.fakes.fake_standbys import FakeStandbys
+from tests.fakes.fake_volume_disk import Rows, TrashEntry
 from tests.sim.manager import Manager
 from tests.sim.operations.destination import Destination
 
@@ -26,19 +26,12 @@ class Copy(NamedTuple):
         return f"the {self.kind} of {self.volume}" + (f" on {self.node}" if self.node else "")
 
 
-class Image(NamedTuple):
-    volumes: dict[str, FakeVolume]
-    snapshots: dict[str, dict[str, Snapshot]]
-    standbys: dict[str, Committed]
-    trash: list[TrashEntry]
-    created_ns: dict[str, int]
-
-
 class Disk(FakeStandbys):
     """`on_deleted` hears of each copy that a call of the managers has deleted or overwritten."""
 
     node = ""
     on_deleted: Callable[[Copy, str], None]
+    on_trashed: Callable[[TrashEntry], None]
 
     def copies(self) -> Iterator[Copy]:
         yield from (Copy(name, "volume", self.node, each.rows) for name, each in self.volumes.items())
@@ -52,6 +45,12 @@ class Disk(FakeStandbys):
             self.on_deleted(each, request.WhichOneof("kind"))
         return response
 
+    def _retire(self, *how: Any) -> None:
+        before = list(self.copies())
+        super()._retire(*how)
+        for each in set(before).difference(self.copies()):
+            self.on_deleted(each, "retirement")
+
     def due_entries(self) -> list[TrashEntry]:
         """List the entries that have expired, or that a full disk evicts."""
         unmarked = (each for each in self.trash if not (each.is_pinned or each.is_permanent))
@@ -61,26 +60,9 @@ class Disk(FakeStandbys):
         for name in self.snapshots:
             self._keep_only(name)
 
-    def replace_files(self, name: str, rows: Rows, cause: str) -> None:
-        """Do what a restore does."""
-        if (old := self.volumes.get(name)) and old.rows:
-            self.put_in_trash(TrashEntry(name, old.rows, cause=cause, created_ns=self.created_ns[name]))
-        self.volumes[name] = FakeVolume(self.new_id(), rows, stamp_ns=old.stamp_ns if old else 0)
-        self.raise_stamp(name)
-
-    def image(self) -> Image:
-        """Copy the disk."""
-        return Image(
-            {name: replace(each) for name, each in self.volumes.items()},
-            {name: dict(held) for name, held in self.snapshots.items()},
-            dict(self.standbys),
-            [replace(each) for each in self.trash],
-            {name: self.created_ns[name] for name in self.volumes},
-        )
-
-    def put_back(self, image: Image) -> None:
-        self.volumes, self.snapshots, self.standbys, self.trash, created_ns = image
-        self.created_ns.update(created_ns)
+    def put_in_trash(self, entry: TrashEntry) -> list[TrashEntry]:
+        self.on_trashed(entry)
+        return super().put_in_trash(entry)
 
 
 class Backups(Destination):
@@ -101,7 +83,7 @@ class Backups(Destination):
         super()._begin(leader, attempt if is_heard else attempt._replace(obstacle="its node does not answer"))
 
     def _files(self, item: BackupItem) -> tuple[Rows, int, str]:
-        name = self.volumes[item.source] = item.copies[0].name
+        name = self.volumes[item.source] = item.volumes[0].name
         volume = self.world.nodes[item.node_id].volumes.get(name)
         is_old = (item.node_id, name) in self.world.rows.on_old_disks
         return volume.rows if volume else frozenset(), 1, "an old disk" if is_old else ""

@@ -1,50 +1,73 @@
-"""Reads Covey's texts as a person would, and checks what they must not say."""
+"""Finds the advice that Covey's texts offer, and checks what they must not say.
+
+The operator executes typed advice, but only such whose command is in a text that a person would have read.
+"""
 
 import re
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
+from covey.derived.copy_advice import survivors
+from covey.derived.known_copies import KnownCopies
+from covey.derived.waits import why_waiting
+from covey.model.objects import Advice, Service, Task, Volume
+from covey.model.states import AdviceKind
+from covey.wording.advice import advice_command
+from manager.store.view import BY_VOLUME, View
 from tests.sim.checkers import InvariantViolation
 from tests.sim.copies.storage import Copy
 
-_ONE = (
-    r"covey (?:trash restore(?: [a-f0-9]{12})+|volume use [a-z]+ --node w\d+|service recover [a-z]\w*"
-    r"|backup restore(?: --force| --node w\d+)* [a-z][\w.:]*\w|node recover (?:--replace \w+ )?w\d+"
-    r"|volume backup --node w\d+ [a-z]+ \| covey volume restore --node w\d+ [a-z]+"
-    r"|(?<=together, which loses nothing \(covey )volume move [a-z]+ --to w\d+(?: --from w\d+)?"
-    r"|service start --empty [a-z][\w.]*\w)"
-)
-_COMMAND = re.compile(f"{_ONE}(?: && {_ONE})*")
-_MOMENT = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?= UTC)")
-_ALSO_TAKES = re.compile(r"\), which also takes volume (\w+) from")
 _NO_BACKUP = re.compile(r"\bno (known |scheduled )?backup")
-EMPTY, MOVE = "covey service start --empty", "covey volume move"
 
 
 class Hint(NamedTuple):
-    """A command in a text. `at_ns` is the moment that stands before it, or 0."""
+    """An advice about a volume, with what the list of copies says of the files that it brings back."""
 
+    advice: Advice
     command: str
-    at_ns: int
+    at_ns: int = 0
     is_for_later: bool = False
-    also_takes: str = ""
+    also_takes: tuple[str, ...] = ()
+
+    def is_in(self, text: str) -> bool:
+        return bool(
+            re.search(rf"{re.escape(self.command)}(?![\w-]|[.:]\w| --| &&(?! covey service start))", text)
+        )
 
 
-def hints_in(text: str) -> Iterator[Hint]:
-    start = 0
-    for match in _COMMAND.finditer(text):
-        moments = _MOMENT.findall(text, start, match.start())
-        at_s = datetime.fromisoformat(moments[-1]).replace(tzinfo=UTC).timestamp() if moments else 0
-        start = match.end()
-        at_ns = 0 if match.group().startswith(EMPTY) else int(at_s) * 10**9
-        also = _ALSO_TAKES.match(text, start)
-        is_for_later = text.startswith(") once it can be reached", start)
-        yield Hint(match.group(), at_ns, is_for_later, also[1] if also else "")
+def hints_about(view: View, name: str) -> list[Hint]:
+    """List all advice that Covey has for the volumes of a name."""
+    known, volumes = KnownCopies(view), view.find(Volume, BY_VOLUME, name)
+
+    def hint(advice: Advice) -> Hint:
+        return Hint(advice, advice_command(replace(advice, stop=()), known.node_names))
+
+    copies = [*known.of_volume(name), *(copy for each in volumes for copy in survivors(known, each))]
+    found = {
+        e.advice: hint(e.advice)._replace(
+            at_ns=e.latest_ns, is_for_later=bool(e.obstacle), also_takes=e.also_takes
+        )
+        for e in reversed(copies)
+        if e.advice
+    }
+    others = (each for each in _other_advice(view, name) if each not in found)
+    return [*found.values(), *map(hint, dict.fromkeys(others))]
 
 
-def names_a_copy(text: str) -> bool:
-    return any(not each.command.startswith(EMPTY) for each in hints_in(text))
+def _other_advice(view: View, name: str) -> Iterator[Advice]:
+    """Yield what brings back no copy: an empty start, or a move that joins the volumes of a task."""
+    waits = filter(None, (why_waiting(view, each) for each in view.all(Task) if each.desired_state.wants_up))
+    for advice in (each for wait in waits for each in wait.advice):
+        if advice.kind is AdviceKind.MOVE and advice.volume == name:
+            yield advice
+    for service in view.all(Service):
+        yield from (Advice(AdviceKind.START_EMPTY, service.name, slot) for slot in ("", "1", "2"))
+
+
+def names_a_copy(text: str, hints: Sequence[Hint]) -> bool:
+    return any(each.advice.kind is not AdviceKind.START_EMPTY and each.is_in(text) for each in hints)
 
 
 def mentions(text: str, words: Sequence[str]) -> bool:
@@ -53,11 +76,12 @@ def mentions(text: str, words: Sequence[str]) -> bool:
 
 def check_no_false_loss(text: str) -> None:
     """Check a problem of a volume that the operator has just recovered."""
-    if "lacks the data that it had" in text and "--replace" in text:
+    if "started without its data" in text and "--replace" in text:
         raise InvariantViolation(f"(d) a false alarm after a recovery: {text}")
 
 
-def check_text(text: str, copies: Sequence[Copy]) -> None:
+def check_text(text: str, hints: Sequence[Hint], copies: Sequence[Copy]) -> None:
     """Check a text about a volume that a service waits for. `copies` can be reached, and have writes that it lacks."""
-    if copies and not names_a_copy(text) and (EMPTY in text or _NO_BACKUP.search(text)):
+    offers_less = any(each.is_in(text) for each in hints) or _NO_BACKUP.search(text)
+    if copies and offers_less and not names_a_copy(text, hints):
         raise InvariantViolation(f"(b) a text does not name {copies[0]}: {text}")

@@ -14,8 +14,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey import errors, limits
-from covey.model.missing_data import awaited_data
-from covey.model.objects import BackupSeries, BackupSettings, Cluster, Node, Service, Task
+from covey.model.data_waits import awaits_data
+from covey.model.objects import BackupSeries, BackupSettings, Binding, Cluster, Node, Service, Task
 from covey.model.specs import StoredFileSpec
 from covey.model.states import NodeState
 from covey.problems.facts import ProblemFacts
@@ -25,13 +25,13 @@ from manager.control.files.changes import create_file
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
-from tests.fakes.fake_standbys import Rows
+from tests.fakes.fake_volume_disk import DiskImage, Rows, TrashEntry
 from tests.sim.agent import Agent
 from tests.sim.checkers import InvariantViolation, check_valid
 from tests.sim.containers import RunningContainer
 from tests.sim.copies import commands, events, services
-from tests.sim.copies.storage import Backups, Copy, Disk, Image
-from tests.sim.copies.texts import mentions, names_a_copy
+from tests.sim.copies.storage import Backups, Copy, Disk
+from tests.sim.copies.texts import hints_about, mentions, names_a_copy
 from tests.sim.copies.writes import Retentions, WriteChecker
 from tests.sim.operations.destination import ADDRESS
 from tests.sim.standbys.coroutines import abort, sleep, spawn
@@ -71,44 +71,27 @@ class CopiesWorld(StandbysWorld):
         self.rows, self.destination = WriteChecker(self), Backups(self)
         self.promises.append(Retentions(self))
         self.faults.nodes = self.choices.choice((3, 4))
-        self.nodes = {name: self._disk(name) for name in self.new_node_ids(self.faults.nodes)}
         self.whole_copy_ms = self.choices.choice((0, 3_000, 8_000))
         self.file = services.draw_services(self.choices)
         self.volumes_used = sorted(
             {name for each in self.file.values() for name in services.volumes_of(each)}
         )
-        self.images: dict[str, Image] = {}  # by node
+        self.images: dict[str, DiskImage] = {}  # by node
         self.printed = list[str]()
         self.out_of_touch_ms = defaultdict[str, float](float)  # by node: when it last had no session
         self.failed_with_leader = set[str]()  # the nodes whose failure the last leader had not noticed
         self.is_recovering = self._is_resting = self._is_done = False
         self._changed_ms = 0.0  # the last commit of anything but a series
 
-    def _disk(self, node_id: str) -> Disk:
-        disk = super()._disk(node_id)
-        disk.node, disk.on_deleted = node_id, lambda copy, how: self.rows.on_deleted(copy, how)
+    def new_disk(self, node: str) -> Disk:
+        def on_trashed(entry: TrashEntry) -> None:
+            if (node, entry.name) in self.rows.on_old_disks and not entry.cause.endswith("standby"):
+                self.rows.turned_down.add(Copy(entry.name, "trash entry", node, entry.rows))
 
-        def on_volume(name: str) -> None:
-            if (node_id, name) in self.rows.on_old_disks:
-                entries = (each for each in disk.trash[-1:] if each.name == name and not each.files_ns)
-                self.rows.turned_down |= {Copy(name, "trash entry", node_id, each.rows) for each in entries}
-            self.rows.on_old_disks.discard((node_id, name))
-            self.sync_volume(node_id, name)
-            self.agent(node_id).list_volumes()
-
-        disk.on_volume = on_volume
+        disk = super().new_disk(node)
+        disk.node, disk.on_deleted = node, lambda copy, how: self.rows.on_deleted(copy, how)
+        disk.on_trashed = on_trashed
         return disk
-
-    def sync_volume(self, node_id: str, name: str) -> None:
-        """Show the agent what its disk has now. The next volume of a name that is gone is another one."""
-        disk, host = self.nodes[node_id], self.agent(node_id).host
-        if name in disk.volumes:
-            host.volumes.add(name)
-        else:
-            host.volumes.discard(name)
-            host.restored_ns.pop(name, None)
-            disk.created_ns[name] = disk.now_ns()
-        host.created_ns[name] = disk.created_ns[name]
 
     # --- the phases of a run ---
 
@@ -177,8 +160,8 @@ class CopiesWorld(StandbysWorld):
         """Wait for a warning or a problem about each start that lacks data. It must name a way to a better copy."""
 
         def is_reported(name: str) -> bool:
-            texts = (*self.printed, *self.problems())
-            return any(self.is_about(each, name) and names_a_copy(each) for each in texts)
+            texts, hints = (*self.printed, *self.problems()), hints_about(self.tables, name)
+            return any(self.is_about(each, name) and names_a_copy(each, hints) for each in texts)
 
         for name, what in list(self.rows.lacking.items()):
             if not await self.until(partial(is_reported, name), _REPORT_MS):
@@ -186,7 +169,7 @@ class CopiesWorld(StandbysWorld):
 
     async def _answer_starts(self) -> None:
         """Answer a start that lacks data: mostly by following the advice, and otherwise by keeping the present files."""
-        is_leaving = any(each.missing_data for each in self._starting_tasks())
+        is_leaving = any(each.may_start_empty or each.replaced_id for each in self.tables.all(Binding))
         if is_leaving or any(self.is_up(node) for node, _ in self.rows.on_old_disks):
             await self.calm()
         if not any(map(self.has_old_files, self.volumes_used)):
@@ -246,7 +229,7 @@ class CopiesWorld(StandbysWorld):
             self.trace(f"      {disk.node}: {how} of entry {entry.id}")
             self.seen[how] += 1
             disk.trash.remove(entry)
-            disk.on_trash()
+            disk.on_change()
             self.rows.on_expired(disk.node, entry, how)
 
     async def until(self, holds: Callable[[], object], within_ms: float = _WAIT_MS) -> bool:
@@ -272,7 +255,7 @@ class CopiesWorld(StandbysWorld):
     def _starting_tasks(self) -> list[Task]:
         """List the tasks that neither run nor wait for their data."""
         wanted = (each for each in self.tables.all(Task) if each.desired_state.wants_up)
-        return [each for each in wanted if each.id not in self.containers.running and not awaited_data(each)]
+        return [each for each in wanted if each.id not in self.containers.running and not awaits_data(each)]
 
     def _knows_nodes(self) -> bool:
         nodes = ((each, self.tables.get(Node, each.name)) for each in (*self.agents, *self.lost_agents))
@@ -299,7 +282,6 @@ class CopiesWorld(StandbysWorld):
     async def add_host(self) -> None:
         (id,) = self.new_node_ids(1)
         await self.leading.update(lambda draft: draft.put(Node(id=id)))
-        self.nodes[id] = self._disk(id)
         self.join(id)
 
     def boot(self, agent: Agent) -> None:
@@ -363,7 +345,7 @@ class CopiesWorld(StandbysWorld):
 
     def shown(self) -> list[str]:
         """Return the problems, and the statuses of the tasks that wait."""
-        waiting = (e for e in self.tables.all(Task) if e.desired_state.wants_up and e.missing_data)
+        waiting = (e for e in self.tables.all(Task) if awaits_data(e))
         return [*self.problems(), *(f"{each.status.message} {each.status.err}" for each in waiting)]
 
     def is_about(self, text: str, volume: str) -> bool:

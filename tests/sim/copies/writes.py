@@ -14,11 +14,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from covey import limits
-from covey.model.objects import VolumeLocation
+from covey.model.objects import Volume
 from covey.model.specs import Retention
+from covey.model.states import VolumeFault, VolumeState
 from manager.dispatcher import liveness
 from manager.store.transaction import Commit
-from tests.fakes.fake_standbys import FakeVolume, Rows, TrashEntry
+from tests.fakes.fake_volume_disk import FakeVolume, Rows, TrashEntry
 from tests.sim.checkers import InvariantViolation
 from tests.sim.clock import EPOCH_MS
 from tests.sim.copies.storage import Copy
@@ -40,7 +41,8 @@ class WriteChecker:
         self.world = world
         self.expected: dict[str, Rows] = defaultdict(frozenset)  # by volume
         self.released = set[int]()  # what the user has removed or replaced
-        self.on_old_disks = set[tuple[str, str]]()  # nodes and volumes, until the user chooses a copy
+        # By node and volume, until the user chooses a copy: the directory that an old disk has, if any.
+        self.old_directories: dict[tuple[str, str], str | None] = {}
         self.lacking: dict[str, str] = {}  # by volume: the start that has to be reported
         self.old_disk_ms: dict[str, float] = {}  # by volume: when it got older files, until it goes on
         self.returned_pins = set[str]()  # "Pins" in the manual: those that an old disk has brought back
@@ -52,6 +54,12 @@ class WriteChecker:
         self._resumed_ms: dict[str, list[tuple[float, float]]] = defaultdict(
             list
         )  # when, and from which write
+
+    @property
+    def on_old_disks(self) -> set[tuple[str, str]]:
+        """The nodes and volumes that still have what an old disk has brought back."""
+        now = {(node, name): self.world.nodes[node].volumes.get(name) for node, name in self.old_directories}
+        return {key for key, each in now.items() if (each and each.data_id) == self.old_directories[key]}
 
     # --- writes ---
 
@@ -177,11 +185,17 @@ class WriteChecker:
 
     def on_commit(self, commit: Commit) -> None:
         for change in commit.changes:
-            copy = change.after
-            is_alarm = isinstance(copy, VolumeLocation) and copy.gone_back
-            is_new = is_alarm and not (change.before and change.before.gone_back)
-            if is_new and (copy.node_id, copy.name) not in self.on_old_disks:
-                raise InvariantViolation(f"(d) a false alarm: {copy.id} is said to have gone back in time")
+            volume = change.after
+            is_alarm = isinstance(volume, Volume) and volume.fault is VolumeFault.GONE_BACK
+            is_new = (
+                is_alarm
+                and volume.state is not VolumeState.OLD
+                and not (change.before and change.before.fault)
+            )
+            if is_new and (volume.home, volume.name) not in self.on_old_disks:
+                raise InvariantViolation(
+                    f"(d) a false alarm: {volume.name} on {volume.home} is said to have gone back"
+                )
 
     def needless_pins(self) -> Iterable[str]:
         """Name the pinned entries whose writes a service has, unless it went on from a copy of about their age."""
