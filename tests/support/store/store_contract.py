@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from covey import errors, limits
 from covey.errors import LogFailed
-from covey.model.objects import Node, Service, Task
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Binding, Meta, Node, Service, Task, Volume, VolumeLocation
 from covey.model.specs import NodeSpec
 from manager.store.draft import Draft
 from manager.store.log.log import Log
@@ -17,8 +18,10 @@ from manager.store.store import Store
 from manager.store.transaction import Change, Transaction
 from manager.store.view import BY_NAME
 from manager.store.watch_queue import Lagged
+from manager.volumes import migration
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.fakes.faulty_log import FaultyLog
+from tests.support.releases.old_records import OldRecords
 from tests.support.store.raft_files import run
 
 
@@ -214,3 +217,27 @@ def test_a_failed_log_acknowledges_nothing() -> None:
 def test_a_change_has_the_id_of_its_object() -> None:
     task = Task(id="t")
     assert Change(Task, None, task).id == Change(Task, task, None).id == "t"
+
+
+def test_volumes_are_migrated_across_restarts() -> None:
+    old = OldRecords(feature_level=FEATURE_LEVEL)
+    old.database()
+
+    async def test() -> None:
+        disk = FakeLogDisk()
+        async with started(FakeLog(disk)) as store:
+            draft = store.draft()
+            for rows in old.tables().stored_objects().values():
+                for each in rows.values():
+                    draft.put(replace(each, meta=Meta()))
+            await store.commit(draft.transaction())
+            (shown,) = store.all(Volume)
+            await store.save_snapshot()
+        async with started(FakeLog(disk)) as store:
+            assert not store.stored_objects()[1][Volume]
+            await store.migrate(migration.next_step)
+        async with started(FakeLog(disk)) as store:
+            assert list(store.stored_objects()[1][Volume]) == [shown.id]
+            assert (store.count(Binding), store.count(VolumeLocation)) == (1, 0)
+
+    run(test())

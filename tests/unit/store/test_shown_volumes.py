@@ -1,8 +1,5 @@
 """Until its migration is stored, a store shows the result, and its log gets only what the last release can read."""
 
-import asyncio
-from pathlib import Path
-
 import pytest
 from msgspec.structs import replace
 
@@ -25,13 +22,11 @@ from covey.model.objects import (
 from covey.model.states import VolumeFault, VolumeState
 from manager.store import shown_volumes
 from manager.store.draft import Draft
-from manager.store.lookup import get_cluster
 from manager.store.tables import Tables
 from manager.store.transaction import Commit, Transaction
 from manager.volumes import migration, records
 from manager.volumes.upgrade import as_locations, require_migrated, require_upgraded_node
 from tests.support.releases.old_records import OldRecords, homes, volume_on
-from tests.support.store.store_alone import open_alone
 
 PIN = "a.data 0 0 0 0"
 
@@ -168,28 +163,6 @@ def test_progress_that_races_with_the_flag_is_not_lost(is_flag_first: bool) -> N
     first, second = (flag, progress) if is_flag_first else (progress, flag)
     assert isinstance(apply(tables, first), Commit)
     assert isinstance(apply(tables, second), Conflict)
-
-
-def test_a_store_migrates_and_opens_again(tmp_path: Path) -> None:
-    old = old_records(FEATURE_LEVEL)
-
-    async def story() -> None:
-        store = await open_alone(tmp_path, "cluster")
-        draft = store.draft()
-        for each in (each for rows in old.tables().stored_objects().values() for each in rows.values()):
-            draft.put(replace(each, meta=Meta()))
-        await store.commit(draft.transaction())
-        assert store.count(Volume) == 2
-        await store.save_snapshot()
-        await store.migrate(migration.next_step)
-        await store.close()
-        store = await open_alone(tmp_path, "cluster")
-        await store.barrier()
-        assert get_cluster(store).volumes_migrated
-        assert (store.count(Volume), store.count(Binding), store.count(VolumeLocation)) == (2, 1, 0)
-        await store.close()
-
-    asyncio.run(story())
 
 
 def test_public_answers_have_one_row_for_each_node_and_name() -> None:

@@ -1,10 +1,12 @@
 """The records of earlier releases become volumes and bindings by which every task keeps its files."""
 
+from random import Random
 from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
+from covey.derived.bindings import bound_mounts, placed
 from covey.derived.known_copies import PINNED_FOR_GOOD
 from covey.derived.migration import NO_VOLUME
 from covey.derived.migration.records import migrated
@@ -19,10 +21,12 @@ from covey.model.objects import (
     LostData,
     MountedStorage,
     Retirement,
+    Revision,
     Service,
     SpareCopy,
     Storage,
     SwitchRecord,
+    Task,
     UnfinishedRestore,
     Volume,
     VolumeClaim,
@@ -359,3 +363,43 @@ def test_a_backup_from_the_middle_of_the_migration_gives_the_same_result() -> No
     ]
     old.put(Volume("stale", name="data", home="a"))
     assert old.result().objects() == done
+
+
+def odd_records(rng: Random) -> OldRecords:
+    """Mix the flags of copies freely. As in every release, a slot that writes and runs claims the copy that it has."""
+    old, claims = OldRecords(unheard_nodes=rng.choice([(), ("a",)])), {node: list[str]() for node in "abc"}
+    for name in ("one", "two", "three"):
+        kind, mount = rng.choice(list(ServiceModeKind)), rng.choice([DATA, READ_ONLY])
+        old.service(name, mount, kind=kind, placement=Placement(volume_sharing=rng.choice(["", "separate"])))
+        for slot, node in enumerate(rng.choices("abc", k=rng.randrange(3)), 1):
+            old.task(
+                name, node, slot * (not kind.everywhere), rng.choice([TaskState.RUNNING, TaskState.FAILED])
+            )
+            claims[node] += [f"{name}.{slot}"] if mount is DATA and not kind.everywhere else []
+    for node, slots in claims.items():
+        flags = (
+            "lost",
+            "gone_back",
+            "unconfirmed",
+            "from_backup",
+            "borrowed",
+            *(() if slots else ("superseded", "shared")),
+        )
+        old.copy(
+            node, *slots, lineage=rng.choice(["", "line"]), **{each: rng.random() < 0.3 for each in flags}
+        )
+    return old
+
+
+def test_no_running_task_is_bound_to_another_node() -> None:
+    for seed in range(300):
+        new = odd_records(Random(seed)).result()
+        new.validate()
+        assert new.count(Volume) == 3, seed
+        bound = [new.get(Volume, each.volume_id) for each in new.all(Binding)]
+        assert all(each is not None and each.state is not OLD for each in bound), seed
+        specs = {each.id: each.spec for each in new.all(Revision)}
+        for task in placed(new.all(Task)):
+            found = {each.volume.home for each in bound_mounts(new, specs[task.revision_id], task)}
+            assert found <= {task.node_id}, seed
+            assert volume_on(new, task.node_id).state is not OLD, seed
