@@ -377,14 +377,8 @@ def odd_records(rng: Random) -> OldRecords:
             )
             claims[node] += [f"{name}.{slot}"] if mount is DATA and not kind.everywhere else []
     for node, slots in claims.items():
-        flags = (
-            "lost",
-            "gone_back",
-            "unconfirmed",
-            "from_backup",
-            "borrowed",
-            *(() if slots else ("superseded", "shared")),
-        )
+        flags = ["lost", "gone_back", "unconfirmed", "from_backup", "borrowed"]
+        flags += () if slots else ("superseded", "shared")
         old.copy(
             node, *slots, lineage=rng.choice(["", "line"]), **{each: rng.random() < 0.3 for each in flags}
         )
