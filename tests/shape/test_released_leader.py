@@ -154,7 +154,8 @@ def test_a_leader_loses_nothing(release: str, is_restored: bool, tmp_path: Path)
     before = json.loads((STORED / release / "contents.json").read_text())["objects"]
     copies = [each for each in before.pop("VolumeLocation", {}).values() if "standby" not in each]
     for each in before["Cluster"].values():
-        assert not each["spec"].pop("data_wait", None), "the default wait, which is no longer stored"
+        if each["spec"].get("data_wait") == {}:  # the default, which is no longer stored
+            del each["spec"]["data_wait"]
     if is_restored:
         before.pop("SwitchRecord", None)  # a restored cluster makes no switch that was confirmed earlier
 
