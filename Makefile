@@ -81,15 +81,13 @@ everything: setup client-programs  ## test, extended, campaign, hosts, apps, cli
 
 ##@ Searches for faults
 
+# Each profile with the divisor of its number of runs. Without a name, the seed chooses one of the base profiles.
+SIM_PROFILES := :1 operator:10 files:5 standbys:10 copies:20 containers:50 releases:50 networks:50
 sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_FIRST=seed
-	@$(BIN)/python -m tests.sim --many $${COVEY_SIM_RUNS:-30000} $${COVEY_SIM_FIRST:-1}
-	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} operator
-	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 5 + 1)) $${COVEY_SIM_FIRST:-1} files
-	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} standbys
-	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 20 + 1)) $${COVEY_SIM_FIRST:-1} copies
-	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 50 + 1)) $${COVEY_SIM_FIRST:-1} containers
-	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 50 + 1)) $${COVEY_SIM_FIRST:-1} releases
-	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 50 + 1)) $${COVEY_SIM_FIRST:-1} networks
+	@failed=; for each in $(SIM_PROFILES); do \
+		profile=$${each%:*}; runs=$$((($${COVEY_SIM_RUNS:-30000} - 1) / $${each#*:} + 1)); \
+		$(BIN)/python -m tests.sim --many $$runs $${COVEY_SIM_FIRST:-1} $$profile || failed="$$failed $${profile:-base}"; \
+	done; [ -z "$$failed" ] || { echo "these profiles have failed:$$failed" >&2; exit 1; }
 
 faults: setup  ## faults at random on real clusters (as root); COVEY_FAULTS_PERCENT=n shortens them, COVEY_E2E_SEED=n repeats them
 	@$(LONG) $(PYTEST) -s -m faults tests/e2e

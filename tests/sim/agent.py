@@ -20,11 +20,12 @@ from agent.tasks.io.database import SavedSession
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.assignments import AssignmentSet, ReportedVolume, VolumeReport
+from covey.model.assignments import AssignmentSet, VolumeReport
 from covey.model.networks.tables import NetworkTable
 from covey.model.objects import NodeDescription, NodeNetworking
 from covey.model.specs import Platform, Resources
 from manager.dispatcher import events
+from tests.sim.agent_volumes import AgentVolumes
 from tests.sim.clock import EPOCH_MS
 from tests.sim.host import Host
 from tests.sim.network import Connection
@@ -117,9 +118,9 @@ class Agent:
     def __init__(self, world: "World", name: str, before: "Agent | None" = None) -> None:
         self.world, self.name = world, name
         self.rng = Random(f"{world.seed} {name}")
-        self.host = Host(world, name)
-        if before is not None:
-            self.host.volumes, self.host.restored_ns = set(before.host.volumes), dict(before.host.restored_ns)
+        self.host = Host(world, name, world.new_disk(name) if before is None else before.host.disk)
+        disk = self.host.disk
+        disk.in_use, disk.on_change, disk.now_ns = self.host.has_mounted, self.list_volumes, self.wall_ns
         self.disk: dict[tuple[str, str], object] = {}
         self.description = NodeDescription(
             hostname=before.description.hostname if before else name,
@@ -136,7 +137,6 @@ class Agent:
         self.incarnation = 0
         self.last_stream_number = 0
         self.clock_skew_ms = 0.0  # the offset of its wall clock from the true time
-        self.listed_ms = 0.0  # when its last list of volumes is ready
         self.running = False
         self.is_lost = False  # its host never returns
         self.stop_requested_ms: dict[
@@ -167,36 +167,23 @@ class Agent:
         self.session.number = self.last_stream_number
         self.tasks = NodeTasks(NodeFacts(self.name, self.name))
         self.machines = AgentStateMachine(self.session, self.tasks, self._do)
+        self.volumes = AgentVolumes(self)
         self._advance_time()
         self._restore(tables)  # type: ignore[arg-type]
+        self.volumes.start()
         self._tick(self.incarnation)
-        if self.world.profile in ("data", "operator"):
-            self.list_volumes()
 
     def list_volumes(self) -> None:
-        """List the host's volumes now, and report them later: on a node that has thousands, much later.
+        if self.running:
+            self.volumes.relist()
 
-        A listing ends with the volumes that were created meanwhile. Here those are only the ones of tasks, whose statuses
-        follow the report. The answer to a call takes another way, and may overtake it.
-        """
-        host, now_ms, epoch = self.host, self.world.clock.now_ms, self.session.epoch
-        listed, deliver = {name: self._reported(name) for name in host.volumes}, self._callback()
-        earlier = self.world.trash_of(self.name)
+    @property
+    def listed_ms(self) -> float:
+        """When its last report of volumes is ready."""
+        return self.volumes.listed_ms
 
-        def finish() -> None:
-            new = (name for name in host.volumes - listed.keys() if host.made_ms.get(name, -1) >= now_ms)
-            volumes = listed | {name: self._reported(name) for name in new}
-            trash = (now := self.world.trash_of(self.name)) and now.since(earlier)
-            report = VolumeReport(tuple(volumes[name] for name in sorted(volumes)), trash=trash)
-            deliver(session_events.VolumesListed(report, epoch))
-
-        self.listed_ms = max(self.listed_ms + 1, now_ms + self.rng.choice((5.0, 5.0, 3_000.0)))
-        self.world.clock.after(self.listed_ms - now_ms, finish)
-
-    def _reported(self, name: str) -> ReportedVolume:
-        used, shared = self.world.holds_data(self.name, name), self.world.is_on_server(name)
-        restored_ns, created_ns = self.host.restored_ns.get(name, 0), self.host.created_ns.get(name, 1)
-        return ReportedVolume(name, used, shared, restored_ns, created_ns=created_ns)
+    def wall_ns(self) -> int:
+        return int((EPOCH_MS + self.world.clock.now_ms + self.clock_skew_ms) * 1e6)
 
     def _restore(self, tables: dict[str, NetworkTable]) -> None:
         kinds = {name: [v for (k, _), v in sorted(self.disk.items()) if k == name] for name in KINDS}
@@ -237,8 +224,7 @@ class Agent:
         self.world.clock.after(self.world.periods.agent_ms, lambda: self._tick(incarnation))
 
     def _advance_time(self) -> None:
-        now_ms = self.world.clock.now_ms
-        self.machines.advance_time(int(now_ms), int((EPOCH_MS + now_ms + self.clock_skew_ms) * 1e6))
+        self.machines.advance_time(int(self.world.clock.now_ms), self.wall_ns())
 
     # --- events and effects ---
 
@@ -247,6 +233,7 @@ class Agent:
         if self.running:
             self._advance_time()
             self.machines.handle(event)
+            self.host.disk.told = self.tasks.assignments.told
 
     def _do(self, effect: Effect) -> Sequence[Event]:
         """Carry out one effect, and return the events that it causes immediately."""

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from covey.model.missing_data import awaited_data
+from covey.model.data_reports import awaited_data
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.placement.constraint import parse_all
 from covey.model.reasons import TaskReason

@@ -4,7 +4,8 @@ An image's name selects its behavior: `good:3` runs until it is stopped, `crash:
 start and exit is reported to `world.containers`, independently of what agents and managers believe.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
+from contextlib import suppress
 from dataclasses import dataclass
 from random import Random
 from typing import TYPE_CHECKING
@@ -18,10 +19,13 @@ from agent.tasks.events import ActionFailure, FailureKind
 from agent.tasks.io.action_runner import _to_failure
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.task_files import FetchedFile
-from agent.volumes.node_volumes import volume_names
+from agent.volumes.node_volumes import User, volume_names
 from covey.errors import CoveyError, Unavailable
 from covey.model.objects import MountInspection
+from covey.model.stacks import NAMESPACE_LABEL
 from manager.control.files.references import fetch_content
+from tests.fakes.fake_volume_disk import FakeVolumeDisk
+from tests.sim import volume_invariants
 
 if TYPE_CHECKING:
     from tests.sim.world import World
@@ -88,6 +92,7 @@ class Container:
     image: str
     secrets: list[bytes]
     program: str
+    volumes: Collection[str] = ()
     state: ContainerState = ContainerState.CREATED
     exit: Exit | None = None
     ignores_signal: bool = False
@@ -114,14 +119,11 @@ def _config(behavior: ImageBehavior) -> ImageConfig:
 class Host:
     """Carries out the agent's actions, like `agent/tasks/io/action_runner.py`. Containers survive agent restarts."""
 
-    def __init__(self, world: "World", name: str) -> None:
+    def __init__(self, world: "World", name: str, disk: FakeVolumeDisk) -> None:
         self.world, self.name = world, name
         self.rng = Random(f"{world.seed} host {name}")
         self.containers: dict[str, Container] = {}
-        self.volumes: set[str] = set()
-        self.restored_ns: dict[str, int] = {}  # by volume: when a restore or a move last wrote it
-        self.created_ns: dict[str, int] = {}  # by volume, in the profile "standbys"
-        self.made_ms: dict[str, float] = {}  # by volume: when a task has created it
+        self.disk = disk
         self.sandboxes: dict[str, Sandbox | None] = {}  # by task, as they were last built
         self.pulled: set[str] = set()
         self.cancelled: set[str] = set()  # tasks whose pull was cancelled
@@ -174,7 +176,7 @@ class Host:
                 try:
                     done(self._do(action))
                 except CoveyError as error:
-                    done(failure=_to_failure(error, ActionKind.FETCH))
+                    done(failure=_to_failure(error, kind))
 
         self._after(self._duration_of(action), carry_out)
 
@@ -228,6 +230,7 @@ class Host:
             database_targets=held,
             runs_server=is_program and bool(held),
             shared_targets=tuple(path for path, name in use.targets.items() if self.world.is_on_server(name)),
+            unwritten_targets=self.world.agent(self.name).volumes.scan(container.id),
         )
         servers = (server,) if is_program or use.is_declared else ()
         return task_events.VolumesInspected(
@@ -239,7 +242,8 @@ class Host:
         in_progress, self.in_progress = self.in_progress, {}
         for action in in_progress.values():
             if self.rng.random() < 0.5 and not isinstance(action, task_events.FetchFiles):
-                self._do(action)
+                with suppress(CoveyError):
+                    self._do(action)
 
     def _pull(self, action: task_events.PullImage, done: Callable[..., None]) -> None:
         behavior = behavior_of(action.reference)
@@ -278,13 +282,14 @@ class Host:
             case task_events.CreateContainer(_, spec):
                 self._discard(id)
                 values = [each.value.encode() for each in spec.secret_variables]
+                self._mount(spec)
                 self.containers[id] = Container(
-                    id, spec.layers[0], [f.data for f in spec.files] + values, spec.args[0]
+                    id,
+                    spec.layers[0],
+                    [f.data for f in spec.files] + values,
+                    spec.args[0],
+                    volume_names(spec.mounts),
                 )
-                if new := set(volume_names(spec.mounts)) - self.volumes:
-                    self.volumes |= new
-                    self.made_ms |= dict.fromkeys(new, self.world.clock.now_ms)
-                    self.world.agent(self.name).list_volumes()
                 return 100
             case task_events.StartContainer():
                 self._start(self.containers[id])
@@ -296,6 +301,20 @@ class Host:
             case _:
                 pass
         return None
+
+    def _mount(self, container: User) -> None:
+        """Give a container its volumes. Raises if it has to wait."""
+        spec = self.world.history.revisions[self.world.history.tasks[container.id].revision_id].spec
+        self.disk.told.require_known(container.volume_ids)
+        for name in volume_names(container.mounts):
+            stack, has_standby = spec.labels.get(NAMESPACE_LABEL, ""), bool(spec.standby_ns)
+            self.disk.mount(name, has_standby=has_standby, volume_ids=container.volume_ids, stack=stack)
+
+    def has_mounted(self, volume: str) -> bool:
+        """Tell whether a container that has not ended has a volume."""
+        return any(
+            volume in e.volumes and e.state is not ContainerState.EXITED for e in self.containers.values()
+        )
 
     def _fetch(self, action: task_events.FetchFiles) -> tuple[FetchedFile, ...]:
         """Ask the manager of the session, then the others, as `agent/tasks/io/file_fetcher.py` does."""
@@ -320,7 +339,7 @@ class Host:
 
     def watch(self, task_id: str, report: Callable[[task_events.Event], None]) -> None:
         """Report once when the container has exited, and once if it has lost its conmon before."""
-        monitored = True
+        monitored, volumes = True, self.world.agent(self.name).volumes
 
         def poll() -> None:
             nonlocal monitored
@@ -328,7 +347,8 @@ class Host:
             if container is None:
                 return
             if container.exit is not None:
-                report(task_events.ContainerExited(task_id, container.exit))
+                if self.world.agent(self.name).volumes is volumes:
+                    report(task_events.ContainerExited(task_id, container.exit, volumes.scan_ended(task_id)))
                 return
             if monitored and not container.has_conmon:
                 monitored = False
@@ -344,6 +364,7 @@ class Host:
             f"{container.id} is started in state {container.state}"
         )
         container.state = ContainerState.RUNNING
+        volume_invariants.check_start(self.world.history.tasks[container.id], container.volumes, self.disk)
         self.world.containers.on_start(self.name, container.id, container.secrets)
         behavior = behavior_of(container.image)
         container.ignores_signal = self.rng.random() < behavior.ignores_signal
@@ -378,6 +399,10 @@ class Host:
         container = self.containers.pop(id, None)
         if container is not None and container.state is ContainerState.RUNNING:
             self.world.containers.on_exit(self.name, id, 137)
+        if container is not None and any(
+            e.retirement for name in container.volumes for e in self.disk.told.named(name)
+        ):
+            self.disk.on_change()
 
     def remove_orphans(self, ids: tuple[str, ...]) -> None:
         """Remove containers that belong to no task."""

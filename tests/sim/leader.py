@@ -22,6 +22,7 @@ from manager.leader.leader import CommitPlan as Propose
 from manager.store.draft import Draft
 from manager.store.transaction import Commit
 from manager.timeline import AssignmentTimes
+from tests.sim import volume_invariants
 
 if TYPE_CHECKING:
     from tests.sim.agent import AgentStream
@@ -115,6 +116,7 @@ class SimulatedLeader:
             self._schedule_wake()
 
         self.world.rollouts.planned(effect.transaction, self.manager.tables)
+        volume_invariants.check_plan(effect.transaction, self.manager.tables)
         self.manager.commit(effect.transaction, outcome)
 
     def _restart_later(self) -> None:
@@ -191,6 +193,7 @@ class SimulatedLeader:
                     assert not rest, "a few volumes fit into one commit"
                 else:
                     write_statuses(draft, item.reports, self.times, self.manager.wall_ns())
+            volume_invariants.check_report(draft.transaction(), self.manager.tables)
 
         def outcome(result: Commit | Exception) -> None:
             self._writing = False

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from covey.model.missing_data import awaited_data
+from covey.model.data_reports import awaited_data
 from covey.model.specs import files_of
 from manager.store.tables import Tables
 from manager.store.transaction import Commit

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from covey.model.nodes.conditions import is_unreachable
-from covey.model.objects import Node, Object, Revision, Service, SpareCopy, Standby, Task, VolumeLocation
+from covey.model.objects import Binding, Node, Object, Revision, Service, SpareCopy, Task, Volume
 from covey.model.services.schedules import schedule_text
 from covey.model.specs import ServiceSpec
 from covey.model.updates.canaries import canary_text
@@ -74,22 +74,24 @@ def _describe_change(world: "World", before: Object | None, after: Object | None
             yield f"    {spec.task.container.image} {spec.update} {spec.task.placement} {spec.task.restart}"
         case Node() as node if not isinstance(before, Node) or _describe_node(node) != _describe_node(before):
             yield f"NODE {node.id}: {_describe_node(node)}"
-        case VolumeLocation(standby=Standby() as standby) as location:
-            yield f"STANDBY {location.id} on {location.node_id}: {'is gone' if after is None else standby}"
         case SpareCopy() as spare:
             yield f"SPARE {spare.id}: {'is gone' if after is None else _true_fields(spare)}"
-        case VolumeLocation() as location:
-            marks = "reported", "used", "superseded", "move", "retirement", "gone_back", "restored_on"
-            facts = [name for name in marks if getattr(location, name)]
-            slots = [f"{claim.service}.{claim.slot}" for claim in location.claims]
-            yield f"VOLUME {location.id}: {'is gone' if after is None else ' '.join(facts + slots)}"
+        case Volume() as volume:
+            facts = _true_fields(volume, "name", "home", "home_name", "state", "created_ns", "stack")
+            what = "is gone" if after is None else f"{volume.state.name} {facts}"
+            yield f"VOLUME {volume.name} {volume.id[:6]} on {volume.home}: {what}"
+        case Binding() as binding:
+            facts = _true_fields(binding, "name", "owner", "volume_id", "users")
+            yield f"BINDING {binding.id}: {'is gone' if after is None else f'{binding.volume_id[:6]} {facts}'}"
         case _:
             pass
 
 
-def _true_fields(item: Object) -> str:
-    names = (name for name in item.__struct_fields__ if name not in ("id", "meta"))
-    return " ".join(f"{name}={value}" for name in names if (value := getattr(item, name)))
+def _true_fields(item: Object, *without: str) -> str:
+    names = (name for name in item.__struct_fields__ if name not in ("id", "meta", *without))
+    return " ".join(
+        f"{name}={getattr(value, 'name', value)}" for name in names if (value := getattr(item, name))
+    )
 
 
 def _outline(spec: ServiceSpec) -> str:

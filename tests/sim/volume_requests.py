@@ -4,14 +4,13 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import awaited_data
-from covey.model.objects import Service, Task
+from covey.model.objects import Service
 from covey.model.specs import FOREVER_NS, Mount, Placement, ServiceSpec
 from covey.model.states import MountKind, ServiceModeKind
 from manager.control import services
-from manager.orchestrator.data_wait import released
+from manager.control.volumes import empty_start
 from manager.store.draft import Draft
-from manager.store.view import BY_NAME, BY_SERVICE
+from manager.store.view import BY_NAME
 from tests.sim import requests
 from tests.sim.acknowledged import Expectation
 from tests.sim.volumes import SHARED
@@ -91,7 +90,6 @@ def start_empty(client: "Client") -> None:
 
     def change(draft: Draft, _expected: list[Expectation]) -> None:
         for service in draft.find(Service, BY_NAME, "index"):
-            for task in filter(awaited_data, draft.find(Task, BY_SERVICE, service.id)):
-                draft.put(released(task))
+            empty_start.start_empty(draft, service.id, None, 0)
 
     requests.submit(client, change)

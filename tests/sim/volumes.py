@@ -15,7 +15,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from covey.model.missing_data import left_data
+from covey.model.data_reports import left_data
 from covey.model.objects import Node, Task
 from covey.model.states import HealthState, TaskState
 from covey.model.volumes import volume_name
@@ -35,10 +35,9 @@ Copy = tuple[str, str]
 
 @dataclass
 class VolumeChecker:
-    """Keeps the rows of every copy, and checks each start of a server."""
+    """Keeps the rows that were committed, and checks each start of a server."""
 
     world: "World"
-    rows: dict[Copy, set[str]] = field(default_factory=lambda: defaultdict(set))
     committed: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))  # by volume
     may_leave: set[str] = field(default_factory=set)  # services, by name
     announced: set[Copy] = field(default_factory=set)  # where a task said that it does without its data
@@ -78,8 +77,8 @@ class VolumeChecker:
             self._check_first_has_served(container)
         if not self.world.history.tasks[container.task.id].desired_state.wants_up:
             return  # it was told to stop, and its agent does not know yet. No client reaches it
-        copy = container.node, volume
-        if lost := self.committed[volume] - self.rows[copy]:
+        copy, disk = (container.node, volume), self.world.agent(container.node).host.disk
+        if lost := self.committed[volume] - disk.rows_of(volume):
             if copy not in self.announced and volume not in self.between_nodes:
                 raise InvariantViolation(
                     f"task {container.task.id} starts on {container.node} without {len(lost)} rows of {volume}"
@@ -87,8 +86,8 @@ class VolumeChecker:
             self.announced.discard(copy)
             self._expect_return(container, volume)
         self.between_nodes.discard(volume)
-        self.rows[copy].add(container.task.id)
-        self.committed[volume] = set(self.rows[copy])
+        disk.write(volume, container.task.id)
+        self.committed[volume] = set(disk.rows_of(volume))
 
     def database_of(self, task_id: str) -> str:
         """Name the database whose files a task's container has."""

@@ -14,13 +14,13 @@ things to services with volumes. The profiles "operator", "files", "standbys" an
 
 import warnings
 from collections.abc import Callable
+from functools import partial
 from random import Random
 
 import pytest
 
 from covey import errors
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.assignments import TrashReport
 from covey.model.objects import Cluster, Network, Node, NodeDescription, NodeStatus, Revision, Service
 from covey.model.specs import ClusterSpec, DataWait, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
@@ -33,6 +33,8 @@ from manager.raft.entry import Member, PersistentState, RaftMembership
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
+from tests.fakes.fake_volume_disk import FakeVolumeDisk
+from tests.sim import volume_invariants
 from tests.sim.acknowledged import AcknowledgedRequests
 from tests.sim.agent import Agent, AgentStream
 from tests.sim.autoscaling import Autoscaling
@@ -122,13 +124,9 @@ class World:
         leading = [manager for manager in self.managers.values() if manager.leads]
         return max(leading, key=lambda m: m.core.soft_state.term if m.core else 0, default=None)
 
-    def trash_of(self, node: str) -> TrashReport | None:
-        """Return what a node reports of its trash, in the profiles that have one."""
-        return None
-
-    def holds_data(self, node: str, volume: str) -> bool:
-        """Whether a volume that a node has is not empty."""
-        return True
+    def new_disk(self, node: str) -> FakeVolumeDisk:
+        """Return the disk of a new host. Its agent connects it to the host."""
+        return FakeVolumeDisk(partial(self.new_name, "id"), is_on_server=self.is_on_server)
 
     def is_on_server(self, volume: str) -> bool:
         """Whether a volume is on a file server."""
@@ -285,6 +283,7 @@ class World:
                 return f"{agent.name} takes its clock for wrong, though all agents have the same"
         if self.profile in ORCHESTRATION:
             problem = self.rebalancing.problem(leader.tables) or why_not_converged(self, leader.tables)
+            problem = problem or next(volume_invariants.tasks_to_stop(leader.tables), "")
             return problem or "; ".join(validate(leader.tables))
         wanted = 0
         for service in leader.tables.all(Service):
@@ -308,3 +307,4 @@ class World:
             self.canaries.committed(commit, read)
             self.rebalancing.committed(commit, tables)
             self.volumes.on_commit(commit)
+            volume_invariants.check_commit(commit, tables)

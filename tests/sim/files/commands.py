@@ -6,17 +6,18 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
+from covey.model.data_waits import awaits_data
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.specs import ServiceSpec
-from covey.model.states import Availability, DataState, MountKind
+from covey.model.states import Availability, MountKind
 from covey.model.volumes import FOLDERS_LABEL
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from covey.wire.services import ControlService as Control
 from manager.store.view import BY_SERVICE
-from tests.sim.files import stack
-from tests.sim.files.disks import FILE_SERVER, Place
+from tests.sim.files import advice, stack, volume_commands
+from tests.sim.operations.stack import with_constraints
 from tests.sim.operations.told import inspect
 
 if TYPE_CHECKING:
@@ -24,8 +25,6 @@ if TYPE_CHECKING:
     from tests.sim.files.world import FilesWorld
 
 Command = Callable[["FilesWorld"], bool]
-
-_MOVE_STEPS_MAX = 20
 
 
 def _message(spec: ServiceSpec) -> specs_pb2.ServiceSpec:
@@ -127,6 +126,19 @@ def update(world: "FilesWorld") -> bool:
     )
 
 
+def lift_constraints(world: "FilesWorld") -> bool:
+    """Let the tasks of a service run on any node, also those of an update that is stuck."""
+
+    def is_constrained(service: Service) -> bool:
+        own = (each for each in world.wanted_tasks() if each.service_id == service.id)
+        return any(world.history.revisions[e.revision_id].spec.task.placement.constraints for e in own)
+
+    if (service := _choose(world, is_constrained)) is None:
+        return False
+    spec = stack.new_tag(world.choices, with_constraints(inspect(world.tables, service).spec))
+    return _send_update(world, service, spec)
+
+
 def restart(world: "FilesWorld") -> bool:
     if (service := _choose(world, lambda each: not each.stopped)) is None:
         return False
@@ -181,18 +193,8 @@ def start(world: "FilesWorld") -> bool:
 
 
 def start_empty(world: "FilesWorld") -> bool:
-    def waiting(service: Service) -> set[int]:
-        tasks = world.tables.find(Task, BY_SERVICE, service.id)
-        return {
-            task.slot for task in tasks if task.missing_data and task.missing_data.state is DataState.AWAITED
-        }
-
-    if (service := _choose(world, waiting)) is None:
-        return False
-    slots, request = waiting(service), pb.StartServiceEmptyRequest(service_id=service.id)
-    if world.type(f"start --empty {service.name}", Control.start_service_empty, request):
-        world.surprises.on_start_empty(service.name, range(4) if service.stopped else slots)
-    return True
+    service = _choose(world, lambda each: any(map(awaits_data, world.tables.find(Task, BY_SERVICE, each.id))))
+    return service is not None and advice.start_empty(world, service.name)
 
 
 def create_again(world: "FilesWorld") -> bool:
@@ -211,80 +213,6 @@ def create_again(world: "FilesWorld") -> bool:
     world.type(
         f"create {outline(spec)}", Control.create_service, pb.CreateServiceRequest(spec=_message(spec))
     )
-    return True
-
-
-# --- volumes ---
-
-
-def _copies(world: "FilesWorld") -> list[Place]:
-    found = (place for place, rows in world.disks.rows.items() if rows and place.host != FILE_SERVER)
-    return [place for place in found if not place.source.startswith("/")]
-
-
-def _agent_of(world: "FilesWorld", host: str) -> "Agent":
-    return next(each for each in world.agents if each.description.hostname == host)
-
-
-def move_volume(world: "FilesWorld") -> bool:
-    """Move a volume with those that its tasks need besides. Mostly the old copies stay."""
-    if not (copies := _copies(world)):
-        return False
-    name, target = world.choices.choice(copies).source, world.choices.choice(world.agents)
-    planned = world.ask(
-        Control.plan_volume_moves, pb.PlanVolumeMovesRequest(names=[name], to_node_id=target.name)
-    )
-    if not planned or not planned.moves:
-        return False
-    move = planned.moves[0]
-    text = f"volume move {' '.join(move.volumes)} from {move.from_node_id} to {target.name}"
-    if not world.type(text, Control.begin_volume_move, pb.BeginVolumeMoveRequest(move=move)):
-        return True
-    source, verified = world.agent(move.from_node_id), False
-    if target.running:
-        target.host.volumes.update(move.volumes)
-        target.list_volumes()
-    for _ in range(_MOVE_STEPS_MAX):
-        world.pause(400)
-        renewed = world.ask(Control.renew_volume_move, pb.RenewVolumeMoveRequest(move=move))
-        if renewed is None or not renewed.waits_for:
-            verified = renewed is not None and source.running and target.running
-            break
-    for volume in move.volumes if verified else ():
-        old = Place(world.host_of(source.name), volume)
-        world.write_files(target, old, world.disks.rows[old])
-    ended = world.ask(Control.end_volume_move, pb.EndVolumeMoveRequest(move=move, verified=verified))
-    removes = world.choices.random() < 0.2
-    for volume in move.volumes if ended and ended.complete else ():
-        old = Place(world.host_of(source.name), volume)
-        world.surprises.on_move(old, world.host_of(target.name))
-        if removes:
-            world.remove_files(source, volume)
-        else:
-            world.disks.moved_away.add(old)
-    return True
-
-
-def use_copy(world: "FilesWorld") -> bool:
-    if not (copies := [each for each in _copies(world) if world.disks.elsewhere(each) or world.lost_agents]):
-        return False
-    place = world.choices.choice(copies)
-    request = pb.UseVolumeRequest(name=place.source, node_id=_agent_of(world, place.host).name)
-    if world.type(f"volume use {place}", Control.use_volume, request):
-        world.surprises.on_choice(place)
-    return True
-
-
-def restore_volume(world: "FilesWorld") -> bool:
-    """Restore a backup of a volume's first files, on a host where no task has the volume."""
-    agent, running = world.choices.choice(world.agents), world.containers.running.values()
-    used = {each.place.source for container in running for each in world.mounted(container).values()}
-    if not agent.running or not (copies := [each for each in _copies(world) if each.source not in used]):
-        return False
-    saved = world.choices.choice(copies)
-    world.trace(f"$ volume restore {saved.source} on {agent.name}")
-    world.write_files(agent, saved, frozenset([min(world.disks.rows[saved])]))
-    world.surprises.on_restore(Place(world.host_of(agent.name), saved.source))
     return True
 
 
@@ -314,9 +242,7 @@ def power_on(world: "FilesWorld") -> bool:
 
 def set_availability(world: "FilesWorld", node: Node | None, availability: Availability) -> bool:
     if node is not None:
-        spec = to_message(replace(node.spec, availability=availability), specs_pb2.NodeSpec)
-        request = pb.UpdateNodeRequest(node_id=node.id, version=node.meta.version, spec=spec)
-        world.type(f"{availability.name.lower()} {node.id}", Control.update_node, request)
+        advice.set_availability(world, node, availability)
     return node is not None
 
 
@@ -338,9 +264,9 @@ def remove_node(world: "FilesWorld") -> bool:
         return False
     request = pb.RemoveNodeRequest(node_id=agent.name, force=True)
     world.type(f"node rm {agent.name}", Control.remove_node, request)
+    world.await_leader()
     if not agent.is_lost and world.tables.get(Node, agent.name) is None:
         world.lose(agent)
-        world.disks.destroy(agent.description.hostname)
         if len(world.agents) < 2 or world.choices.random() < 0.6:
             world.add_host()
     return True
@@ -368,10 +294,14 @@ COMMANDS: dict[Command, float] = {
     start: 8,
     start_empty: 2,
     create_again: 2,
-    move_volume: 7,
-    use_copy: 2,
-    restore_volume: 0.5,
-    power_off: 1,
+    advice.follow_one: 4,
+    volume_commands.move_volume: 7,
+    volume_commands.use_copy: 2,
+    volume_commands.restore_volume: 1,
+    volume_commands.remove_volume: 0.5,
+    volume_commands.write: 2,
+    volume_commands.put_back_old_disk: 2,
+    power_off: 2,
     power_on: 4,
     drain: 1,
     activate: 5,
@@ -381,4 +311,4 @@ COMMANDS: dict[Command, float] = {
 """With their weights. A run leaves out some at random, so that the others meet more often."""
 
 MENDS: tuple[Command, ...] = (power_on, activate, start)
-"""They bring about what was reported, if it has waited for them."""
+"""They end the waits that need no choice."""

@@ -30,13 +30,21 @@ class Answer(NamedTuple):
     error: errors.CoveyError | None
     risks: list[Risk]
 
+    @property
+    def is_refused(self) -> bool:
+        return isinstance(self.error, errors.Refused)
+
+    @property
+    def is_unknown(self) -> bool:
+        return self.error is not None and not self.is_refused
+
 
 class _LeaderStore(Store):
     """The tables of a simulated leader. Virtual time passes while a transaction is committed."""
 
-    def __init__(self, leader: Manager) -> None:
+    def __init__(self, leader: Manager, found: list[Risk]) -> None:
         super().__init__(None, leader.tables)
-        self._leader = leader
+        self._leader, self._found = leader, found
         self.commits = 0
 
     @property
@@ -47,6 +55,7 @@ class _LeaderStore(Store):
         if not transaction:
             return self.index
         clock, outcomes = self._leader.world.clock, list[Commit | Exception]()
+        self._leader.world.on_accepted(self._found)
         self._leader.commit(transaction, outcomes.append)
         while not outcomes:
             if self._leader.core is None:
@@ -63,10 +72,10 @@ def call(world: "FilesWorld", method: Method, request: object, *, accepts_risk: 
     leader = world.await_leader()
 
     async def handle() -> Answer:
-        store = _LeaderStore(leader)
-        server = ControlServer(store, Random(world.new_name(f"{world.seed} request")), None, None)
-        handler = next(each.handler for each in server.bindings() if each.method is method)
         with _noting_risks() as found:
+            store = _LeaderStore(leader, found)
+            server = ControlServer(store, Random(world.new_name(f"{world.seed} request")), None, None)
+            handler = next(each.handler for each in server.bindings() if each.method is method)
             try:
                 response = await handler(request, _caller(accepts_risk))
             except errors.Refused as error:

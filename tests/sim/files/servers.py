@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING
 
+from covey.model.data_waits import awaits_data
 from covey.model.objects import Task
 from covey.model.states import TaskState
 from tests.sim.checkers import InvariantViolation
@@ -24,7 +25,7 @@ def check_nothing_else_waits(world: "FilesWorld") -> None:
     """At rest, only a server waits on its node, and only for another server. A backup tool neither waits nor blocks."""
     for task in world.tables.all(Task):
         is_prepared = task.desired_state is TaskState.RUNNING and task.status.state is TaskState.READY
-        if is_prepared and world.agent(task.node_id).running and task.missing_data is None:
+        if is_prepared and world.agent(task.node_id).running and not awaits_data(task):
             waiting = world.container_of(task)
             if not _holder(world, waiting):
                 raise InvariantViolation(

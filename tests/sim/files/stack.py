@@ -31,8 +31,6 @@ _STACKS = (("db",), ("db",), ("db", "tool"), ("db", "app"), ("app",), ("app", "p
 _NFS = {"type": "nfs", "device": ":/export", "o": "addr=192.0.2.200"}
 
 SUFFIXES = ("", "2", "3")
-NAMES = tuple(f"{STACK}_{role}{suffix}" for role in _SOURCES for suffix in SUFFIXES)
-"""All names that services get."""
 
 Edit = Callable[[Random, ServiceSpec], ServiceSpec]
 
@@ -234,3 +232,40 @@ def edited(rng: Random, spec: ServiceSpec, hosts: Sequence[str]) -> ServiceSpec:
     for edit in rng.choices(list(weights), list(weights.values()), k=rng.choice((1, 1, 2))):
         spec = edit(rng, spec)
     return spec
+
+
+# --- what the checkers read in a spec ---
+
+
+def source_in(mount: Mount, slot: object) -> str:
+    return mount.source.replace("{{.Task.Slot}}", str(slot))
+
+
+def mounted_names(spec: ServiceSpec) -> set[str]:
+    return {source_in(each, slot + 1) for each in spec.task.container.mounts for slot in range(3)}
+
+
+def written_names(spec: ServiceSpec) -> set[str]:
+    mounts = (each for each in spec.task.container.mounts if not each.read_only)
+    return {source_in(each, slot + 1) for each in mounts for slot in range(spec.mode.replicas)}
+
+
+def is_separate(spec: ServiceSpec) -> bool:
+    return spec.task.placement.volume_sharing == "separate"
+
+
+def is_replaceable(spec: ServiceSpec) -> bool:
+    """Whether `separate` limits the wait of a service: it is no database, no member, and has no single named volume."""
+    sources = [each.source for each in spec.task.container.mounts]
+    is_single = spec.mode.replicas < 2 and not all(each.startswith("/") for each in sources)
+    return is_separate(spec) and not (is_plainly_server(spec) or is_single or "{{" in "".join(sources))
+
+
+def is_held_by_folders(spec: ServiceSpec) -> bool:
+    return not spec.mode.kind.everywhere and (is_server(spec) or not is_separate(spec))
+
+
+def are_apart(specs: Sequence[ServiceSpec], hosts: Sequence[str]) -> bool:
+    """Whether constraints allow no host to all of the services that they allow some."""
+    allowed = [found for spec in specs if (found := {each for each in hosts if allows(spec, each)})]
+    return not set(hosts).intersection(*allowed)

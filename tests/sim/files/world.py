@@ -1,61 +1,53 @@
 """A run of the profile "files". The operator mostly lets the cluster come to rest before the next command."""
 
+import math
+from collections import Counter
 from collections.abc import Sequence
 from random import Random
 from typing import Any
 
+import pytest
 from msgspec.structs import replace
 
-from covey import errors
-from covey.model.missing_data import awaited_data
-from covey.model.objects import Cluster, Node, Revision, Task
+from covey import errors, limits
+from covey.model.objects import Cluster, Node, Service, Task
 from covey.model.risks import Risk
-from covey.model.specs import DataWait
-from covey.model.states import NodeState
+from covey.model.specs import FOREVER_NS, DataWait, ServiceSpec
+from covey.model.states import NodeState, TaskState
 from covey.wire.method import Method
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
-from manager.store.view import BY_SERVICE
+from tests.fakes.fake_volume_disk import DiskImage
+from tests.sim import volume_invariants
 from tests.sim.agent import Agent
 from tests.sim.checkers import InvariantViolation, check_valid
-from tests.sim.clock import EPOCH_MS
 from tests.sim.containers import RunningContainer
-from tests.sim.files import commands, requests, servers, stack
-from tests.sim.files.disks import FILE_SERVER, Disks, Mounted, Place, Rows
-from tests.sim.files.replicas import REPLICA_KINDS, ReplicaFiles
-from tests.sim.files.surprises import Surprises
+from tests.sim.files import advice, commands, requests, servers, stack
+from tests.sim.files.places import FILE_SERVER, Mounted, Place, Rows
+from tests.sim.files.refusals import Refusals
+from tests.sim.files.writes import Writes
 from tests.sim.manager import Manager
 from tests.sim.operations.promise import Promise
-from tests.sim.operations.told import find_service, inspect
 from tests.sim.operations.world import OperatorWorld
 
 _COMMANDS = 12
 _REST_WITHIN_MS = 15_000
 _AFTER_COMMIT_MS = 900  # longer than a pull, a restart delay, or the watch over an update
+_SCAN_MS = 1_500
 _AFTER_START_MS = 2_400  # until the node has searched the files of a new task
 
 
-class _Writers(Promise):
-    """Checks each container that starts, and has it write."""
+class _Starts(Promise):
+    """Checks each container that starts. Servers write at once, and most others."""
 
     def on_start(self, container: RunningContainer) -> None:
         world = self.world
         servers.check_alone(world, container)
-        if (place := world.served(container)) and not container.revision.spec.task.container.image.startswith(
-            "good"
-        ):
-            world.disks.databases.add(place)
-        if not world.is_wanted(container):  # its agent does not know yet. No client reaches it
-            world.surprises.on_late_start(container)
-            return
-        world.surprises.on_start(container)
-        for each in world.mounted(container).values():
-            if each.writes:
-                world.disks.add_row(each.place)
-                if not each.rows:
-                    world.agent(container.node).list_volumes()
-        world.surprises.after_start(container)
+        if world.is_wanted(container):  # else its agent does not know yet, and no client reaches it
+            world.writes.on_start(container)
+            if stack.is_server(container.revision.spec) or world.choices.random() < 0.7:
+                world.writes.write(container)
 
 
 class FilesWorld(OperatorWorld):
@@ -64,33 +56,46 @@ class FilesWorld(OperatorWorld):
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
         rng = self.choices = Random(f"{seed} files")
-        self.disks, self.surprises, self.promises = Disks(), Surprises(self), [_Writers(self)]
-        self.file, self.by_compose, self.refuses = (
-            stack.draw_stack(rng),
-            rng.random() < 0.5,
-            rng.random() < 0.5,
-        )
-        self.replicas = ReplicaFiles(self)
-        self._earlier_names: dict[str, str] = {}  # the hostnames of the nodes that have joined again
-        self.made_ms: dict[str, float] = {}  # by revision
+        self.seen = Counter[str]()
+        self.writes, self.refusals, self.promises = Writes(self), Refusals(self), [_Starts(self)]
+        self.file, self.by_compose = stack.draw_stack(rng), rng.random() < 0.5
+        self.refuses, self.limits_waits = rng.random() < 0.8, rng.random() < 0.15  # the cluster's settings
+        self.images: dict[str, DiskImage] = {}  # by node: its disk at an earlier time
         self.done: set[commands.Command] = set()  # those that had a use
-        self.refusals = 0
-        self._reported: list[Risk] = []  # by the last request, if it was sent at rest
-        self._is_at_rest = False
-        self._committed_ms = self._answered_ms = 0.0
+        self.risks: list[Risk] = []  # all that were accepted
+        self.is_at_rest = False
+        self.written_ms = -math.inf  # when a task last wrote, other than at its start
+        self._server_rows: dict[str, Rows] = {}
+        self._database_rows = set[int]()
+        self._earlier_names: dict[str, str] = {}  # the hostnames of the nodes that have joined again
+        self._committed_ms = 0.0
 
     # --- the phases of a run ---
 
     def _run(self) -> None:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(limits, "data_wait_ns", stack.DATA_WAIT_MS * 10**6)
+            patch.setattr(limits, "write_scan_period_s", _SCAN_MS / 1000)
+            self.clock.run(2_000)
+            self._bootstrap()
+            self.clock.run(2_500)
+            self.leader().update(self._prepare, lambda _: None)
+            self.come_to_rest()
+            self.writes.look()
+            commands.deploy_again(self)
+            if self.choices.random() < 0.2:
+                self.clock.after(self.choices.uniform(3_000, 15_000), self.faults.inject)
+            self._type_commands()
+            self._mend_all()
+            check_valid(self.tables, at_rest=False)
+
+    def _prepare(self, draft: Draft) -> None:
+        cluster, wait_ns = next(iter(draft.all(Cluster))), stack.DATA_WAIT_MS * 10**6
+        spec = replace(cluster.spec, data_wait=DataWait(wait_ns, wait_ns) if self.limits_waits else None)
+        draft.put(replace(cluster, spec=replace(spec, refuse_risky_changes=None if self.refuses else False)))
+
+    def _type_commands(self) -> None:
         rng = self.choices
-        self.clock.run(2_000)
-        self._bootstrap()
-        self.clock.run(2_500)
-        self.leader().update(self._prepare, lambda _: None)
-        self.come_to_rest()
-        commands.deploy_again(self)
-        if rng.random() < 0.2:
-            self.clock.after(rng.uniform(3_000, 15_000), self.faults.inject)
         offered = {each: weight for each, weight in commands.COMMANDS.items() if rng.random() < 0.75}
         for _ in range(_COMMANDS):
             if rng.random() < 0.85:
@@ -100,29 +105,23 @@ class FilesWorld(OperatorWorld):
             self.await_leader()
             drawn = rng.choices(list(offered), list(offered.values()), k=8)
             self.done.add(next((each for each in drawn if self._do(each)), commands.deploy_again))
+
+    def _mend_all(self) -> None:
         self.come_to_rest()
         self.faults_stopped = True
         self.faults.heal_all()
         self.pause(100)
         while any(map(self._do, commands.MENDS)):
             self.pause(100)
-        self.come_to_rest()
-        check_valid(self.tables, at_rest=False)
-
-    def _prepare(self, draft: Draft) -> None:
-        cluster = next(iter(draft.all(Cluster)))
-        spec = replace(cluster.spec, data_wait=DataWait(others_ns=stack.DATA_WAIT_MS * 10**6))
-        draft.put(replace(cluster, spec=replace(spec, refuse_risky_changes=self.refuses)))
+        advice.end_all_waits(self, commands.lift_constraints)
 
     def _do(self, command: commands.Command) -> bool:
-        self._reported = []
-        self.replicas.on_change({}, [])
         had_use = command(self)
-        self._is_at_rest &= not had_use
+        self.is_at_rest &= not had_use
         return had_use
 
     def pause(self, ms: float) -> None:
-        self._is_at_rest = False
+        self.is_at_rest = False
         self.clock.run(self.clock.now_ms + ms)
 
     def await_leader(self) -> Manager:
@@ -134,7 +133,7 @@ class FilesWorld(OperatorWorld):
             self.pause(100)
         return leader
 
-    def come_to_rest(self) -> None:
+    def come_to_rest(self) -> bool:
         """Wait until nothing happens any more, and then check what must hold at rest. Faults may prevent that."""
         until_ms = self.clock.now_ms + _REST_WITHIN_MS
         while self.clock.now_ms < until_ms:
@@ -145,15 +144,24 @@ class FilesWorld(OperatorWorld):
                 self.disturbed_ms = self.clock.now_ms
             started_ms = max(self.containers.last_ms.values(), default=0)
             listed_ms = max(each.listed_ms for each in self.agents)
-            active_ms = max(self._committed_ms, self.disturbed_ms, listed_ms)
+            scanned_ms = self.written_ms + _SCAN_MS
+            active_ms = max(self._committed_ms, self.disturbed_ms, listed_ms, scanned_ms)
             if self.clock.now_ms > max(active_ms + _AFTER_COMMIT_MS, started_ms + _AFTER_START_MS):
-                if not self.faults.started:  # a silent connection may still hold back a start
-                    servers.check_nothing_else_waits(self)
-                was_undone = max(self.made_ms.values(), default=0) > self._answered_ms  # by a rollback
-                self.surprises.at_rest(() if self.faults.started or was_undone else self._reported)
-                self.replicas.at_rest(is_undisturbed=not (self.faults.started or was_undone))
-                self._reported, self._is_at_rest = [], True
-                return
+                self._check_at_rest()
+                return True
+        return False
+
+    def _check_at_rest(self) -> None:
+        if not self.faults.started:  # a silent connection may still hold back a start
+            servers.check_nothing_else_waits(self)
+            for problem in volume_invariants.tasks_to_stop(self.tables):
+                raise InvariantViolation(problem)
+        self.refusals.judge()
+        self.writes.at_rest()
+        for agent in self.agents:
+            if agent.name not in self.images or self.choices.random() < 0.2:
+                self.images[agent.name] = agent.host.disk.image()
+        self.is_at_rest = True
 
     def _is_known(self) -> bool:
         """Whether a leader knows which hosts are up."""
@@ -162,20 +170,36 @@ class FilesWorld(OperatorWorld):
             return False
         nodes = ((each, self.tables.get(Node, each.name)) for each in (*self.agents, *self.lost_agents))
         return all(
-            bool(agent.stream and agent.stream.has_session and node.status.state is NodeState.READY)
+            self._has_session(agent) and node.status.state is NodeState.READY
             if agent.running
             else node.status.state is NodeState.DOWN
             for agent, node in nodes
             if node is not None
         )
 
+    def _has_session(self, agent: Agent) -> bool:
+        stream = agent.stream
+        if not (agent.running and stream and stream.has_session) or stream.connection.broken:
+            return False
+        ends = agent.name, stream.manager.name
+        return not stream.leading.ended and self.network.is_up(*ends) and self.network.is_up(*reversed(ends))
+
     def on_commit(self, commit: Commit, tables: Tables) -> None:
-        if self.history.committed(commit, tables, self.clock.now_ms):
-            self.tables, self._committed_ms = tables, self.clock.now_ms
-            for change in commit.changes:
-                if change.kind is Revision:
-                    self.made_ms.setdefault(change.id, self.clock.now_ms)
-            self.surprises.on_commit(commit)
+        if not self.history.committed(commit, tables, self.clock.now_ms):
+            return
+        self.tables, self._committed_ms = tables, self.clock.now_ms
+        volume_invariants.check_commit(commit, tables)
+        for change in commit.changes:
+            before, after = change.before, change.after
+            if isinstance(after, Service) and (before is None or before.revision_id != after.revision_id):
+                self.refusals.on_change(self._spec_of(after), is_new=before is None)
+            elif isinstance(before, Node) and after is None and not self._has_joined_again(before.id):
+                self.writes.on_node_removal(self.host_of(before.id))
+            elif isinstance(after, Task) and _is_assigned(after) and not (before and _is_assigned(before)):
+                self.writes.on_assignment(self.container_of(after))
+
+    def _has_joined_again(self, node: str) -> bool:
+        return any(e.name != node and self.host_of(e.name) == self.host_of(node) for e in self.agents)
 
     # --- requests ---
 
@@ -185,46 +209,48 @@ class FilesWorld(OperatorWorld):
 
     def type(
         self, text: str, method: Method, request: object, plan: tuple[Method, object] | None = None
-    ) -> bool:
-        """Send a change. If its risks are refused, mostly accept them. Return whether it may have been made."""
+    ) -> requests.Answer:
+        """Send a change. If its risks are refused, mostly accept them."""
+        self.await_leader()
         self.trace(f"$ {text}")
-        self.surprises.before_command()
-        was_at_rest, self._reported = self._is_at_rest, []
-        before = self.replicas.written_places()
+        self.refusals.judge()
+        was_at_rest, index = self.is_at_rest, self.tables.index
         planned = requests.call(self, *plan) if plan and self.choices.random() < 0.1 else None
-        index, answer = self.tables.index, requests.call(self, method, request)
-        is_refused = isinstance(answer.error, errors.Refused)
+        answer = requests.call(self, method, request)
         if planned and was_at_rest and not planned.error and (answer.risks or not answer.error):
             _check_same(planned.risks, answer.risks, "the plan")
         if answer.risks and not isinstance(answer.error, errors.Unavailable):
             self._check_refusal(answer)
-        if is_refused and answer.risks and self.choices.random() < 0.75:
+        if answer.is_refused and answer.risks and self.choices.random() < 0.75:
+            self.trace(f"  accepts: {answer.error}")
             refused, answer = answer, requests.call(self, method, request, accepts_risk=True)
-            is_refused = isinstance(answer.error, errors.Refused)
-            if is_refused and answer.risks:
+            if answer.is_refused and answer.risks:
                 raise InvariantViolation(
                     f"a change is refused although its risks were accepted: {answer.error}"
                 )
             if was_at_rest and not answer.error:
                 _check_same(refused.risks, answer.risks, "the refusal")
         for line in [str(answer.error)] if answer.error else getattr(answer.response, "warnings", ()):
-            self.trace(f"  {'refused' if is_refused else 'warning'}: {line}")
-        if not is_refused:
-            self.surprises.on_report(each for each in answer.risks if each.kind not in REPLICA_KINDS)
-            self.replicas.on_change(before if was_at_rest and not answer.error else {}, answer.risks)
-            self._answered_ms = self.clock.now_ms
-            of_slots = [each for each in answer.risks if each.kind not in REPLICA_KINDS]
-            self._reported = of_slots if was_at_rest and not answer.error else []
-        self._is_at_rest &= self.tables.index == index
-        return not is_refused
+            self.trace(f"  {'refused' if answer.is_refused else 'warning'}: {line}")
+        if not answer.is_refused:
+            self.await_leader()
+            self.refusals.judge(answer.risks, is_of_specs=plan is not None and not answer.error)
+        self.is_at_rest &= self.tables.index == index
+        return answer
+
+    def on_accepted(self, risks: Sequence[Risk]) -> None:
+        """A change with these risks is about to be committed."""
+        self.risks += risks
+        for each in risks:
+            self.writes.allow(each.service, "an accepted risk", only_folders=True)
 
     def _check_refusal(self, answer: requests.Answer) -> None:
-        """A change with risks is refused if, and only if, the cluster has asked for that."""
+        """A change with risks is refused unless the cluster has opted out."""
         if answer.error is None and self.refuses:
             raise InvariantViolation(f"a risky change is not refused: {answer.risks[0].text}")
         if answer.error is not None and not self.refuses:
-            raise InvariantViolation(f"without the cluster's setting, a change is refused: {answer.error}")
-        self.refusals += answer.error is not None
+            raise InvariantViolation(f"the cluster only warns, and a change is refused: {answer.error}")
+        self.seen["a refusal"] += answer.error is not None
 
     # --- hosts and their files ---
 
@@ -235,8 +261,8 @@ class FilesWorld(OperatorWorld):
     def host_of(self, node: str) -> str:
         return self._earlier_names.get(node, node)
 
-    def has_host(self, host: str) -> bool:
-        return host in self.hosts
+    def agent_of(self, host: str) -> Agent:
+        return next(each for each in self.agents if each.description.hostname == host)
 
     def lose(self, agent: Agent) -> None:
         """End a node for good. What is on its host's disk stays."""
@@ -250,41 +276,31 @@ class FilesWorld(OperatorWorld):
         (id,) = self.new_node_ids(1)
         self.trace(f"$ join {id}{f', which was {before.name}' if before else ''}")
         while self.tables.get(Node, id) is None:
-            self.await_leader().update(lambda draft: draft.put(Node(id=id)), lambda _: None)
+            self.await_leader().update(
+                lambda draft: draft.put(Node(id=id, awaits_volumes=True)), lambda _: None
+            )
             self.pause(50)
         if before is not None:
             self._earlier_names[id] = before.description.hostname
+            self.writes.on_join_again(before.description.hostname)
         self.agents.append(Agent(self, id, before))
 
-    def write_files(self, agent: Agent, source: Place, rows: Rows) -> None:
-        """Replace the files of a volume, as a restore or a move does."""
-        self.disks.copy(rows, source, Place(agent.description.hostname, source.source))
-        agent.host.volumes.add(source.source)
-        agent.host.restored_ns[source.source] = int((EPOCH_MS + self.clock.now_ms) * 1e6)
-        agent.list_volumes()
+    def write(self, container: RunningContainer, place: Place, number: int) -> None:
+        if place.is_on_server:
+            self._server_rows[place.source] = self._server_rows.get(place.source, Rows()) | {number}
+        if self.served(container) == place and container.revision.spec.task.container.image[:4] != "good":
+            self._database_rows.add(number)
+        self.agent(container.node).host.disk.write(place.source, number)
 
-    def remove_files(self, agent: Agent, volume: str) -> None:
-        self.trace(f"$ volume rm {volume} on {agent.name}")
-        self.disks.rows.pop(place := Place(agent.description.hostname, volume), None)
-        self.disks.databases.discard(place)
-        self.disks.moved_away.discard(place)
-        agent.host.volumes.discard(volume)
-        agent.host.restored_ns.pop(volume, None)
-        agent.list_volumes()
-
-    def holds_data(self, node: str, volume: str) -> bool:
-        return bool(
-            self.disks.rows[Place(FILE_SERVER if self.is_on_server(volume) else self.host_of(node), volume)]
-        )
+    def rows_at(self, place: Place) -> Rows:
+        return self.agent_of(place.host).host.disk.rows_of(place.source)
 
     def is_on_server(self, volume: str) -> bool:
         return volume.startswith(stack.ON_SERVER)
 
     def database_targets(self, task_id: str) -> tuple[str, ...]:
         mounts = self.mounted(self.container_of(self.history.tasks[task_id]))
-        return tuple(
-            path for path, each in mounts.items() if each.writes and each.place in self.disks.databases
-        )
+        return tuple(path for path, at in mounts.items() if at.writes and at.rows & self._database_rows)
 
     # --- what the checkers look up ---
 
@@ -293,37 +309,66 @@ class FilesWorld(OperatorWorld):
         return RunningContainer(task, task.node_id, self.history.revisions[task.revision_id])
 
     def mounted(self, container: RunningContainer) -> dict[str, Mounted]:
-        return self.disks.mounted(container, self.host_of(container.node))
+        """Return what a container has at each path."""
+        found, disk = dict[str, Mounted](), self.agent(container.node).host.disk
+        for mount in container.revision.spec.task.container.mounts:
+            name = stack.source_in(mount, container.task.slot or container.node)
+            place = Place(FILE_SERVER if self.is_on_server(name) else self.host_of(container.node), name)
+            rows = self._server_rows.get(name, Rows()) if place.is_on_server else disk.rows_of(name)
+            found[mount.target] = Mounted(place, rows, not mount.read_only)
+        return found
 
     def served(self, container: RunningContainer) -> Place | None:
-        return self.disks.served(container, self.host_of(container.node))
+        """Return the files on which a container runs a database server."""
+        written = (each.place for each in self.mounted(container).values() if each.writes)
+        return next(written, None) if stack.is_server(container.revision.spec) else None
+
+    def title(self, container: RunningContainer) -> str:
+        return f"{container.revision.spec.name}.{container.task.slot or container.node}"
+
+    def is_up(self, host: str) -> bool:
+        return host == FILE_SERVER or (host in self.hosts and self._has_session(self.agent_of(host)))
 
     def is_wanted(self, container: RunningContainer) -> bool:
         task = self.current(container.task)
         return task is not None and task.desired_state.wants_up
 
-    def title(self, container: RunningContainer) -> str:
-        return f"{container.revision.spec.name}.{container.task.slot or container.node}"
+    def wanted_tasks(self) -> list[Task]:
+        return [each for each in self.tables.all(Task) if each.desired_state.wants_up]
 
-    def running_as_asked(self, name: str) -> set[int]:
-        """Return the slots of a service if all of them run what was last asked for; otherwise none."""
-        service = find_service(self.tables, name)
-        if service is None or service.trial or service.update_status.state.unfinished:
-            return set()
-        tasks = self.tables.find(Task, BY_SERVICE, service.id)
-        if any(each.desired_state.wants_up and not (each.node_id or awaited_data(each)) for each in tasks):
-            return set()  # a successor has no node yet, as in a drain with nowhere to go
-        asked = inspect(self.tables, service)
-        running = [
-            each
-            for each in self.containers.running.values()
-            if each.task.service_id == service.id
-            and each.revision.restart_generation == asked.restart_generation
-            and stack.allows(asked.spec, self.host_of(each.node))
-        ]
-        everywhere = sum(stack.allows(asked.spec, host) for host in self.hosts)
-        wanted = everywhere if asked.spec.mode.kind.everywhere else asked.spec.mode.replicas
-        return {each.task.slot for each in running} if len(running) == wanted else set()
+    def serving(self) -> list[RunningContainer]:
+        running = self.containers.running.values()
+        return [e for e in running if self.is_wanted(e) and self._has_session(self.agent(e.node))]
+
+    def _spec_of(self, service: Service) -> ServiceSpec:
+        return self.history.revisions[service.revision_id].spec
+
+    def asked(self, container: RunningContainer) -> ServiceSpec:
+        """Return the present spec of a container's service, whose declarations count for its old tasks too."""
+        return self._spec_of(self.history.services[container.task.service_id])
+
+    def asked_specs(self) -> list[ServiceSpec]:
+        return list(map(self._spec_of, self.tables.all(Service)))
+
+    def waiting_specs(self) -> list[ServiceSpec]:
+        """List the specs of the services with a task that does not run, or whose node is out of touch."""
+        up = {each.task.id for each in self.serving()}
+        ids = {each.service_id for each in self.wanted_tasks() if each.id not in up}
+        return [self._spec_of(each) for each in self.tables.all(Service) if each.id in ids]
+
+    def specs_of(self, service: str) -> list[ServiceSpec]:
+        """List all specs that a service of this name has had."""
+        return [each.spec for each in self.history.revisions.values() if each.spec.name == service]
+
+    def wait_ms(self, spec: ServiceSpec) -> float:
+        """Return how long a person has chosen to let a service wait for its data."""
+        if (wait_ns := spec.task.placement.data_wait_ns) is not None:
+            return math.inf if wait_ns == FOREVER_NS else wait_ns / 1e6
+        return stack.DATA_WAIT_MS if self.limits_waits or stack.is_replaceable(spec) else math.inf
+
+
+def _is_assigned(task: Task) -> bool:
+    return bool(task.node_id) and TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
 
 
 def _check_same(earlier: Sequence[Risk], risks: Sequence[Risk], what: str) -> None:

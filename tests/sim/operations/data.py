@@ -1,8 +1,9 @@
 """Promises about data. Each task with a named volume stands for a database: when it starts, it commits a row."""
 
 from collections import defaultdict
+from typing import TYPE_CHECKING
 
-from covey.model.objects import Task, VolumeLocation
+from covey.model.objects import Task
 from manager.store.transaction import Commit
 from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
@@ -11,7 +12,20 @@ from tests.sim.operations.promise import Promise
 from tests.sim.operations.stack import image_of, volume_of
 from tests.sim.operations.told import Typed
 
+if TYPE_CHECKING:
+    from tests.sim.operations.world import OperatorWorld
+
 _FIRST_BYTES = 3_000_000
+
+
+class _Rows:
+    """The rows on the disks of the hosts, by node and volume."""
+
+    def __init__(self, world: "OperatorWorld") -> None:
+        self._world = world
+
+    def __getitem__(self, copy: tuple[str, str]) -> frozenset[str]:
+        return self._world.agent(copy[0]).host.disk.rows_of(copy[1])
 
 
 class Disks:
@@ -21,13 +35,12 @@ class Disks:
     that last wrote it. A move keeps the origin.
     """
 
-    def __init__(self) -> None:
-        self.rows: dict[tuple[str, str], frozenset[str]] = defaultdict(frozenset)  # by node and volume
+    def __init__(self, world: "OperatorWorld") -> None:
+        self._world, self.rows = world, _Rows(world)
         self.committed: dict[str, frozenset[str]] = defaultdict(frozenset)
         self.may_leave: set[str] = set()  # the services that were told to start empty
         self.origins: dict[tuple[str, str], str] = {}
         self.given_up: set[str] = set()  # the rows that somebody has chosen to do without
-        self.unreported: set[tuple[str, str]] = set()  # the copies of rehearsals whose command still runs
         self._written = dict[str, tuple[int, int]]()  # by row: its number, and its copy's size after it
         self._ever: dict[str, set[str]] = defaultdict(set)  # the rows of each volume
 
@@ -36,7 +49,7 @@ class Disks:
             self.origins[copy] = row
         self._written[row] = len(self._written), int(self.size_of(self.rows[copy]) * growth)
         self._ever[copy[1]].add(row)
-        self.rows[copy] |= {row}
+        self._world.agent(copy[0]).host.disk.write(copy[1], row)
 
     def size_of(self, rows: frozenset[str]) -> int:
         return max((self._written[row] for row in rows), default=(0, _FIRST_BYTES))[1]
@@ -48,7 +61,7 @@ class Disks:
 
     def newest(self, volume: str) -> list[str]:
         """List the nodes that have all rows of a volume."""
-        copies = ((node, rows) for (node, name), rows in self.rows.items() if name == volume)
+        copies = ((each.name, self.rows[each.name, volume]) for each in self._world.agents)
         return [node for node, rows in copies if rows and rows >= self.committed[volume]]
 
 
@@ -58,22 +71,6 @@ class DataHasOneHistory(Promise):
     def on_command(self, typed: Typed, commit: Commit) -> None:
         if typed.verb == "start --empty":
             self.world.disks.may_leave.add(typed.name)
-
-    def on_commit(self, commit: Commit) -> None:
-        """A restore ends with its node's report. If the task's node is down by then, it is the restore of a lost one."""
-        disks, copies = self.world.disks, [each for each in commit.changes if each.kind is VolumeLocation]
-        for change in copies:
-            new, before = change.after, change.before or VolumeLocation()
-            if (
-                new
-                and new.restored_ns != before.restored_ns
-                and (copy := (new.node_id, new.name)) in disks.unreported
-            ):
-                disks.unreported.remove(copy)
-                for old in (
-                    each.after for each in copies if each.after and each.after.restored_on == new.node_id
-                ):
-                    disks.may_leave.update(claim.service for claim in old.claims)
 
     def on_start(self, container: RunningContainer) -> None:
         spec, disks, task = container.revision.spec, self.world.disks, self.world.current(container.task)
@@ -92,8 +89,6 @@ class DataHasOneHistory(Promise):
         disks.add_row(copy, self.world.new_name("row"))
         if spec.one_off is None:
             disks.committed[volume] = disks.rows[copy]
-        if was_empty:
-            self.world.agent(container.node).list_volumes()
 
 
 class RebalancingLeavesFiles(Promise):

@@ -5,11 +5,13 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from covey import errors
+from covey.model.assignments import ReportedVolume
 from covey.model.objects import Service
-from covey.model.volume_moves import PlannedMove
+from covey.model.volume_moves import PlannedMove, moved_mark
 from manager.control.volumes import moves
+from manager.control.volumes.choices import use_files
 from manager.control.volumes.move_plan import plan_moves
-from manager.control.volumes.other_copy import use_volume
 from manager.store.draft import Draft
 from tests.sim.operations.backup_commands import lose_everything
 from tests.sim.operations.stack import volume_of
@@ -17,6 +19,7 @@ from tests.sim.operations.told import Typed, inspect
 
 if TYPE_CHECKING:
     from tests.sim.operations.operator import Operator
+    from tests.sim.operations.world import OperatorWorld
 
 _STEP_MS = 300
 _WAIT_MS = 60_000  # then a move is called off, as its command does after a time
@@ -29,12 +32,13 @@ def move_volume(operator: "Operator", draft: Draft) -> Typed | None:
         return None
     volume, target = volume_of(inspect(draft, service).spec), operator.rng.choice(world.agents)
     move = replace(plan_moves(draft, [volume], target.name)[0], id=world.new_name("move"))
+    if world.holds_data(target.name, volume):
+        return None  # the command asks the node, and refuses
     moves.begin_move(draft, move)
 
     def create_target() -> None:
         if target.running:
-            target.host.volumes.add(volume)
-            target.list_volumes()
+            target.host.disk.create(volume)
             until_ms = world.clock.now_ms + _WAIT_MS
             operator.type_after(_STEP_MS, partial(_continue_move, move=move, until_ms=until_ms))
 
@@ -42,7 +46,7 @@ def move_volume(operator: "Operator", draft: Draft) -> Typed | None:
 
 
 def _continue_move(operator: "Operator", draft: Draft, move: PlannedMove, until_ms: float) -> Typed:
-    world, volume = operator.world, move.volumes[0]
+    world = operator.world
     if moves.renew_move(draft, move):
         if world.clock.now_ms > until_ms:
             moves.end_move(draft, move, verified=False)
@@ -50,19 +54,20 @@ def _continue_move(operator: "Operator", draft: Draft, move: PlannedMove, until_
         again = partial(_continue_move, move=move, until_ms=until_ms)
         return Typed("volume move: wait", then=lambda: operator.type_after(2 * _STEP_MS, again))
     source, target = world.agent(move.from_node_id), world.agent(move.to_node_id)
-    if verified := source.running and target.running:
-        copy = source.name, volume
-        world.write_volume(target, volume, world.disks.rows[copy], world.disks.origins.get(copy, ""))
-    moves.end_move(draft, move, verified=verified)
+    made = _copy(world, move) if source.running and target.running else []
+    moves.end_move(draft, move, verified=bool(made), made=made, now_ns=operator.now_ns)
+    return Typed("volume move: end")
 
-    def remove_source() -> None:
-        if verified and operator.rng.random() < 0.5:
-            source.host.volumes.discard(volume)
-            source.host.restored_ns.pop(volume, None)
-            del world.disks.rows[source.name, volume]
-            source.list_volumes()
 
-    return Typed("volume move: end", then=remove_source)
+def _copy(world: "OperatorWorld", move: PlannedMove) -> list[ReportedVolume]:
+    (volume,), (mark,) = move.volumes, move.marks
+    source, target = (world.agent(each).host.disk for each in (move.from_node_id, move.to_node_id))
+    try:
+        source.require(volume, mark, stamp=0)
+    except errors.CoveyError:
+        return []
+    world.disks.origins[move.to_node_id, volume] = world.disks.origins.get((move.from_node_id, volume), "")
+    return [target.receive_move(volume, source.rows_of(volume), moved_mark(mark))]
 
 
 def use_newest_copy(operator: "Operator", draft: Draft) -> Typed | None:
@@ -78,7 +83,10 @@ def use_newest_copy(operator: "Operator", draft: Draft) -> Typed | None:
         nodes := world.disks.newest(volume := volume_of(inspect(draft, service).spec))
     ):
         return None
-    use_volume(draft, volume, node := operator.rng.choice(nodes), "", operator.rng, operator.now_ns)
+    node = operator.rng.choice(nodes)
+    use_files(
+        draft, volume, node, operator.now_ns, directories=[world.agent(node).host.disk.directory(volume)]
+    )
     return Typed("volume use", f"{volume} on {node}")
 
 

@@ -11,6 +11,8 @@ from random import Random
 
 from msgspec.structs import replace
 
+from covey.model.assignments import VolumeReport
+from covey.model.data_waits import awaits_data
 from covey.model.objects import (
     BackupSeries,
     BackupSettings,
@@ -21,8 +23,9 @@ from covey.model.objects import (
     Revision,
     Service,
     Task,
+    VolumeMark,
 )
-from covey.model.specs import DataWait, NetworkSpec, StoredFileSpec
+from covey.model.specs import NetworkSpec, StoredFileSpec
 from covey.model.states import Availability, NodeRole, NodeState, ServiceModeKind
 from manager.control.files.changes import create_file
 from manager.control.nodes import remove_node
@@ -30,10 +33,11 @@ from manager.group.bootstrap.content import restored_content
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
-from manager.volumes.inventory import write_inventory
+from manager.volumes.reports import write_report
+from tests.sim import volume_invariants
 from tests.sim.agent import Agent
 from tests.sim.checkers import InvariantViolation, SafetyChecker, check_valid
-from tests.sim.clock import EPOCH_MS, Periods
+from tests.sim.clock import Periods
 from tests.sim.containers import ContainerChecker, RunningContainer
 from tests.sim.host import behavior_of
 from tests.sim.logs import LogChecker
@@ -139,7 +143,7 @@ class OperatorWorld(World):
     def __init__(self, seed: int) -> None:
         self.tables = Tables()
         super().__init__(seed, "operator")
-        self.containers, self.disks = _Containers(self), data.Disks()
+        self.containers, self.disks = _Containers(self), data.Disks(self)
         self.load_rng = Random(f"{seed} load")
         self._rows_rng = Random(f"{seed} rows")
         self.operator = Operator(self)
@@ -186,7 +190,7 @@ class OperatorWorld(World):
         cluster = next(iter(draft.all(Cluster)))
         destination = create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 1)
         settings = BackupSettings(destination.id, ADDRESS)
-        draft.put(replace(cluster, spec=replace(cluster.spec, data_wait=DataWait()), backups=settings))
+        draft.put(replace(cluster, backups=settings))
         draft.put(Network(id=NETWORKS[1], spec=NetworkSpec(name="b")))
         if self.operator.fixes_addresses:
             addresses.prepare(draft)
@@ -230,7 +234,7 @@ class OperatorWorld(World):
             self.disturbed_ms = now_ms
         if self.network.cut and self.rng.random() < 0.08:
             self.faults.heal()
-        problems = self._problems("soon") if calm else []
+        problems = [*self._problems("soon"), *volume_invariants.tasks_to_stop(self.tables)] if calm else []
         self._wrong_ms = {problem: self._wrong_ms.get(problem, now_ms) for problem in problems}
         for problem, since_ms in self._wrong_ms.items():
             if now_ms - since_ms > _SOON_MS:
@@ -264,6 +268,7 @@ class OperatorWorld(World):
         self.tables = tables
         if self.restoring:
             return
+        volume_invariants.check_commit(commit, tables)
         if (typed := self.operator.typed_in(commit)) is not None:
             self.took_effect(typed, commit)
         elif any(change.kind in (Service, Revision) for change in commit.changes):
@@ -311,14 +316,13 @@ class OperatorWorld(World):
                 self.disks.add_row((each.node, volume), self.new_name("row"), self._rows_rng.choice(_GROWTHS))
                 self.disks.committed[volume] = self.disks.rows[each.node, volume]
 
-    def write_volume(self, agent: Agent, volume: str, rows: frozenset[str], origin: str) -> None:
-        """Replace the files of a volume, as a restore or a move does."""
+    def write_volume(
+        self, agent: Agent, volume: str, rows: frozenset[str], origin: str, mark: VolumeMark | None = None
+    ) -> None:
+        """Restore the files of a volume."""
         if not agent.is_lost:
-            self.disks.rows[agent.name, volume], self.disks.origins[agent.name, volume] = rows, origin
-            agent.host.volumes.add(volume)
-            agent.host.restored_ns[volume] = int((EPOCH_MS + self.clock.now_ms) * 1e6)
-        if agent.running:
-            agent.list_volumes()
+            agent.host.disk.replace_files(volume, rows, mark)
+            self.disks.origins[agent.name, volume] = origin
 
     # --- backups ---
 
@@ -358,7 +362,7 @@ class OperatorWorld(World):
             for id in sorted(self.saved_workers()) if blank else ():
                 remove_node(draft, id, force=True)
             for id in joining:
-                draft.put(Node(id=id))
+                draft.put(Node(id=id, awaits_volumes=True))
 
         def begin(result: Commit | Exception) -> None:
             assert isinstance(result, Commit), result
@@ -395,8 +399,7 @@ class OperatorWorld(World):
         agent.is_lost = True
         self.agents.remove(agent)
         self.lost_agents.append(agent)
-        for volume in agent.host.volumes:
-            self.disks.rows.pop((agent.name, volume), None)
+        agent.host.disk.volumes.clear()
 
     def _report_no_volumes(self) -> None:
         """Stand in for the agent of the restored manager, which is not simulated."""
@@ -408,7 +411,7 @@ class OperatorWorld(World):
         if (leader := self.leader()) is None or leader.leading is None:
             self.clock.after(500, self._report_no_volumes)
         else:
-            leader.update(lambda draft: write_inventory(draft, "m1", ()), again)
+            leader.update(lambda draft: write_report(draft, "m1", VolumeReport(is_compared=True)), again)
 
     # --- what checkers and commands look up ---
 
@@ -443,7 +446,7 @@ class OperatorWorld(World):
 
     def waits_for_data(self, told: Told) -> bool:
         """Whether a task of a service says that it waits for its data."""
-        return any(task.missing_data and not task.node_id for task in wanted_tasks(self.tables, told))
+        return any(awaits_data(task) and not task.node_id for task in wanted_tasks(self.tables, told))
 
     def doubts_data(self, told: Told) -> bool:
         """Whether the backups of a service say that it may run on an old copy, since the cluster was restored."""

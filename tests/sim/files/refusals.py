@@ -1,0 +1,75 @@
+"""Compares the changes of services with the risks that the operator was told of. It judges by the numbered writes.
+
+* A change that takes written data away from a path, keeps a service off it, or changes its scope, has a risk.
+* A change that leaves mounts, placement and replicas as they are has none.
+"""
+
+import math
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from covey.model.risks import Risk
+from covey.model.specs import Mount, ServiceSpec
+from tests.sim.checkers import InvariantViolation
+from tests.sim.files import stack
+from tests.sim.files.writes import Data
+
+if TYPE_CHECKING:
+    from tests.sim.files.world import FilesWorld
+
+
+class Refusals:
+    """Collects the changes that a command brings about, and judges them once its answer is known."""
+
+    def __init__(self, world: "FilesWorld") -> None:
+        self.world = world
+        self._asked: dict[str, ServiceSpec] = {}  # by name, also of removed services
+        self._harms: list[tuple[str, str]] = []  # service, and what its change does
+        self._are_ordinary: list[bool] = []
+
+    def on_change(self, spec: ServiceSpec, *, is_new: bool) -> None:
+        before, self._asked[spec.name] = self._asked.get(spec.name), spec
+        self._are_ordinary.append(not is_new and before is not None and _placed(before) == _placed(spec))
+        for mount in before.task.container.mounts if before else ():
+            for data in self._written(before, mount):
+                self._harms += ((spec.name, each) for each in self._find_harms(before, spec, mount, data))
+
+    def _written(self, spec: ServiceSpec, mount: Mount) -> list[Data]:
+        """List the data that the replicas of a service have written by a mount, and that still exists."""
+        writes, names = self.world.writes, {stack.source_in(mount, slot + 1): slot + 1 for slot in range(3)}
+        if mount.read_only or (mount.source.startswith("/") and not stack.is_held_by_folders(spec)):
+            return []
+        found = [each for each in writes.homes.values() if each.place.source in names]
+        if not (spec.mode.kind.everywhere or mount.source.startswith(stack.ON_SERVER)):
+            slots = (
+                key for key in writes.held if key.service == spec.name and key.slot <= spec.mode.replicas
+            )
+            held = [writes.held[key].data for key in slots if key.name in names]
+            found = [each for each in found if each in held]
+        return [e for e in found if e.is_reported and spec.name in e.writers and not e.may_leave]
+
+    def _find_harms(self, before: ServiceSpec, spec: ServiceSpec, mount: Mount, data: Data) -> Iterator[str]:
+        sources = {each.target: each.source for each in spec.task.container.mounts}
+        if sources.get(mount.target) != mount.source:
+            yield f"leaves {data.place} at {mount.target}"
+        elif data.place.is_on_server or data.place.is_folder:
+            return
+        elif before.mode.kind is not spec.mode.kind:
+            yield f"changes the scope of {data.place}"
+        elif spec.mode.kind.everywhere or self.world.wait_ms(spec) < math.inf:
+            return
+        elif stack.allows(before, data.place.host) and not stack.allows(spec, data.place.host):
+            yield f"is kept off {data.place}"
+
+    def judge(self, risks: Sequence[Risk] = (), *, is_of_specs: bool = False) -> None:
+        """Judge the changes since the last call. With `is_of_specs`, they are all that `risks` can be about."""
+        harms, are_ordinary, self._harms, self._are_ordinary = self._harms, self._are_ordinary, [], []
+        for service, harm in harms:
+            if service not in {each.service for each in risks}:
+                raise InvariantViolation(f"{service} {harm}, and that was not refused")
+        if risks and is_of_specs and all(are_ordinary):
+            raise InvariantViolation(f"an ordinary change has a risk: {risks[0].text}")
+
+
+def _placed(spec: ServiceSpec) -> tuple[object, ...]:
+    return spec.task.container.mounts, spec.task.placement, spec.mode
