@@ -9,16 +9,33 @@ from covey.backups.selection import ChosenBackup, choose_backups
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
 from covey.model.backups import Backup, SeriesEntry
 from covey.model.cluster.bootstrap import ClusterContent
-from covey.model.objects import KINDS, BackupSeries, BackupSettings, Cluster, Object
+from covey.model.objects import (
+    KINDS,
+    Advice,
+    BackupSeries,
+    BackupSettings,
+    Cluster,
+    Object,
+    Volume,
+    VolumeMark,
+)
 from covey.model.specs import Mount, StoredFileSpec
-from covey.model.states import NodeState
+from covey.model.states import AdviceKind, NodeState
+from covey.model.volume_marks import mark_above
 from covey.parse.backup import backup_policy
 from covey.problems.backups import of_series, unloaded_dumps, without_series
 from covey.problems.facts import ProblemFacts
 from manager.api.status.current_problems import StoreView
 from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success
-from manager.backups.restore_plan import RestorePlan, plan_restore
-from manager.backups.restore_progress import note_loaded, note_written, set_awaits_dump
+from manager.backups.restore_plan import RestoredVolume, RestorePlan, plan_restore
+from manager.backups.restore_progress import (
+    WrittenVolume,
+    begin_restore,
+    mark_to_exceed,
+    note_loaded,
+    note_written,
+    set_awaits_dump,
+)
 from manager.control.files.changes import create_file
 from manager.control.lost_nodes import find_lost_node
 from manager.control.node_recovery import plan_recovery
@@ -32,6 +49,7 @@ from tests.support.planners.moving_cluster import MovingCluster
 from tests.support.planners.problems import problems_of
 
 MINUTE_S = 60
+FINISH = Advice(AdviceKind.RESTORE_BACKUP, source="again")
 
 
 class BackupCluster(MovingCluster):
@@ -39,7 +57,7 @@ class BackupCluster(MovingCluster):
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        self.planner = BackupPlanner(self.rng)
+        self.planner = BackupPlanner()
         self.running_attempts = dict[str, BackupAttempt]()
         secret = self.call(
             lambda draft: create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 0)
@@ -91,13 +109,34 @@ class BackupCluster(MovingCluster):
         """Do as the leader does, up to the command of a dump."""
         chosen = [ChosenBackup(SeriesEntry(series.id, series.source), Backup("0123abcd"))]
         plan = plan_restore(self.tables, chosen, node, "" if series.source.volume else "psql", force=force)
-        if plan.dump:
-            self.write(lambda draft: set_awaits_dump(draft, plan, True))
-        (volume,) = plan.volumes
-        self.volume(plan.node.id, volume.name, used=True, restored_ns=self.now_ns())
-        self.write(lambda draft: note_written(draft, plan, volume, is_whole=plan.dump is None))
+        self.carry_out(plan)
         self.run(8)
         return plan
+
+    def begin_restore(self, plan: RestorePlan) -> list[Volume]:
+        """Leave a restore as it is if it is interrupted before the first volume."""
+        if plan.dump:
+            self.write(lambda draft: set_awaits_dump(draft, plan, True))
+        return self.call(lambda draft: begin_restore(draft, plan, FINISH, self.now_ns(), force=True))
+
+    def load_files(self, node_id: str, name: str, least: VolumeMark) -> VolumeMark:
+        """Do as a node that is asked to load a backup."""
+        there = self.disks[node_id].get(name)
+        mark = mark_above(least.id, [least, there.mark if there and there.mark else least])
+        self.volume(node_id, name, used=True, lost=False, mark=mark, restored_ns=self.now_ns())
+        return mark
+
+    def write_restored(
+        self, plan: RestorePlan, volume: RestoredVolume, before: Volume, undo: Advice | None = None
+    ) -> None:
+        mark = self.load_files(plan.node.id, volume.name, mark_to_exceed(self.tables, plan, before))
+        written = WrittenVolume(volume, before, mark, self.disks[plan.node.id][volume.name].created_ns, undo)
+        self.write(lambda draft: note_written(draft, plan, written, self.now_ns()))
+
+    def carry_out(self, plan: RestorePlan) -> None:
+        """Write all volumes of a plan."""
+        for volume, before in zip(plan.volumes, self.begin_restore(plan), strict=True):
+            self.write_restored(plan, volume, before)
 
 
 HOUR_MS = 3_600_000
@@ -153,11 +192,7 @@ class LosingCluster(BackupCluster):
         self.run(1)
         chosen = choose_backups(self.listed, step.backups)
         plan = plan_restore(self.tables, chosen, step.node_id, "", force=step.force)
-        if plan.dump:
-            self.write(lambda draft: set_awaits_dump(draft, plan, True))
-        for volume in plan.volumes:
-            self.volume(plan.node.id, volume.name, used=True, restored_ns=self.now_ns())
-            self.write(lambda draft, each=volume: note_written(draft, plan, each, is_whole=each.is_whole))
+        self.carry_out(plan)
         for id in ids:
             self.write(lambda draft, id=id: start_service(draft, id))
         self.run(8)
@@ -184,7 +219,14 @@ def restore(
     """Restore on a host with this id and name. The nodes that are `heard` report; the backup's tasks have `ended`."""
     old = next(each for each in backup if isinstance(each, Cluster))
     content: ClusterContent = restored_content(old, backup, *on, cluster.now_ns())
-    kinds = (content.nodes, content.services, content.revisions, content.tasks, content.volumes)
+    kinds = (
+        content.nodes,
+        content.services,
+        content.revisions,
+        content.tasks,
+        content.stored_volumes,
+        content.bindings,
+    )
     cluster.tables = Tables()
     cluster.write(lambda draft: [draft.put(each) for kind in ((content.cluster,), *kinds) for each in kind])
     cluster.new_leader()
