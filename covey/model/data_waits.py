@@ -1,6 +1,8 @@
 """Tells from a task's status whether it waits for its data. `covey.derived.waits` tells why. Pure."""
 
-from .objects import Task
+from msgspec.structs import replace
+
+from .objects import Task, Volume
 from .reasons import TaskReason
 from .released_texts import task_reason
 from .states import TaskState
@@ -15,6 +17,13 @@ def awaits_data(task: Task) -> bool:
 def waits_for_ever(task: Task) -> bool:
     """Tell whether a task waits for its data until somebody acts."""
     return awaits_data(task) and task_reason(task.status) == TaskReason.AWAITS_DATA_FOREVER
+
+
+def is_only_stamped(before: object, after: object) -> bool:
+    """Tell whether a change is only that of a volume's stamp, which rises each minute and concerns no planner."""
+    if not (isinstance(before, Volume) and isinstance(after, Volume)):
+        return False
+    return replace(before, stamp=after.stamp, meta=after.meta) == after
 
 
 def counted_state(task: Task) -> TaskState:

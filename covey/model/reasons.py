@@ -26,6 +26,8 @@ class TaskReason(StrEnum):
     """It waits for the node of its volume, and starts without the data when `--data-wait` is over."""
     AWAITS_DATA_FOREVER = "awaits-data-forever"
     """It waits for the node of its volume until that can take it, or somebody acts."""
+    WAIT_ENDED = "wait-ended"
+    """Its node is down, and it has stopped waiting for that. It is about to be replaced."""
     AWAITS_MOUNT = "awaits-mount"
     """It needs a disk that is in its node's /etc/fstab or has a mount unit, and is not mounted."""
     VOLUME_LOST = "volume-lost"

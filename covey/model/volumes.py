@@ -83,10 +83,9 @@ def folders_label(mounts: Iterable[Mount]) -> str:
     return ":".join(each.target for each in mounts)
 
 
-def claimed_folders(spec: ServiceSpec, current: ServiceSpec | None = None) -> tuple[Mount, ...]:
-    """Return the bind mounts that slots claim like volumes. The `current` spec says which, also for old tasks."""
-    current = current or spec
-    if not (targets := current.labels.get(FOLDERS_LABEL)) or current.canary is not None:
+def claimed_folders(spec: ServiceSpec) -> tuple[Mount, ...]:
+    """Return the bind mounts that a Compose project keeps data in. `covey compose run` must get the services' ones."""
+    if not (targets := spec.labels.get(FOLDERS_LABEL)) or spec.canary is not None:
         return ()
     binds = (
         each for each in spec.task.container.mounts if each.kind is MountKind.BIND and not each.read_only
@@ -95,7 +94,7 @@ def claimed_folders(spec: ServiceSpec, current: ServiceSpec | None = None) -> tu
 
 
 def is_folder(name: str) -> bool:
-    """Tell whether the name of a `VolumeLocation` is the path of one of the `claimed_folders`. No node reports those."""
+    """Tell whether the name of a `Volume` is the path of a folder. No node reports those."""
     return name.startswith("/")
 
 

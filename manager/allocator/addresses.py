@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from covey.model.names import node_name
 from covey.model.networks.addressing import addresses_of, number_of
 from covey.model.networks.fixed_addresses import AddressKey, fixed_numbers, kept_free
-from covey.model.objects import Endpoint, Network, Node, Revision, Service, Subnet, VolumeLocation
+from covey.model.objects import Binding, Endpoint, Network, Node, Revision, Service, Subnet
 
 from .pool import Pool, pools_of
 from .subnets import node_addresses
@@ -77,12 +77,11 @@ class AddressPools:
         """Take note of a revision's fixed addresses, and return them. Those of old ones stay free for a rollback."""
         return self._set_fixed(id, () if revision is None else tuple(fixed_numbers(revision.spec).items()))
 
-    def observe_location(self, id: str, location: VolumeLocation | None) -> None:
-        """Take note of the last addresses of the slots that claim a volume."""
-        claims = () if location is None else location.claims
+    def observe_binding(self, id: str, binding: Binding | None) -> None:
+        """Take note of the last addresses of a member."""
         if before := self._preferred_by.pop(id, None):
             self._preferred -= Counter(before)
-        if numbers := [number_of(address) for claim in claims for address in claim.addresses]:
+        if numbers := [number_of(address) for address in (binding.addresses if binding else ())]:
             self._preferred_by[id] = numbers
             self._preferred.update(numbers)
 

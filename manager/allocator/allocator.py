@@ -11,6 +11,7 @@ from covey.model.networks.addressing import number_of
 from covey.model.networks.fixed_addresses import fixed_numbers
 from covey.model.networks.network_options import LAN_DRIVERS, OVERLAY
 from covey.model.objects import (
+    Binding,
     Cluster,
     Endpoint,
     Network,
@@ -21,7 +22,6 @@ from covey.model.objects import (
     Task,
     TaskStatus,
     VirtualIp,
-    VolumeLocation,
 )
 from covey.model.reasons import TaskReason, with_reason
 from covey.model.specs import ServiceSpec
@@ -104,10 +104,8 @@ class Allocator:
                 self._observe_network(change.id, after)
             elif kind is Node:
                 self._observe_node(change.id, before, after)
-            elif kind is VolumeLocation:
-                self._addresses.observe_location(
-                    change.id, after if isinstance(after, VolumeLocation) else None
-                )
+            elif kind is Binding:
+                self._addresses.observe_binding(change.id, after if isinstance(after, Binding) else None)
             elif kind is Cluster:
                 self._dirty_networks = self._retry_blocked = True
 

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
-from covey.model.missing_data import awaited_data, left_data, left_text
+from covey.model.data_reports import awaited_data, left_data, left_text
 from covey.model.names import listed
 from covey.model.nodes.refused_nodes import clone_text
 from covey.model.objects import Node, Object, Revision, Service, Task
@@ -51,7 +51,7 @@ def describe_decisions(view: View, commit: Commit) -> Iterator[tuple[bool, str]]
     for change in commit.changes:
         match change.before, change.after:
             case _, Task() as task:
-                if outcome := _outcome(view, change.before, task):
+                if outcome := _outcome(change.before, task):
                     outcomes[outcome].append(task)
                 if move := ended_move(change.before, task):
                     yield (
@@ -92,7 +92,7 @@ def _liveness(node: Node) -> object:
     return node.status.state, node.status.keeps_tasks
 
 
-def _outcome(view: View, before: Object | None, after: Task) -> _TaskOutcome | None:
+def _outcome(before: Object | None, after: Task) -> _TaskOutcome | None:
     """Say what happened to a task, and why; None if it is nothing to write about."""
     status, known = after.status, before if isinstance(before, Task) else None
     if status.state in _FAILURES and (known is None or known.status.state is not status.state):
@@ -100,8 +100,7 @@ def _outcome(view: View, before: Object | None, after: Task) -> _TaskOutcome | N
     if after.node_id and (known is None or not known.node_id):
         if (left := left_data(after)) is None:
             return _TaskOutcome(after.service_id, _ASSIGNED)
-        text = left_text(left, node_exists=view.get(Node, left.node_id) is not None, verb="it starts")
-        return _TaskOutcome(after.service_id, "assigned without its data", text)
+        return _TaskOutcome(after.service_id, "assigned without its data", left_text(left))
     if after.node_id and awaited_data(after) and (known is None or not awaited_data(known)):
         return _TaskOutcome(after.service_id, "is kept", status.err)
     if status.err and status.state is TaskState.PENDING and (known is None or known.status.err != status.err):

@@ -30,7 +30,7 @@ The words that its files use:
 | leaving | of a task: it runs only until another takes over, as its node is drained or unreachable | `drain` |
 | silent | of a task: its node is down, so nobody knows whether it runs | `silent_nodes` |
 | lingering | of a task: it is to stop, but serves until proxies have noticed | `lingering` |
-| claim | the record that a slot has its data on some node | `manager.volumes` |
+| binding | the record of which volume a name means for a slot | `manager.volumes` |
 
 | this happens | these services are reconciled |
 |---|---|
@@ -39,7 +39,7 @@ The words that its files use:
 | a task changes in any way | its service, if it is in a rollout or leaves a drained node |
 | a service changes, or one of its tasks does | those that wait for it |
 | a node joins, changes or goes | the services with tasks on it, and global ones, unless `_reconcile_node` is enough |
-| a volume comes, goes or is moved | the services with tasks on its node, and those that claim it |
+| a volume, a binding or a copy changes | those that mount it or wait for it (`data_watch`) |
 | a timer expires: a restart's delay, a deadline | the service that set it |
 
 What is done for one service, in this order (`Orchestrator._reconcile`). Each step sees what those before it did:
@@ -48,7 +48,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 |---|---|---|
 | 1 | whether its tasks may start, or wait for other services | `start_order`, `dependency_graph`, `outage` |
 | | whether a deployed revision may start, or waits for its dependencies in that deploy | `holds` |
-| 2 | where the data of its slots is, and whether they wait for that node | `slot_claims`, `data_wait` |
+| 2 | which tasks have the wrong volume, and whether slots wait for their data | `data_wait` |
 | | whether a move of a volume is called off, once for all services | `manager.volumes.moves` |
 | | what becomes of tasks on nodes that are down, and of their fixed addresses | `silent_nodes`, `silent_addresses` |
 | | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |

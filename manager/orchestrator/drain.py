@@ -17,20 +17,21 @@ If the node is set to active before the deadline, it keeps the tasks that still 
 are stopped.
 
 If a condition of a node makes its tasks unreachable, they are replaced in the same way, but without a deadline. On such
-a node, tasks with local volumes stay, and so do the tasks of jobs and global services.
+a node, tasks that their data holds stay, and so do the tasks of jobs and global services.
 """
 
 from collections.abc import Collection, Mapping
 
 from covey import limits
-from covey.model.missing_data import awaited_data
+from covey.model.data_waits import awaits_data
 from covey.model.objects import Node, Service, Task
 from covey.model.services.members import lacks_other_member
 from covey.model.states import Availability, NodeState, TaskState
 from manager.scheduler.sidecars import sidecars_of
 from manager.store.view import BY_NODE, BY_SERVICE, View
+from manager.volumes.homes import volumes_of
 
-from . import backoff, hand_over
+from . import backoff, data_wait, hand_over
 from .plan_context import PlanContext
 from .service_context import ServiceContext
 from .slots import Slot, age_key
@@ -114,7 +115,7 @@ def replace_tasks(ctx: ServiceContext) -> bool:
 def is_leaving(ctx: ServiceContext, task: Task) -> bool:
     """Tell whether a task runs only until another one takes over: its node is drained, or cannot be reached."""
     if task.node_id in ctx.plan.unreachable_nodes:
-        stays = ctx.is_job or ctx.is_global or task.revision_id in ctx.volumes
+        stays = ctx.is_job or ctx.is_global or data_wait.data_nodes(ctx, task) is not None
         return task.status.state is TaskState.RUNNING and not stays
     return task.node_id in ctx.plan.drain_until_ms and may_stay(ctx, task)
 
@@ -148,7 +149,9 @@ def _may_leave(ctx: ServiceContext, slot: Slot, leaving: list[Task], others: lis
 
 def _waits_for_node(plan: PlanContext, service: Service, replacement: Task, node_id: str) -> bool:
     """Tell whether a replacement waits for data on the node that its slot leaves: its own, or that of a sidecar."""
-    if (awaited := awaited_data(replacement)) and awaited.node_id == node_id:
+    volumes = volumes_of(plan.draft, service, plan.revision(replacement.revision_id))
+    wait = volumes.find(replacement) if volumes is not None and awaits_data(replacement) else None
+    if wait is not None and wait.volume.home == node_id:
         return True
     if replacement.node_id or node_id not in plan.drain_until_ms:
         return False

@@ -56,9 +56,15 @@ def stop_lost_tasks(ctx: ServiceContext) -> None:
                 continue
             if task.desired_state.wants_up:
                 task = plan.set_desired(task, TaskState.SHUTDOWN)
-            if plan.is_orphaned(task):
+            if plan.is_orphaned(task) and not _may_serve_files(ctx, task):
                 task = plan.orphan(task)
             slot.put(task)
+
+
+def _may_serve_files(ctx: ServiceContext, task: Task) -> bool:
+    """Tell whether a task may still run a database on a file server. Its successor waits until it has ended."""
+    volumes = ctx.volumes.get(task.revision_id)
+    return volumes is not None and task in volumes.silent_servers(task)
 
 
 def stop_unfit_tasks(ctx: ServiceContext) -> None:

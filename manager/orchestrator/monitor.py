@@ -125,7 +125,7 @@ def _is_awaited(
         (is_held and has_to_wait)
         or lingers
         or awaits_dump(ctx.plan.draft, task)
-        or data_wait.waits_with_timeout(ctx, task)
+        or data_wait.waits_with_timeout(task)
     ):
         update.is_deadline_paused = True
         return True

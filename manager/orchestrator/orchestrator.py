@@ -6,7 +6,6 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.copy_state import IN_DOUBT, copy_state
 from covey.model.nodes.conditions import for_planners, is_ranked_last, is_unreachable
 from covey.model.objects import (
     Cluster,
@@ -16,8 +15,7 @@ from covey.model.objects import (
     Revision,
     Service,
     Task,
-    VolumeLocation,
-    location_id,
+    Volume,
 )
 from covey.model.reasons import TaskReason
 from covey.model.services.autoscaling import new_scaling
@@ -30,8 +28,7 @@ from manager.scheduler.sidecars import owner_service, sidecar_services
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
 from manager.store.transaction import Change
-from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
-from manager.volumes.advice_changes import ADVICE_KINDS, advised_services
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
 from manager.volumes.moves import MoveLeases
 
 from . import (
@@ -53,12 +50,12 @@ from . import (
     sidecars,
     silent_addresses,
     silent_nodes,
-    slot_claims,
     start_order,
     task_moves,
     time_limits,
     trials,
 )
+from .data_watch import DATA_KINDS, DataWatch
 from .dependency_graph import WaitingServices
 from .outage import BootIdOf, OutageDetector
 from .plan_context import PlanContext, loses_tasks
@@ -106,6 +103,7 @@ class Orchestrator:
         self._drains = drain.DrainDeadlines()
         self._outages = OutageDetector(boot_id_of)
         self._moves = MoveLeases()
+        self._data = DataWatch(view)
         self._reservations = ReservationTimers()
 
     def observe(self, changes: Iterable[Change]) -> None:
@@ -121,15 +119,14 @@ class Orchestrator:
                 self._observe_node(change.id, before, after)
             elif isinstance(after, Revision) and (after.spec.one_off or new_scaling(before, after)):
                 self._dirty[after.service_id] = None
-            elif kind is VolumeLocation:
-                self._moves.observe(change.id, after if isinstance(after, VolumeLocation) else None)
-                self._observe_location(before, after)
+            elif kind in DATA_KINDS:
+                if kind is Volume:
+                    self._moves.observe(change.id, after if isinstance(after, Volume) else None)
+                self._dirty |= dict.fromkeys(self._data.concerned(before, after))
             elif kind is Cluster and _changes_data_rules(before, after):
                 self._dirty |= dict.fromkeys(service.id for service in self._view.all(Service))
             elif kind is Network and isinstance(after, Network) and after.pending_delete:
                 self._removed_networks.add(after.id)
-            for name in advised_services(self._view, before, after) if kind in ADVICE_KINDS else ():
-                self._mark_named(name)
             if self._removed_networks and (kind is Network or after is None):
                 self._check_networks = True
         if change is not None:
@@ -140,6 +137,7 @@ class Orchestrator:
         if service is not None and isinstance(before, Service) and differ_in_addresses(before, service):
             return  # no decision here depends on them; each new service gets them with its first plan
         self._waiting.observe(id, service)
+        self._dirty |= dict.fromkeys(self._data.waiting)  # the wait for a volume is that of all its writers
         if service is not None and service.pending_delete:
             self._removed_services.setdefault(service.name, set()).add(id)
         elif service is None and isinstance(before, Service):
@@ -151,27 +149,6 @@ class Orchestrator:
             self._dirty[id] = None
             if self._waiting:
                 self._mark_dependents(service)
-
-    def _observe_location(self, before: Object | None, after: Object | None) -> None:
-        if (
-            isinstance(before, VolumeLocation)
-            and isinstance(after, VolumeLocation)
-            and replace(before, claims=after.claims, used=after.used, meta=after.meta) == after
-        ):
-            return  # the scheduler has placed a task, and its agent has prepared it
-        location = after or before
-        assert isinstance(location, VolumeLocation), "a change has a before or an after"
-        if location.standby is not None:  # the data wait of its source may change
-            source = self._view.get(
-                VolumeLocation, location_id(location.standby.source_node_id, location.name)
-            )
-            location = source or location
-        self._changed_nodes.add(location.node_id)
-        # A new copy that has files already may be that of a host that has joined again.
-        concerns_others = copy_state(location) in IN_DOUBT or (before is None and location.used)
-        copies = self._view.find(VolumeLocation, BY_VOLUME, location.name) if concerns_others else ()
-        for name in sorted({claim.service for each in (location, *copies) for claim in each.claims}):
-            self._mark_named(name)
 
     def _mark_named(self, name: str) -> None:
         self._dirty |= dict.fromkeys(service.id for service in self._view.find(Service, BY_NAME, name))
@@ -192,7 +169,11 @@ class Orchestrator:
                 self._dirty[before.service_id] = None
             return
         had_node = False
-        if data_wait.concerns(after) or (after.move is not None and not after.move.ended):
+        if (
+            data_wait.concerns(after)
+            or data_wait.concerns(before)
+            or (after.move is not None and not after.move.ended)
+        ):
             self._dirty[after.service_id] = None
         if isinstance(before, Task):
             had_node = bool(before.node_id)
@@ -226,6 +207,7 @@ class Orchestrator:
             self._down_since_ms.pop(id, None)
             self._given_up.discard(id)
         self._changed_nodes.add(id)
+        self._dirty |= dict.fromkeys(self._data.waiting)
 
     @property
     def busy(self) -> bool:
@@ -341,15 +323,12 @@ class Orchestrator:
                 self._changed_nodes.add(node_id)
 
     def _check_nodes(self, draft: Draft, node_ids: Iterable[str]) -> dict[str, str]:
-        """Mark the services with volumes on nodes that changed, and say which tasks must leave, and why.
+        """Say which tasks must leave the nodes that changed, and why.
 
         This is not done in `observe`, because a plan that puts tasks on the node may still be in flight then.
         """
         for node_id in node_ids:
             tasks = draft.find(Task, BY_NODE, node_id)
-            for location in draft.find(VolumeLocation, BY_NODE, node_id):  # their data wait may change
-                for name in sorted({claim.service for claim in location.claims}):
-                    self._mark_named(name)
             self._evictions.pop(node_id, None)
             node = draft.get(Node, node_id)
             if node is not None and tasks:
@@ -411,6 +390,7 @@ class Orchestrator:
             self._watched.discard(service_id)
             if deletion.remove_service(plan, service, tasks):
                 self._forget(service_id)
+            data_wait.withdraw_releases(plan.draft, service)
             self._mark_named(service.name)  # its successor may wait for these tasks
         else:
             if service.trial is not None:
@@ -433,7 +413,6 @@ class Orchestrator:
         id, plan, draining = ctx.service.id, ctx.plan, False
         start_order.update_awaited(ctx, holds.cannot_complete)
         holds.update_hold(ctx)
-        slot_claims.update_claims(ctx)
         data_wait.update_waits(ctx)
         silent = silent_nodes.mark_tasks(ctx)
         eviction.stop_lost_tasks(ctx)
@@ -460,6 +439,9 @@ class Orchestrator:
             _start_ready_tasks(ctx)
         one_offs.note_end(ctx)
         reaper.delete_old(ctx)
+        if ctx.volumes and not plan.exhausted:
+            data_wait.withdraw_releases(plan.draft, ctx.service)
+        self._data.note(id, ctx.live_tasks() if ctx.volumes else ())
         if (to_open := slots_to_open(ctx)) is not None:
             self._to_open[id] = to_open
         ctx.tracker.seen_before = True
@@ -483,6 +465,7 @@ class Orchestrator:
 
     def _forget(self, service_id: str) -> None:
         self._trackers.pop(service_id, None)
+        self._data.note(service_id, ())
         self._due_ms.pop(service_id, None)
         self._watched.discard(service_id)
         self._global.discard(service_id)
@@ -536,10 +519,14 @@ def _start_ready_tasks(ctx: ServiceContext) -> None:
 
 
 def _changes_data_rules(before: Object | None, after: Object | None) -> bool:
-    """Tell whether a change of the cluster changes how long tasks wait for them."""
+    """Tell whether a change of the cluster changes whether or how long tasks wait for their data."""
     if not (isinstance(before, Cluster) and isinstance(after, Cluster)):
         return False
-    return before.spec.data_wait != after.spec.data_wait
+    same_rules = (before.spec.data_wait, before.volumes_migrated) == (
+        after.spec.data_wait,
+        after.volumes_migrated,
+    )
+    return not same_rules or before.unheard_nodes != after.unheard_nodes
 
 
 def _is_same_for_tasks(before: Node, after: Node) -> bool:
@@ -574,7 +561,7 @@ def _reconcile_node(ctx: ServiceContext, node_id: str) -> bool:
 def _is_steady(ctx: ServiceContext) -> bool:
     """Tell whether the slots of a service are independent of each other, and of anything but their nodes."""
     waits = ctx.service.stopped or task_moves.is_changing(ctx.service)
-    return not (waits or ctx.is_job or ctx.volumes or ctx.removing or ctx.tracker.was_stopped)
+    return not (waits or ctx.is_job or ctx.removing or ctx.tracker.was_stopped)
 
 
 def _slot_stays(ctx: ServiceContext, slot: Slot) -> bool:

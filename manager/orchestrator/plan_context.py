@@ -7,8 +7,8 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.ids import new_id
-from covey.model.missing_data import awaited_data
-from covey.model.objects import Meta, MissingData, Node, Revision, Service, Task, TaskStatus
+from covey.model.data_waits import awaits_data
+from covey.model.objects import Meta, Node, Revision, Service, Task, TaskStatus
 from covey.model.reasons import with_error
 from covey.model.services.slot_key import SlotKey
 from covey.model.services.timeline import Stage
@@ -126,7 +126,6 @@ class PlanContext:
         desired: TaskState,
         message: str = "created",
         quick_ends: int = 0,
-        missing_data: MissingData | None = None,
         *,
         after_ns: int = 0,
         run: int = 0,
@@ -148,7 +147,6 @@ class PlanContext:
             desired_state=desired,
             status=TaskStatus(state=TaskState.NEW, message=message, at_ns=self.now_ns),
             quick_ends=quick_ends,
-            missing_data=missing_data,
             run=run,
             restarts=restarts,
             strict_confinement=confines_strictly(self.draft, revision.id),
@@ -166,7 +164,7 @@ class PlanContext:
         after = replace(timed, desired_state=state)
         if told and task.silence:
             after = replace(after, silence=SilenceState.NONE)
-        if told and awaited_data(task):
+        if told and awaits_data(task):
             after = with_error(replace(after, missing_data=None), "")
         if why:
             after = with_error(after, why)

@@ -5,10 +5,10 @@ import sys
 from covey import limits
 from covey.model.objects import Revision, Task
 from covey.model.one_offs import may_have_files
+from covey.model.services.timeline import may_have_run
 from covey.model.states import HealthState, TaskState
 from covey.model.volumes import writes_files
 from manager.store.view import BY_SERVICE
-from manager.volumes.inventory import may_have_run
 
 from . import jobs, restart, revisions
 from .service_context import ServiceContext
@@ -79,7 +79,7 @@ def _trim_history(ctx: ServiceContext, slot: Slot, kept: int) -> None:
 
 
 def _last_writer(ctx: ServiceContext, slot: Slot) -> Task | None:
-    """Return the last task of a slot that has run, if it could write files. No claim says where a plain folder is."""
+    """Return the last task of a slot that has run, if it could write files. Its status says what they are."""
     last = max(filter(may_have_run, slot.tasks), key=age_key, default=None)
     return last if last and writes_files(ctx.plan.revision(last.revision_id).spec) else None
 

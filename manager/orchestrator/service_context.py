@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from operator import attrgetter
 
 from covey import limits
+from covey.derived.waits import Waits
 from covey.model.images.platforms import made_for
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.placement.constraint import parse_all
@@ -17,8 +18,7 @@ from covey.model.updates.stable_revision import stable_revision
 from covey.model.volumes import writes_files
 from manager.scheduler.sidecars import sidecars_of
 from manager.store.view import BY_SERVICE
-from manager.volumes.claims import passed_on_release
-from manager.volumes.service_volumes import ServiceVolumes, volumes_of
+from manager.volumes.homes import volumes_of
 
 from .plan_context import PlanContext
 from .revision_files import require_used
@@ -58,8 +58,8 @@ class ServiceContext:
     """The slots that have such a task on a node that is down."""
     awaits_placement: bool = False
     """Whether a task is only started once it has a node: see `has_silent_writer`."""
-    volumes: dict[str, ServiceVolumes] = field(default_factory=dict[str, ServiceVolumes])
-    """The local volumes of those revisions that have any."""
+    volumes: dict[str, Waits] = field(default_factory=dict[str, Waits])
+    """The volumes and folders of those revisions that have any."""
     linger_ms: int = 0
     """For how long its tasks linger: see `lingering`."""
 
@@ -233,13 +233,9 @@ class ServiceContext:
         """Make a new task in a slot. While the service waits for others, it is only prepared.
 
         In place of a revision that is held, it gets the one that ran before.
-        If the slot's last task was released from waiting for its data, the new one does not wait either.
         """
-        last = slot.newest if self.volumes else None
         if self.is_held(revision):
             revision = self._revision_before_hold() or revision
-        volumes = self.volumes.get(revision.id)
-        released = None if last is None else passed_on_release(self.plan.draft, last, volumes)
         if self.must_wait(revision) or slot.key in self.predecessors or self.has_silent_writer(slot):
             desired = min(desired, TaskState.READY)
         after_ns = max((each.meta.created_at_ns for each in slot.tasks), default=0)
@@ -250,7 +246,6 @@ class ServiceContext:
             desired,
             message,
             quick_ends,
-            released,
             after_ns=after_ns,
             run=self.run,
             restarts=0 if restarted is None else restarted.restarts + 1,

@@ -8,16 +8,16 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import awaited_data, data_wait_ns
+from covey.derived.waits import service_wait_ns
+from covey.model.data_waits import awaits_data
 from covey.model.names import node_name
 from covey.model.networks.network_options import LAN_DRIVERS
-from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task
+from covey.model.objects import Endpoint, Network, Node, Revision, Service, Task
 from covey.model.quantity import duration_text
 from covey.model.reasons import TaskReason, with_error
 from covey.model.specs import FOREVER_NS
-from covey.model.states import DataState, TaskState
+from covey.model.states import TaskState
 from manager.allocator.reservations import reserve
-from manager.store.lookup import find_cluster
 from manager.store.view import BY_ADDRESS, BY_TASK
 
 from .data_wait import PAUSED_CHECK_MS
@@ -79,7 +79,7 @@ def _held(plan: PlanContext, task_id: str) -> Iterator[Endpoint]:
 
 
 def _with_wait(plan: PlanContext, service: Service, tracker: ServiceTracker, task: Task) -> Task:
-    stays = task.desired_state.wants_up and task.status.state < TaskState.COMPLETE and not awaited_data(task)
+    stays = task.desired_state.wants_up and task.status.state < TaskState.COMPLETE and not awaits_data(task)
     if text := _wait_text(plan, service, tracker, task) if stays else "":
         return task if task.status.err == text else plan.put(with_error(task, text, _KEEPS_ADDRESS))
     return plan.put(with_error(task, "")) if keeps_address(task) else task
@@ -89,11 +89,11 @@ def _wait_text(plan: PlanContext, service: Service, tracker: ServiceTracker, tas
     """Say why a task still keeps its address, and set the timer for that; empty if it does not."""
     since_ms, node = tracker.address_silent_since_ms.get(task.id), plan.draft.get(Node, task.node_id)
     on_lan = next((each for each in _held(plan, task.id) if _is_on_lan(plan, each)), None)
-    is_released = task.missing_data is not None and task.missing_data.state is DataState.RELEASED
+    is_released = task.status.reason == TaskReason.WAIT_ENDED
     if since_ms is None or node is None or on_lan is None or is_released:
         return ""
-    cluster, clock, limit = find_cluster(plan.draft) or Cluster(), plan.data_clock, ""
-    if (wait_ns := data_wait_ns(cluster.spec, plan.revision(service.revision_id).spec)) != FOREVER_NS:
+    clock, limit = plan.data_clock, ""
+    if (wait_ns := service_wait_ns(plan.draft, plan.revision(service.revision_id).spec)) != FOREVER_NS:
         if (left_ms := since_ms + wait_ns // 1_000_000 - clock.now_ms) <= 0:
             return ""
         plan.wake_at(plan.now_ms + max(left_ms, PAUSED_CHECK_MS if clock.paused else 0))

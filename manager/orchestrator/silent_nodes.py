@@ -16,10 +16,9 @@ from functools import cache
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import awaited_data, awaits_lost_data
+from covey.model.data_waits import awaits_data
 from covey.model.objects import Task
 from covey.model.one_offs import starts_once
-from covey.model.reasons import TaskReason
 from covey.model.states import Availability, SilenceState, TaskState
 
 from . import jobs
@@ -67,7 +66,7 @@ def _drop_replacement(ctx: ServiceContext, slot: Slot, task: Task) -> None:
 
 
 def _state_of(ctx: ServiceContext, task: Task, is_served: Callable[[], bool]) -> SilenceState:
-    if (awaited_data(task) and not awaits_lost_data(task)) or keeps_address(task):
+    if awaits_data(task) or keeps_address(task):
         return SilenceState.KEPT
     node = ctx.plan.node(task.node_id)
     if node is None or not ctx.plan.is_down(node.id) or node.spec.availability is Availability.DRAIN:
@@ -85,8 +84,6 @@ def stop_replaced(ctx: ServiceContext) -> None:
         if not slot.replaceable or ctx.plan.exhausted:
             continue
         placed = any(task.node_id and not ctx.plan.is_down(task.node_id) for task in slot.live)
-        # The old task must not resume on the copy that other replicas have left.
-        placed = placed or any(task.status.reason == TaskReason.AWAITS_FIRST_REPLICA for task in slot.live)
         if placed or ctx.service.stopped or jobs.is_done(ctx, slot):
             ctx.set_desired(slot, slot.replaceable, TaskState.SHUTDOWN)
         elif ctx.is_job:

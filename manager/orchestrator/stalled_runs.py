@@ -6,8 +6,7 @@ A wait with an end of its own is no stall: that for a volume that is being moved
 from collections.abc import Sequence
 
 from covey import limits
-from covey.model.data_waits import waits_for_ever
-from covey.model.missing_data import awaited_data, awaits_lost_data
+from covey.model.data_waits import awaits_data, waits_for_ever
 from covey.model.names import node_name
 from covey.model.objects import Task
 from covey.model.reasons import TaskReason
@@ -30,8 +29,8 @@ def find_stalled(ctx: ServiceContext) -> list[Task]:
 
 def _is_stalled(ctx: ServiceContext, task: Task) -> bool:
     state = task.status.state
-    if awaited_data(task):
-        return (state < TaskState.ASSIGNED or awaits_lost_data(task)) and waits_for_ever(task)
+    if awaits_data(task):
+        return state < TaskState.ASSIGNED and waits_for_ever(task)
     if task.status.reason in (TaskReason.AWAITS_MOUNT, TaskReason.AWAITS_SERVER):
         return True
     if state < TaskState.ASSIGNED:

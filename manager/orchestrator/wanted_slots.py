@@ -9,7 +9,8 @@ from covey.model.objects import Node, Revision, Service
 from covey.model.services.slot_key import SlotKey
 from covey.model.states import ServiceModeKind, TaskState
 from covey.model.volumes import writes_files
-from manager.volumes.claims import claimed_slots
+from manager.volumes.binding_upkeep import slots_with_data
+from manager.volumes.homes import Indexed
 from manager.volumes.removal_order import removal_order
 
 from .plan_context import PlanContext
@@ -82,7 +83,7 @@ def _free_numbers(ctx: ServiceContext) -> Iterator[int]:
 
     One whose last task still stops is not free, unless that writes files: then the new task must come after it.
     """
-    with_data = claimed_slots(ctx.plan.draft, ctx.service) if ctx.volumes else []
+    with_data = slots_with_data(Indexed(ctx.plan.draft), ctx.service) if ctx.volumes else []
     stopping = {task.slot for task in ctx.removing if not task.status.state.terminal}
     stopping -= {*with_data, *(key.number for key in ctx.predecessors)}
     taken = stopping | {key.number for key in ctx.slots}

@@ -12,8 +12,7 @@ so that every node ends up with as equal a number of the service's tasks as poss
 |---|---|
 | `scheduler` | which groups wait, when they are retried, and in which order; where tasks keep failing |
 | `plan_writer` | what is written |
-| `data_placement` | tasks with local volumes: each goes where its data is, or waits |
-| `volume_partners` | services of a stack that share new volumes begin on one node |
+| `volume_placement` | tasks with volumes or folders: each goes to their home, or waits |
 | `replica_waits` | replicas that wait for another one, which has the same files |
 | `sidecars` | what an owner's sidecars ask of its node, and which task a sidecar joins |
 | `filters` | which nodes are feasible for a task: one small class for each reason |

@@ -6,6 +6,7 @@ It asks the scheduler's own filters, about the nodes and tasks that a view has. 
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from covey.derived.wanted_volumes import common_homes
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.states import NodeState, Protocol, TaskState
 from manager.store.view import BY_NODE, BY_SERVICE, View
@@ -28,12 +29,17 @@ def check_feasibility(view: View, service: Service, waiting: Task | None = None)
     """Ask about every node, for a task of the service's current revision, or for one that is `waiting` for its data."""
     group = read_group(view, (service.id, service.revision_id))
     assert group is not None, f"the current revision of service {service.name} is there"
-    if group.volumes is not None and waiting is not None and (data := group.volumes.find(waiting)).copies:
-        group.data_nodes = DataNodes(data.nodes)
+    if (homes := None if waiting is None else homes_of_task(group, waiting)) is not None:
+        group.data_nodes = DataNodes(homes)
     infos = build_node_set(view).sorted()
     ruled_out = reject(group, infos)
     rejected = {info for nodes in ruled_out.values() for info in nodes}
     return Feasibility([info for info in infos if info not in rejected], ruled_out)
+
+
+def homes_of_task(group: TaskGroup, task: Task) -> frozenset[str] | None:
+    """Find the nodes that have all the data that holds a task; None if it may run anywhere."""
+    return None if group.volumes is None else common_homes(group.volumes.held(group.volumes.of(task)))
 
 
 def fits_in_place_of(view: View, revision: Revision, old: Task) -> bool:
@@ -99,8 +105,8 @@ def must_move_for_sidecars(view: View, task: Task) -> bool:
     if (group := read_group(view, (service.id, revision_id))) is None:
         return False
     possible = {each.id: each for each in (node, *view.all(Node))}
-    if group.volumes is not None and (data := group.volumes.find(task)).copies:
-        possible = {id: each for id, each in possible.items() if id in data.nodes}
+    if (homes := homes_of_task(group, task)) is not None:
+        possible = {id: each for id, each in possible.items() if id in homes}
     with_data = [each.data_nodes for each in group.sidecars if each.task and each.data_nodes]
     ranked = sorted(possible.values(), key=lambda each: sum(each.id not in ids for ids in with_data))
     return next((each for each in ranked if fits_once_stopped(group, task, each)), node).id != node.id

@@ -30,6 +30,7 @@ from .spread import IntArray
 from .task_group import Confinement, DataNodes, TaskGroup
 
 UNLIMITED = 1 << 40
+OTHER_FILES_REMEDY = "remove files that you do not need (covey volume rm --node NODE VOLUME)"
 
 
 class Reason(NamedTuple):
@@ -61,32 +62,34 @@ class Filter(Protocol):
 
 
 class VolumeFilter:
-    """The node has the data of the task. `data_placement` says which nodes do, for one task after another."""
+    """The node has the task's volumes, and no other files under their names. `volume_placement` says which nodes do."""
 
     name = "volume"
-
-    def __init__(self) -> None:
-        self._group: TaskGroup | None = None
-        self._nodes = DataNodes(frozenset())
+    _nodes = DataNodes()
 
     def prepare(self, group: TaskGroup) -> Hashable:
         """It applies to tasks whose volumes exist somewhere."""
-        self._group, self._nodes = group, group.data_nodes or self._nodes
+        self._view, self._nodes = group.view, group.data_nodes or self._nodes
         return group.data_nodes
 
     def capacity(self, info: NodeInfo) -> int:
         """Nothing on other nodes."""
-        if info.node.id not in self._nodes.ids:
+        ids, closed = self._nodes.ids, self._nodes.closed
+        if (ids is not None and info.node.id not in ids) or (info.node.id in closed and info.is_schedulable):
             return 0
         return 1 if self._nodes.one_each else UNLIMITED
 
     def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
-        """Name the nodes that have the data."""
-        assert self._group is not None, "a filter is set before it is asked"
+        """Name the nodes that have the data, or the names that are taken."""
+        if self._nodes.ids is None:
+            return Reason(
+                f"{self._nodes.names} has other files there", f"add a node, or {OTHER_FILES_REMEDY}"
+            )
         if not self._nodes.ids:
             return Reason("no node has all of its volumes", "bring them together: covey volume move")
-        names = sorted(name_of_node(self._group.view, id) for id in self._nodes.ids)
-        return Reason(f"its data is on {listed(names)}")
+        return Reason(
+            f"its data is on {listed(sorted(name_of_node(self._view, id) for id in self._nodes.ids))}"
+        )
 
 
 class SidecarFilter:

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import awaited_data, left_data
 from covey.model.names import node_name
 from covey.model.objects import Endpoint, MissingData, Task, TaskStatus, Timeline
 from covey.model.reasons import TaskReason, with_reason
@@ -13,7 +12,6 @@ from covey.model.states import TaskState
 from manager.store.draft import Draft
 from manager.store.view import BY_TASK
 from manager.timeline import planned_timeline
-from manager.volumes.awaited_backups import awaited_backups, awaited_by, describe_wait
 
 from .demand import Reservation, demand_of
 from .node_set import NodeInfo, NodeSet
@@ -30,7 +28,6 @@ class PlanWriter:
 
     def __init__(self, draft: Draft, node_set: NodeSet, now_ns: int, objects_max: int) -> None:
         self._draft = draft
-        self._awaits = bool(awaited_backups(draft))
         self._status = TaskStatus(TaskState.ASSIGNED, "assigned to a node", "", now_ns)
         self._node_set = node_set
         self.now_ns = now_ns
@@ -59,27 +56,13 @@ class PlanWriter:
                 placed = replace(placed, files_left_on=node_name(group.files_node))
             if group.owner is not None:
                 placed = replace(placed, owner_id=group.owner.id)
-            has_waited = task.missing_data and group.volumes is None and not left_data(task)  # for a backup
-            self._draft.put(replace(placed, missing_data=None) if has_waited else placed)
+            self._draft.put(placed)
             if on_networks:
                 for endpoint in self._draft.find(Endpoint, BY_TASK, task.id):
                     self._draft.put(replace(endpoint, node_id=node_id))
             reservation = Reservation(node_id, service_id, task.slot, True, demand, generic)
             self._node_set.observe_reservation(task.id, reservation)
             self.left -= 1
-
-    def waits_for_backup(self, task: Task, group: TaskGroup) -> bool:
-        """Keep a task of a restored cluster pending if its data has yet to be restored."""
-        awaited = awaited_by(self._draft, group.service, group.revision.spec, task) if self._awaits else None
-        if awaited is not None and self.left > 0:
-            text, missing = describe_wait(self._draft, awaited, task)
-            self.explain(task, text, TaskReason.AWAITS_DATA_FOREVER, missing)
-        return awaited is not None
-
-    def wait_for_restore(self, task: Task, group: TaskGroup) -> None:
-        """Have a task say that it waits for an unfinished restore."""
-        text = f"waits for the restore of its volumes to finish; see `covey service why {group.service.name}`"
-        self.explain(task, text, TaskReason.AWAITS_RESTORE)
 
     def explain(
         self,
@@ -89,9 +72,7 @@ class PlanWriter:
         missing: MissingData | None = None,
     ) -> None:
         """Have a task say why it waits, if it does not already. `missing` is the data that it waits for."""
-        if missing is None and awaited_data(task) is None:
-            missing = task.missing_data  # it has been released, and stays so
-        if (task.status.err, task.missing_data) != (text, missing):
+        if (task.status.err, task.status.reason, task.missing_data) != (text, reason, missing):
             status = replace(task.status, err=text, reason=reason, at_ns=self.now_ns)
             awaited_move = reason is TaskReason.AWAITS_MOVE or has_awaited_move(task)
             self._draft.put(replace(task, status=status, missing_data=missing, awaited_move=awaited_move))

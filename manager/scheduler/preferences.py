@@ -26,6 +26,22 @@ class Preference(Protocol):
         ...
 
 
+class SuitsNewVolumes:
+    """Prefers the nodes that suit the other services that are to use a new volume."""
+
+    def __init__(self) -> None:
+        self._nodes: tuple[frozenset[str], ...] = ()
+
+    def prepare(self, group: TaskGroup) -> Hashable:
+        """It applies while such a volume is placed."""
+        self._nodes = group.preferred_nodes[:62]  # each is a bit of the tier
+        return self._nodes
+
+    def tier(self, info: NodeInfo) -> int:
+        """Each set of nodes counts more than all later ones."""
+        return sum((info.node.id not in ids) << bit for bit, ids in enumerate(reversed(self._nodes)))
+
+
 class NearDataOfSidecars:
     """Prefers the nodes with the data of sidecars, also of those that are stopped or would not wait for it."""
 
@@ -129,6 +145,7 @@ class PackTightly:
 
 PREFERENCES: tuple[type[Preference], ...] = (
     NearDataOfSidecars,
+    SuitsNewVolumes,
     AvoidFailingNodes,
     AvoidNodesWithConditions,
     AwayFromServices,

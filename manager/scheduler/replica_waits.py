@@ -1,14 +1,15 @@
 """Finds the replica that another one has to wait for, because both would write to the same files."""
 
-from covey.derived.database_servers import database_server
-from covey.model.objects import Revision, Task, VolumeLocation
+from covey.derived.bindings import placed
+from covey.derived.database_servers import Evidence, database_server
+from covey.model.nodes.past_agents import has_detected_databases
+from covey.model.objects import Node, Revision, Task
 from covey.model.reasons import TaskReason
 from covey.model.services.serving import is_healthy
 from covey.model.states import ServiceModeKind
 from covey.model.updates.stable_revision import current_revision
-from covey.model.volumes import is_common, is_in_memory, is_shared, mounted_type
-from manager.store.view import BY_SERVICE, BY_VOLUME
-from manager.volumes.sharing import detects_databases, placed
+from covey.model.volumes import is_common, local_mounts
+from manager.store.view import BY_SERVICE
 
 from .task_group import TaskGroup
 
@@ -27,7 +28,7 @@ def starting_replica(group: TaskGroup, node_id: str) -> Task | None:
     if has_failed and not current_revision(view, group.service).spec.task.placement.volume_sharing:
         return None
     tasks = placed(here)
-    inspects = detects_databases(view, node_id)
+    inspects = (node := view.get(Node, node_id)) is None or has_detected_databases(node)
     if any(is_healthy(each) and (each.status.database is not None or not inspects) for each in tasks):
         return None
     for task in sorted(tasks, key=lambda each: each.slot):
@@ -38,23 +39,23 @@ def starting_replica(group: TaskGroup, node_id: str) -> Task | None:
 
 
 def only_server(group: TaskGroup) -> Task | None:
-    """Return the task whose slot alone may run, if the service is certainly a database that is on a file server.
+    """Return the task whose slot alone may run, if the replicas of a database would all get the same files.
 
-    Agents keep two servers from a local volume, but cannot see those on other nodes.
+    On a file server, it must certainly be a database: there, the replicas of other programs are meant to share.
     """
-    if not group.revision.spec.task.container.mounts:
+    view, volumes = group.view, group.volumes
+    if volumes is None or volumes.spec.mode.kind is not ServiceModeKind.REPLICATED:
         return None
-    view, spec = group.view, current_revision(group.view, group.service).spec
-    tasks = view.find(Task, BY_SERVICE, group.service.id)
-    server = database_server(spec, tasks) if spec.mode.kind is ServiceModeKind.REPLICATED else None
-    if server is None or not (server.is_certain and server.mounts):
+    spec, tasks = current_revision(view, group.service).spec, view.find(Task, BY_SERVICE, group.service.id)
+    if (server := database_server(spec, tasks)) is None or server.evidence < Evidence.NAME:
         return None
-    for mount in server.mounts:
-        kind, copies = mounted_type(mount.volume_options), view.find(VolumeLocation, BY_VOLUME, mount.source)
-        is_remote = not is_in_memory(kind) and (is_shared(kind) or any(each.shared for each in copies))
-        if not (is_remote and is_common(mount)) or any(
-            "{{" in each for each in mount.volume_options.values()
-        ):
-            return None
+    common = [
+        e for e in server.mounts if is_common(e) and not any("{{" in o for o in e.volume_options.values())
+    ]
+    remote = [each for each in common if each in volumes.served_mounts]
+    is_local = any(each in local_mounts(spec) and each not in remote for each in common)
+    is_remote = server.is_certain and remote and len(remote) == len(server.mounts)
+    if not (is_remote or (is_local and not volumes.has_own_volumes)):
+        return None
     live = (each for each in tasks if each.desired_state.wants_up and not each.status.state.terminal)
     return min(live, key=lambda each: (not each.node_id, each.canary, each.slot), default=None)

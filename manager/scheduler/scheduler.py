@@ -6,15 +6,17 @@ from itertools import islice
 
 from covey import limits
 from covey.derived.database_servers import OWN_VOLUMES
+from covey.model.data_waits import is_only_stamped
 from covey.model.objects import (
     BackupSeries,
+    Binding,
     Cluster,
     Node,
     Revision,
     Service,
     SpareCopy,
     Task,
-    VolumeLocation,
+    Volume,
 )
 from covey.model.reasons import TaskReason
 from covey.model.states import TaskState
@@ -22,12 +24,10 @@ from covey.model.volumes import local_mounts
 from manager.store.draft import Draft
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, View
-from manager.volumes.unfinished_restores import unfinished_for_task
+from manager.volumes.binding_upkeep import align_bindings
 
-from .data_placement import DataPlacer
 from .demand import Demand, Reservation, demand_of, occupies_node
 from .feasibility import must_move_for_sidecars
-from .folder_affinity import FolderAffinity
 from .node_set import NodeSet
 from .pending_reason import explain, explain_bound
 from .placement import Placer, describe_choice, find_better_node, reject
@@ -35,13 +35,14 @@ from .plan_writer import PlanWriter
 from .replica_waits import only_server
 from .sidecars import sidecar_services
 from .task_group import GroupKey, TaskGroup, read_group
-from .volume_partners import VolumePartners
+from .volume_placement import VolumePlacer
 
 NODES_ASKED_PER_OBJECT = 500  # choosing among this many nodes takes as long as writing one object
 EXPLANATION_REFRESH_MS = 2_000  # how often the reason of a pending task is updated at most
 
 _PENDING = TaskState.PENDING  # enum lookups are slow, and this one is made for each task
-_AWAITS_MOUNT = TaskReason.AWAITS_MOUNT
+_AWAITS_MOUNT, _AWAITS_FIRST = TaskReason.AWAITS_MOUNT, TaskReason.AWAITS_FIRST_REPLICA
+_DATA_KINDS = frozenset((Volume, Binding, SpareCopy, BackupSeries))  # waiting tasks name the copies too
 _FAILED = (TaskState.FAILED, TaskState.REJECTED)
 
 
@@ -115,7 +116,6 @@ class Scheduler:
         self._bound: dict[str, str] = {}  # pending tasks of global services, and their nodes
         self._dirty: set[GroupKey] = set()  # to be retried even if no node has changed
         self._dirty_bound: set[str] = set()
-        self._partners = VolumePartners(view)  # each pass has its own
         self._with_volumes: set[GroupKey] = set()  # the pending groups that are known to have volumes
         self._paired: set[GroupKey] = set()  # those that depend on other tasks, such as an owner or sidecars
         self._tried: dict[GroupKey, int] = {}  # the version of `_nodes` at which a group was last tried
@@ -148,12 +148,13 @@ class Scheduler:
                 key = (after.id, after.revision_id)
                 if key in self._pending:
                     self._dirty.add(key)
-                self._dirty.update(key for key in self._with_volumes if key[0] == after.id)
-            elif kind is VolumeLocation or kind is Cluster:
-                self._dirty.update(self._with_volumes if kind is VolumeLocation else self._pending)
+                self._dirty.update(self._with_volumes)  # the wait for a volume is that of all its writers
+            elif kind is Cluster:
+                self._dirty.update(self._pending)
                 self._dirty_bound.update(self._bound)
-            elif kind is SpareCopy or kind is BackupSeries:  # waiting tasks name these
+            elif kind in _DATA_KINDS and not is_only_stamped(before, after):
                 self._dirty.update(self._with_volumes)
+                self._dirty_bound.update(self._bound if kind in (Volume, Binding) else ())
         if change is not None:  # they depend on the tasks, specs and volumes of other services
             self._dirty |= self._paired
 
@@ -177,7 +178,7 @@ class Scheduler:
         else:
             key, reason = (task.service_id, task.revision_id), task.status.err
             group = self._pending.setdefault(key, {})
-            if not reason or task.id not in group or task.missing_data is not None:
+            if not reason or task.id not in group:
                 self._dirty.add(key)
             group[task.id] = reason
 
@@ -234,7 +235,6 @@ class Scheduler:
         """
         self._failures.set_time(now_ms)
         writer = PlanWriter(draft, self._nodes, now_ns, objects_max)
-        self._partners = VolumePartners(draft)
         self._plan_bound(draft, writer, blocked)
         version = self._nodes.version
         due = {key for key, ms in self._due_ms.items() if ms <= now_ms}
@@ -247,7 +247,7 @@ class Scheduler:
             keys,
             key=lambda key: (
                 _has_owner(draft, key),
-                not self._has_claims(draft, key),
+                not self._has_data(draft, key),
                 _has_affinity(draft, key),
                 _is_job(draft, key),
                 _only_reads(draft, key),
@@ -276,35 +276,36 @@ class Scheduler:
         with self._nodes.without(task.id):
             return find_better_node(self._placer, self._nodes, group, own, avoided)
 
-    def _has_claims(self, draft: Draft, key: GroupKey) -> bool:
+    def _has_data(self, draft: Draft, key: GroupKey) -> bool:
         """Tell whether a group's service has data somewhere. It goes first: others could take the room that it needs."""
         service = draft.get(Service, key[0])
-        return service is not None and bool(draft.find(VolumeLocation, BY_SERVICE, service.name))
+        return service is not None and bool(draft.find(Binding, BY_SERVICE, service.name))
 
     def _plan_bound(self, draft: Draft, writer: PlanWriter, blocked: Container[str]) -> None:
         """Check the tasks that were created with a node: those of global services, and those of rebalancing."""
         again = self._tried_bound != self._nodes.version
         todo = list(self._bound) if again else [id for id in self._bound if id in self._dirty_bound]
         self._dirty_bound.clear()
-        for task_id in todo:
-            task = draft.get(Task, task_id)
-            group = read_group(draft, (task.service_id, task.revision_id)) if task is not None else None
-            if task is None or group is None or task_id in blocked:
-                continue
+        groups, placers = dict[GroupKey, TaskGroup | None](), dict[GroupKey, VolumePlacer]()
+        for task in filter(None, (draft.get(Task, id) for id in todo if id not in blocked)):
+            if (key := (task.service_id, task.revision_id)) not in groups:
+                groups[key] = read_group(draft, key)
+            group, info = groups[key], self._nodes.nodes.get(task.node_id)
             if writer.left <= 0:
-                self._dirty_bound.add(task_id)
+                self._dirty_bound.add(task.id)
+            elif group is None or info is None:
                 continue
-            info = self._nodes.nodes.get(task.node_id)
-            if info is None or writer.waits_for_backup(task, group):
-                continue
-            if unfinished_for_task(draft, group.revision.spec, task):
-                writer.wait_for_restore(task, group)
+            elif group.volumes is not None:
+                if key not in placers:
+                    placers[key] = VolumePlacer(draft, self._nodes, self._placer, writer, group)
+                if placers[key].place([task]):
+                    self._bound.pop(task.id, None)
             elif ruled_out := reject(group, (info,)):
                 writer.explain(task, explain_bound(ruled_out))
             else:
                 moved = task.move and f"rebalancing found it better than {task.move.from_node}"
                 writer.assign((task,), (info,), group, moved or "its service runs on every suitable node")
-                self._bound.pop(task_id, None)
+                self._bound.pop(task.id, None)
         self._tried_bound = self._nodes.version
 
     def _plan_group(
@@ -321,10 +322,9 @@ class Scheduler:
         pending: Iterator[Task] = (
             task for id in self._pending[key] if id not in blocked and (task := draft.get(Task, id))
         )
-        pending = (task for task in pending if not writer.waits_for_backup(task, group))
         if (server := only_server(group)) is not None:
             pending = _in_slot_of(server, pending, group, writer)
-        if group.sidecars or group.confinement or server or (group.volumes and group.volumes.sharing.wanted):
+        if group.sidecars or group.confinement or server:
             self._paired.add(key)
         if text := _wait_for_owner(group):
             self._tried[key] = self._nodes.version
@@ -334,10 +334,6 @@ class Scheduler:
         if group.volumes is not None:
             self._plan_with_volumes(draft, writer, key, group, list(pending))
             return
-        if (folders := FolderAffinity(group, self._nodes, writer)).applies:
-            pending = iter(folders.place(list(pending), self._forget))
-            if key not in self._pending:
-                return
         tasks = list(islice(pending, writer.left + 1))  # thousands may follow
         if not tasks or writer.left <= 0:
             self._tried[key] = self._nodes.version
@@ -363,7 +359,13 @@ class Scheduler:
     ) -> None:
         self._with_volumes.add(key)
         self._tried[key] = self._nodes.version
-        placed = DataPlacer(draft, self._nodes, self._placer, writer, group, self._partners).place(tasks)
+        align_bindings(draft, group.service)  # the orchestrator may not have come to a new spec yet
+        placed = VolumePlacer(draft, self._nodes, self._placer, writer, group).place(tasks)
+        if any(
+            task.status.reason == _AWAITS_FIRST
+            for task in filter(None, (draft.get(Task, e.id) for e in tasks))
+        ):
+            self._paired.add(key)
         if writer.left <= 0:
             self._dirty.add(key)
         for task in placed:
@@ -385,18 +387,13 @@ class Scheduler:
             self._explained_ms[key] = now_ms
         if not reasons:
             return
-        nodes, server = self._nodes.sorted(), only_server(group)
+        nodes = self._nodes.sorted()
         text = explain(reject(group, nodes), len(nodes))
         stale = [id for id, reason in reasons.items() if reason != text]
         if len(stale) > writer.left:
             self._dirty.add(key)
         for id in stale[: max(writer.left, 0)]:
-            task = draft.get(Task, id)
-            if task is None or (
-                server is not None and (task.slot, task.canary) != (server.slot, server.canary)
-            ):
-                continue
-            if not writer.waits_for_backup(task, group):
+            if (task := draft.get(Task, id)) is not None:
                 writer.explain(task, text)
 
 
@@ -406,7 +403,8 @@ def _in_slot_of(server: Task, tasks: Iterable[Task], group: TaskGroup, writer: P
         if (task.slot, task.canary) == (server.slot, server.canary):
             yield task
         elif writer.left > 0:
-            text = f"task {group.task_name(server.id)} already runs the database on the file server; hint: {OWN_VOLUMES}"
+            where = "on the file server" if group.volumes and group.volumes.served_mounts else "in its volume"
+            text = f"task {group.task_name(server.id)} already runs the database {where}; hint: {OWN_VOLUMES}"
             writer.explain(task, text, TaskReason.AWAITS_DATABASE)
 
 

@@ -7,16 +7,15 @@ its owner's task at once, so that its room is reserved and its image pulled. The
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from covey.derived.wanted_volumes import common_homes
 from covey.model.names import place_name
-from covey.model.objects import Node, Revision, Service, Task
+from covey.model.objects import Revision, Service, Task
 from covey.model.one_offs import newest_task
 from covey.model.services.serving import is_given_up
 from covey.model.specs import JoinedTask, ServiceSpec
 from covey.model.states import SilenceState, TaskState
 from manager.store.view import BY_NAME, BY_OWNER, BY_SERVICE, View
-from manager.volumes.claims import waits_no_longer
-from manager.volumes.held_files import SlotHistory
-from manager.volumes.service_volumes import volumes_of
+from manager.volumes.homes import volumes_of
 
 
 class Sidecar(NamedTuple):
@@ -58,21 +57,11 @@ def _read(view: View, service: Service) -> Sidecar:
     if not tasks and revision.spec.mode.replicas and not service.stopped:
         task = first  # the orchestrator has yet to make it
     volumes = volumes_of(view, service, revision)
-    if volumes is None or not (data := volumes.find(task or first)).copies:
-        rebooted = _rebooted_folder_nodes(view, service, revision.spec) if task else frozenset[str]()
-        return Sidecar(service, revision, task, rebooted or None, bool(rebooted))
-    is_released = task is None or waits_no_longer(view, task.missing_data)
-    waits = not is_released and volumes.wait_ns(data.copies[0][0].node_id, data) > 0
-    return Sidecar(service, revision, task, data.nodes | data.restored_nodes, waits)
-
-
-def _rebooted_folder_nodes(view: View, service: Service, spec: ServiceSpec) -> frozenset[str]:
-    """Find the node on which a sidecar has written to a folder, if it is being rebooted. Its owner waits for it then."""
-    if not spec.task.container.mounts:
-        return frozenset()
-    history = SlotHistory(view, service.name, service)
-    nodes = (view.get(Node, held.node_id) for slot in history.last_tasks for held in history.files(slot))
-    return frozenset(each.id for each in nodes if each is not None and each.reboot is not None)
+    if volumes is None:
+        return Sidecar(service, revision, task, None, False)
+    wants = volumes.of(task or first)
+    held = volumes.held(wants) if task else []
+    return Sidecar(service, revision, task, common_homes(held or wants), bool(held))
 
 
 def owner_service(view: View, spec: ServiceSpec) -> Service | None:

@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from covey.derived.waits import Waits
 from covey.model.names import listed, place_name
 from covey.model.nodes.conditions import is_unreachable
 from covey.model.nodes.past_agents import has_kept_files
@@ -15,7 +16,7 @@ from covey.model.specs import Placement, ServiceSpec
 from covey.model.states import Availability, NodeState, PublishMode, TaskState
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_INGRESS, BY_NAME, BY_SERVICE, View
-from manager.volumes.service_volumes import ServiceVolumes, volumes_of
+from manager.volumes.homes import volumes_of
 
 from .demand import Demand, demand_of
 from .sidecars import Sidecar, owner_service, owner_tasks, sidecars_of
@@ -25,10 +26,16 @@ GroupKey = tuple[str, str]
 
 
 class DataNodes(NamedTuple):
-    """The nodes that have the volumes of some tasks. With `one_each`, the tasks do not share a copy."""
+    """The nodes that the volumes of some tasks allow: `ids`, or else all that are not `closed` by files of `names`.
 
-    ids: frozenset[str]
+    With `one_each`, the tasks do not share a directory. `why` is told to those that get one of these nodes.
+    """
+
+    ids: frozenset[str] | None = None
+    closed: frozenset[str] = frozenset()
     one_each: bool = False
+    names: str = ""
+    why: str = ""
 
 
 class Confinement(NamedTuple):
@@ -59,10 +66,12 @@ class TaskGroup:
     """Whether tasks of other services may want to be away from these."""
     last_failure_ms: Mapping[str, int] = field(default_factory=dict[str, int])
     """When a task of the group last failed, by node."""
-    volumes: ServiceVolumes | None = None
-    """The local volumes of the tasks, if they have any. Then each task may need a node of its own."""
+    volumes: Waits | None = None
+    """The volumes and folders of the tasks, if they have any. Then each task may need a node of its own."""
     data_nodes: DataNodes | None = None
     """The nodes to which the tasks that are being placed are confined by their volumes."""
+    preferred_nodes: tuple[frozenset[str], ...] = ()
+    """For new volumes: the sets of nodes that suit them, the most important first."""
     files_node: Node | None = None
     """The node that has the files of a one-off task."""
     sidecars: Sequence[Sidecar] = ()

@@ -57,6 +57,8 @@ BY_SERVICE = Index("service")
 BY_BOUND = Index("bound")  # the bindings that name a volume, by its id
 BY_REPLACED = Index("replaced")  # the bindings whose empty start has left a volume, by its id
 BY_TARGET = Index("target")  # the busy volumes that put files on a node, by its id
+BY_PLACE = Index("place")  # volumes, by their home and their name
+BY_UNREPORTED = Index("unreported")  # True finds the nodes that have never listed their volumes
 BY_NODE = Index("node")  # "" finds the tasks that have no node yet
 BY_NETWORK = Index("network")
 BY_TASK = Index("task")
@@ -87,6 +89,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_NAME: lambda node: (node.description.hostname,),  # not unique: two hosts may be called the same
         BY_ROLE: lambda node: {node.role, node.spec.role},
         BY_STATE: lambda node: (node.status.state,),
+        BY_UNREPORTED: lambda node: (True,) if node.awaits_volumes else (),
         BY_FIREWALL: lambda node: (True,) if firewall_problems(node) else (),
     },
     Service: {
@@ -141,6 +144,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_NAME: lambda volume: () if volume.state is VolumeState.OLD else ((volume.home, volume.name),),
         BY_VOLUME: lambda volume: (volume.name,),
         BY_NODE: lambda volume: (volume.home,),
+        BY_PLACE: lambda volume: ((volume.home, volume.name),),
         BY_STATE: lambda volume: (volume.state,),
         BY_TARGET: lambda volume: (volume.operation.to_node_id,) if volume.operation else (),
         BY_STANDBY: lambda volume: (True,) if volume.standby else (),

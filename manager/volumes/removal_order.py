@@ -1,19 +1,20 @@
-"""Which slots scaling down removes. The orchestrator and the data check both ask here."""
+"""Which slots scaling down removes."""
 
 from collections import Counter
 from collections.abc import Callable, Container, Mapping, Sequence
 
-from covey.model.objects import Revision, Service, Task
+from covey.derived.bindings import is_database, is_separate
+from covey.model.objects import Service, Task
 from covey.model.reasons import TaskReason
 from covey.model.services.serving import serves
 from covey.model.services.slot_key import SlotKey
 from covey.model.states import TaskState
 from covey.model.updates.stable_revision import stable_revision
-from manager.store.view import BY_SERVICE, View
+from covey.model.volumes import has_members, local_mounts
+from manager.store.view import View
 
-from .claims import claimed_slots
-from .service_volumes import volumes_of
-from .sharing import VolumeSharing
+from .binding_upkeep import slots_with_data
+from .homes import Indexed
 
 
 def removal_order(
@@ -26,17 +27,21 @@ def removal_order(
     """Sort slots, given with their live tasks, in the order in which they are removed.
 
     Slots with volumes go by their numbers alone. So fewer replicas always mean the same slots, with the same data. Only
-    if the copies are declared as separate, and are not those of databases or members, slots that do not serve go first.
+    if they are declared as separate, and are not those of databases or members, slots that do not serve go first.
 
     Others go `_by_spread`, but promoted canaries stay longer than the tasks that an update replaces (`is_stale`).
     """
-    revisions = view.find(Revision, BY_SERVICE, service.id)
-    if claimed_slots(view, service) and any(volumes_of(view, service, each) for each in revisions):
-        are_alike = VolumeSharing(view, service).is_dispensable
+    spec, indexed = stable_revision(view, service).spec, Indexed(view)
+    writes = any(not each.read_only for each in local_mounts(spec))
+    has_data = writes and indexed.bindings_of(service.name)
+    if has_data or (spec.task.container.mounts and slots_with_data(indexed, service)):
+        are_alike = is_separate(spec) and not (
+            has_members(spec) or is_database(spec, indexed.tasks_of(service.id))
+        )
         idle = {key for key in live if are_alike and not any(serves(view, each) for each in live[key])}
         return sorted(live, key=lambda key: (key in idle, key), reverse=True)
     ranked = _by_spread(live, drained)
-    if stable_revision(view, service).spec.canary is not None:
+    if spec.canary is not None:
         ranked.sort(
             key=lambda key: any(e.status.state is TaskState.RUNNING and not is_stale(e) for e in live[key])
         )

@@ -6,8 +6,7 @@ from collections.abc import Sequence
 
 from covey import limits
 from covey.errors import InvalidArgument, NotFound
-from covey.model.data_waits import counted_state
-from covey.model.missing_data import awaited_data
+from covey.model.data_waits import awaits_data, counted_state
 from covey.model.names import node_name, place_name
 from covey.model.nodes.conditions import MOUNT_MISSING, first_texts, in_effect
 from covey.model.objects import Node, Revision, Service, Task
@@ -29,7 +28,7 @@ from manager.scheduler.feasibility import Feasibility, check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.view import BY_NAME, BY_SERVICE, View
 from manager.volumes.data_notes import left_notes
-from manager.volumes.unfinished_restores import unfinished_for_service
+from manager.volumes.restores import restoring_volumes
 
 from .name_deadlock import deadlock_advice
 from .service_summary import advice, summarize_service
@@ -59,7 +58,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
     slots = _tasks_by_slot(revision, tasks)
     completed = sum(any(_proves_done(revision, task) for task in here) for here in slots.values())
     shown = _tasks_of_slot(slots, target) if isinstance(target, Task) else _problems_first(slots)
-    waiting = next(filter(awaited_data, shown[:1] if isinstance(target, Task) else shown), None)
+    waiting = next(filter(awaits_data, shown[:1] if isinstance(target, Task) else shown), None)
     feasibility = check_feasibility(view, service, waiting)
     explained = [_explain_task(view, service, task, slots) for task in shown[: limits.explained_tasks_max]]
     if isinstance(target, Task):
@@ -77,7 +76,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         deadlock=deadlock,
         advice=[
             *filter(None, [deadlock]),
-            *(() if service.stopped and unfinished_for_service(view, service) else usual),
+            *(() if service.stopped and restoring_volumes(view, service) else usual),
             *lingering_advice(revision.spec),
             *certificate_advice(view, revision.spec),
             *left_notes(view, service, tasks),

@@ -4,8 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from covey.model.containers.limits_hit import limits_hit, oom_remedy
-from covey.model.data_waits import counted_state
-from covey.model.missing_data import awaited_data
+from covey.model.data_waits import awaits_data, counted_state
 from covey.model.objects import Revision, Service, Task
 from covey.model.quantity import counted
 from covey.model.services.dependencies import describe_wait, held_for
@@ -50,7 +49,7 @@ def summarize_service(service: Service, revision: Revision, wanted: Sequence[Tas
 def _finds_no_node(task: Task) -> bool:
     """Tell whether no node can take a task. One that waits for its data names the remedies itself."""
     pending = task.desired_state.wants_up and task.status.state < S.ASSIGNED
-    return pending and bool(task.status.err) and not awaited_data(task)
+    return pending and bool(task.status.err) and not awaits_data(task)
 
 
 def _counts(service: Service, revision: Revision, wanted: Sequence[Task], completed: int) -> str:

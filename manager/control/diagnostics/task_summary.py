@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 
 from covey.model.containers.limits_hit import limits_hit, oom_text, throttling_text
-from covey.model.missing_data import awaited_data
+from covey.model.data_waits import awaits_data
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.quantity import counted
@@ -71,7 +71,7 @@ def _current_state(view: View, service: Service, task: Task) -> str:
         return _ended(view, service, task)
     if not task.desired_state.wants_up:
         return _stopping(view, task, where)
-    if awaited_data(task) and status.err:
+    if awaits_data(task) and status.err:
         return status.err
     if status.reason in (TaskReason.AWAITS_MOUNT, TaskReason.VOLUME_LOST):
         return f"is on {where}, and {status.err}"

@@ -1,132 +1,99 @@
 """Lets the slots of a service start without their data, when a user asks for it."""
 
-from collections.abc import Sequence
-from functools import partial
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from covey.derived.lost_data import is_member
+from covey.derived.waits import ENDS_BY_ITSELF, Wait, Waits
+from covey.derived.wanted_volumes import WaitCause, common_homes
 from covey.errors import FailedPrecondition
-from covey.model.data_waits import counted_state
-from covey.model.missing_data import awaited_data, gave_up_lost_data
-from covey.model.objects import Node, Service, Task
-from covey.model.states import DataState, TaskState
-from covey.model.updates.stable_revision import stable_revision
-from covey.model.volume_doubts import is_gone
-from covey.model.volumes import is_folder, local_mounts, member_mounts
+from covey.model.data_waits import awaits_data
+from covey.model.names import listed
+from covey.model.objects import Node, Revision, Service, Task
+from covey.model.states import TaskState
+from covey.wording.waits import missing_data
 from manager.control.services.changes import get_service, start_service
-from manager.orchestrator.data_wait import released
 from manager.orchestrator.slots import age_key
 from manager.scheduler.feasibility import fits_once_stopped
 from manager.scheduler.task_group import read_group
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
-from manager.volumes.awaited_backups import awaited_by, end_waits
-from manager.volumes.claims import has_mounted
-from manager.volumes.unfinished_restores import clear_unfinished, unfinished_for_service
+from manager.volumes.binder import Binder
+from manager.volumes.homes import volumes_of
+from manager.volumes.restores import accept_restores
+from manager.volumes.upgrade import require_migrated
+
+_Waiting = tuple[Task, Waits, Wait]
 
 
-def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[Task]:
-    """Release the tasks of a service, or of one slot, that wait for their data, and return them.
+def start_empty(draft: Draft, service_id: str, slot: int | None = None, now_ns: int = 0) -> list[Task]:
+    """Let the tasks of a service, or of one slot, go on without the data that they wait for, and return them.
 
-    A stopped service is started, and its slots that would then wait are released. Raises `FailedPrecondition`
-    if there is nothing to release: the user must not believe that a task starts empty when it has its data.
+    A stopped service is started, also in the slots that would then wait. Raises `FailedPrecondition` if nothing waits:
+    the user must not believe that a task starts empty when it has its data. The returned tasks name what they give up.
     """
     service = get_service(draft, service_id)
+    require_migrated(draft, "starting a service empty")
+    was_restoring = accept_restores(draft, service, slot, now_ns)
     tasks = [
         task
         for task in draft.find(Task, BY_SERVICE, service.id)
         if slot in (None, task.slot) and task.desired_state < TaskState.REMOVE
     ]
-    given_up = end_waits(
-        draft, lambda each: each.service == service.name and (slot is None or each.place == str(slot))
-    )
-    for task in tasks:
-        _refuse_doubt(draft, service, task)
-    changed = [released(task) for task in tasks if awaited_data(task)]
-    changed = [_marked_if_new_member(draft, service, task) for task in changed]
-    if service.stopped:
-        done = {task.slot for task in changed}
-        changed += _release_stopped(draft, service, [task for task in tasks if task.slot not in done])
-    unfinished = [each.id for each in unfinished_for_service(draft, service, slot)]
-    clear_unfinished(draft, unfinished)
+    found = _would_wait(draft, service, tasks) if service.stopped else _waiting(draft, service, tasks)
+    released = [_release(draft, *each, now_ns) for each in list(found) if each[2].cause not in ENDS_BY_ITSELF]
     unloaded = tuple(each for each in service.unloaded if slot is not None and each != str(slot))
     if unloaded != service.unloaded:
         # Loading a dump into these slots has failed. The user accepts the data that they have, so they serve again.
         unchecked = tuple(each for each in service.unchecked if each in unloaded)
-        draft.put(replace(service, unloaded=unloaded, unchecked=unchecked))
-    elif not (changed or given_up or unfinished):
+        draft.put(replace(get_service(draft, service.id), unloaded=unloaded, unchecked=unchecked))
+    elif not (released or was_restoring):
         raise FailedPrecondition(_nothing_waits(service, slot, has_tasks=bool(tasks)))
-    for task in changed:
-        draft.put(task)
-    if service.stopped or not any(map(gave_up_lost_data, changed)):  # that much is allowed for one-off tasks
+    if service.stopped:
         start_service(draft, service.id)
-    return sorted(changed, key=lambda task: task.slot)
+    return sorted(released, key=lambda task: task.slot)
 
 
-def _marked_if_new_member(view: View, service: Service, task: Task) -> Task:
-    """Mark a released task that can copy all its data from another member."""
-    spec, missing = stable_revision(view, service).spec, task.missing_data
-    if missing is None or missing.is_lost or is_folder(missing.volume) or not is_member(spec):
-        return task
-    if any(not each.read_only and each not in member_mounts(spec) for each in local_mounts(spec)):
-        return task
-    others = (
-        e for e in view.find(Task, BY_SERVICE, service.id) if e.slot != task.slot and not awaited_data(e)
-    )
-    runs = any(e.desired_state.wants_up and counted_state(e) is TaskState.RUNNING for e in others)
-    return replace(task, missing_data=replace(missing, is_new_member=runs))
-
-
-def _refuse_doubt(view: View, service: Service, task: Task) -> None:
-    """Refuse to release a task that waits only because the cluster was restored.
-
-    Either the task waits for the backup of another service, which this request does not give up. Or it would not start
-    empty, but on the copy that the cluster's backup knows.
-    """
-    group = read_group(view, (service.id, task.revision_id)) if awaited_data(task) else None
-    if group is None or group.volumes is None:
-        return
-    if (awaited := awaited_by(view, service, group.revision.spec, task)) is not None:
+def _release(draft: Draft, task: Task, waits: Waits, wait: Wait, now_ns: int) -> Task:
+    name = f"{waits.spec.name}.{task.slot}"
+    if writers := sorted({each for want in wait.wants for each in waits.decided_by(want)}):
         raise FailedPrecondition(
-            f"{service.name}.{task.slot} and service {awaited.service} are waiting for their volume to be restored; "
-            f"restore it, or start that service empty first: covey service start --empty {awaited.service}"
+            f"{name} waits for files that service {listed(writers)} writes, and follows that; to give them up, "
+            f"start that service empty: covey service start --empty {writers[0]}"
         )
-    data = group.volumes.find(task)
-    doubt = group.volumes.doubt_text(data) or group.volumes.unheard_text(data)
-    nodes = filter(None, (view.get(Node, id) for id in data.nodes))
-    has_data = not any(is_gone(copy) for copies in data.copies for copy in copies)
-    if doubt and has_data and any(fits_once_stopped(group, task, each) for each in nodes):
-        raise FailedPrecondition(f"{service.name}.{task.slot} would not start empty: {doubt}")
+    missing = missing_data(waits, wait)
+    if not Binder(draft, waits, now_ns).release(task, wait):
+        raise FailedPrecondition(
+            f"{name} cannot start empty, because each node has files in volume {wait.volume.name}; choose those of one "
+            f"(covey volume use {wait.volume.name} --node NODE), or remove them (covey volume rm --node NODE)"
+        )
+    return replace(
+        draft.get(Task, task.id) or task, missing_data=None if wait.cause is WaitCause.SERVER else missing
+    )
 
 
-def _release_stopped(view: View, service: Service, tasks: Sequence[Task]) -> list[Task]:
-    """Return, marked as released, the last task of each slot of a stopped service that would wait for its data.
+def _waiting(view: View, service: Service, tasks: Sequence[Task]) -> Iterator[_Waiting]:
+    known = dict[str, Waits | None]()
+    for task in filter(awaits_data, tasks):
+        if task.revision_id not in known and (revision := view.get(Revision, task.revision_id)) is not None:
+            known[revision.id] = volumes_of(view, service, revision)
+        if (waits := known.get(task.revision_id)) is not None and (wait := waits.find(task)) is not None:
+            yield task, waits, wait
 
-    A slot would wait if no node with its data can take its task, or if the files have vanished. The slot's next task
-    inherits the mark.
-    """
+
+def _would_wait(view: View, service: Service, tasks: Sequence[Task]) -> Iterator[_Waiting]:
+    """Yield the last task of each slot of a stopped service whose next one would wait for its data."""
     group = read_group(view, (service.id, service.revision_id))
-    if group is None or group.volumes is None:
-        return []
+    if group is None or (waits := group.volumes) is None:
+        return
     group.confinement = None  # its owner may be stopped as well, and would follow the data
-    marked = list[Task]()
-    for task in {task.slot: task for task in sorted(tasks, key=age_key)}.values():
-        data = group.volumes.find(task)
-        nodes = filter(None, (view.get(Node, id) for id in data.nodes | data.restored_nodes))
-        if (
-            data.copies
-            and not data.moving
-            and not any(fits_once_stopped(group, task, each) for each in nodes)
+    for task in {(e.slot, e.node_id * waits.uses_own_node): e for e in sorted(tasks, key=age_key)}.values():
+        wait = waits.find(task)
+        homes = filter(None, (view.get(Node, id) for id in common_homes(wait.wants if wait else ()) or ()))
+        if wait and not (
+            wait.cause is WaitCause.HOME and any(fits_once_stopped(group, task, e) for e in homes)
         ):
-            # Name a volume that is new to the slot, if there is one: see `passed_on_release`.
-            copy = min((each[0] for each in data.copies), key=partial(has_mounted, view, task))
-            missing = group.volumes.missing(copy, DataState.RELEASED)
-            marked.append(replace(task, missing_data=missing))
-        elif data.lost and not (data.moving or data.restored_nodes):
-            missing = group.volumes.missing(data.lost[0], DataState.RELEASED)
-            marked.append(replace(task, missing_data=replace(missing, is_lost=True)))
-    return marked
+            yield task, waits, wait
 
 
 def _nothing_waits(service: Service, slot: int | None, *, has_tasks: bool) -> str:

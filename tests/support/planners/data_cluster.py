@@ -6,17 +6,19 @@ from typing import Any
 from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.missing_data import awaited_data
-from covey.model.objects import Cluster, Node, Task, VolumeLocation, location_id
+from covey.model.data_waits import awaits_data
+from covey.model.objects import Binding, Cluster, Node, Task, Volume, binding_id
 from covey.model.risks import Risk
-from covey.model.specs import ClusterSpec, DataWait, Mount, ServiceSpec
-from covey.model.states import Availability, MountKind, TaskState
+from covey.model.specs import ClusterSpec, Mount, ServiceSpec
+from covey.model.states import Availability, MountKind, TaskState, VolumeState
+from manager.control.volumes.empty_start import start_empty
 from manager.data_check.check import check_change, find_risks
 from manager.store.draft import Draft
+from manager.store.view import BY_PLACE
 from tests.support.planners.planner_cluster import PlannerCluster
 from tests.support.planners.scenario import FRESH, spec_with
 
-NEW_CLUSTER = ClusterSpec(data_wait=DataWait())
+NEW_CLUSTER = ClusterSpec()
 
 
 def mount(source: str, **fields: Any) -> Mount:
@@ -103,17 +105,32 @@ class DataCluster(PlannerCluster):
 
     def where(self, service_id: str) -> list[str]:
         """List the nodes on which tasks of a service run and do not wait, by slot."""
-        return [task.node_id for task in self.running(service_id) if not awaited_data(task)]
+        return [task.node_id for task in self.running(service_id) if not awaits_data(task)]
 
     def waiting(self, service_id: str) -> list[Task]:
-        return [task for task in self.live(service_id) if awaited_data(task)]
+        return [task for task in self.live(service_id) if awaits_data(task)]
 
     def crash(self, service_id: str) -> None:
         for task in self.running(service_id):
             self.report(task, TaskState.FAILED)
 
-    def location(self, node_id: str, name: str = "data") -> VolumeLocation | None:
-        return self.tables.get(VolumeLocation, location_id(node_id, name))
+    def location(self, node_id: str, name: str = "data") -> Volume | None:
+        """Return a node's volume of a name, or else the last of its old ones."""
+        found = self.tables.find(Volume, BY_PLACE, (node_id, name))
+        return max(found, key=lambda each: (each.state is not VolumeState.OLD, each.left_ns), default=None)
+
+    def binding(self, name: str = "data", owner: str = "") -> Binding | None:
+        return self.tables.get(Binding, binding_id(owner, name))
+
+    def homes(self, name: str = "data") -> dict[str, str]:
+        """Map the owner of each binding of a name to the home of its volume."""
+        found = (each for each in self.tables.all(Binding) if each.name == name)
+        return {each.owner: self.tables.get(Volume, each.volume_id).home for each in found}
+
+    def start_empty(self, service_id: str, slot: int | None = None) -> list[Task]:
+        released = list[Task]()
+        self.write(lambda draft: released.extend(start_empty(draft, service_id, slot, self.now_ns())))
+        return released
 
     def wait(self, seconds: float) -> None:
         """Let a long time pass."""

@@ -15,10 +15,9 @@ from covey import errors
 from covey.feature_level import FEATURE_LEVEL
 from covey.ids import new_id
 from covey.model.assignments import ReportedVolume
-from covey.model.missing_data import gave_up_lost_data
-from covey.model.nodes.past_agents import has_reported_volumes
 from covey.model.objects import (
     Cluster,
+    MountInspection,
     Network,
     Node,
     NodeDescription,
@@ -27,10 +26,21 @@ from covey.model.objects import (
     Service,
     Task,
     TaskStatus,
+    Volume,
+    VolumeMark,
 )
 from covey.model.reasons import with_reason
-from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec, Platform, Resources, ServiceSpec
-from covey.model.states import Availability, NodeState, TaskState
+from covey.model.specs import (
+    ClusterSpec,
+    IpamConfig,
+    Mount,
+    NetworkSpec,
+    NodeSpec,
+    Platform,
+    Resources,
+    ServiceSpec,
+)
+from covey.model.states import Availability, MountKind, NodeState, TaskState
 from covey.model.updates.lingering import desired_on_node
 from covey.model.volumes import local_mounts, volume_name
 from covey.statemachine import Tick
@@ -46,7 +56,8 @@ from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from manager.store.view import BY_SERVICE
-from manager.volumes.inventory import lost_volumes, note_start, write_inventory
+from manager.volumes import records, reports
+from tests.support.planners.node_disks import NodeDisks
 
 START_STATES = (
     TaskState.ASSIGNED,
@@ -84,7 +95,10 @@ class PlannerCluster:
         self.image_volumes: Callable[[Task], bool | None] = lambda task: False  # what agents say of images
         self.databases: dict[str, str] = {}  # what agents find in the volumes of a service, by its id
         self.silent: set[str] = set()  # nodes whose agents do not report
-        self.disks: dict[str, dict[str, ReportedVolume]] = {}  # the volumes of each node, by name
+        self.node_disks = NodeDisks()
+        self.disks = self.node_disks.disks  # the volumes of each node, by name
+        self.writes: Callable[[Task, Mount], bool] = lambda task, mount: True  # to which writable mounts
+        self.inspections: dict[str, MountInspection] = {}  # what else agents find, by the id of a service
         self.interfere: Callable[[], None] | None = None  # called before a plan is committed
         self.undelivered: deque[Commit] = deque()  # commits not yet passed to the leader
         self.narrow = False  # the test limits the objects per pass
@@ -204,7 +218,20 @@ class PlannerCluster:
             node = replace(node, spec=replace(node.spec, drain_deadline_ns=int(deadline_s * 1e9)))
         if labels:
             node = replace(node, spec=replace(node.spec, labels={**node.spec.labels, **labels}))
-        self.write(lambda draft: draft.put(node))
+
+        def change(draft: Draft) -> None:
+            draft.put(node)
+            if state is NodeState.DOWN:
+                reports.node_silent(draft, node)
+
+        self.write(change)
+
+    def remove_node(self, id: str) -> None:
+        def change(draft: Draft) -> None:
+            reports.node_removed(draft, draft.get(Node, id))
+            draft.delete(Node, id)
+
+        self.write(change)
 
     def describe(self, id: str, **changes: object) -> None:
         """Change fields of a node's description, or of its `Resources`."""
@@ -223,8 +250,13 @@ class PlannerCluster:
         assert present is not None
         assert state > present.status.state
         status = TaskStatus(state, state.name.lower(), err, self.now_ns(), reason=reason)
-        after = replace(present, status=with_reason(present, status))
-        self.write(lambda draft: draft.put(after))
+        if state.terminal and present.status.inspection is not None:
+            status = replace(status, inspection=present.status.inspection)
+        self.write(lambda draft: self._put_status(draft, present, status))
+
+    def _put_status(self, draft: Draft, task: Task, status: TaskStatus) -> None:
+        draft.put(after := replace(task, status=with_reason(task, status)))
+        reports.note_status(draft, task, after)
 
     # --- the leader and the agents ---
 
@@ -282,43 +314,74 @@ class PlannerCluster:
                 if node is None or node.id in self.silent or node.status.state is NodeState.DOWN:
                     continue
                 state = self._next(task)
-                if state is not None and not self.holds(task, state):
-                    ran = state.terminal and task.status.state >= TaskState.STARTING
-                    status = TaskStatus(state, state.name.lower(), "", self.now_ns(), 0 if ran else None)
-                    status = replace(status, image_volumes=self.image_volumes(task))
-                    if state is TaskState.RUNNING or ran:
-                        status = replace(status, database=self.databases.get(task.service_id, ""))
-                    draft.put(replace(task, status=with_reason(task, status)))
-                    if state is TaskState.READY:
-                        self._mount_volumes(draft, task, node)
-                    elif state is TaskState.STARTING:
-                        note_start(draft, task)
+                if state is None or self.holds(task, state):
+                    continue
+                if state is TaskState.READY and not self._mount_volumes(draft, task, node):
+                    continue
+                self._put_status(draft, task, self._status(task, node, state))
+            for id in sorted({*self.disks, *(each.home for each in draft.all(Volume))} - self.silent):
+                if (node := draft.get(Node, id)) is not None and node.status.state is not NodeState.DOWN:
+                    self.node_disks.report(draft, node, self.now_ns())
 
         self.write(change)
 
-    def _mount_volumes(self, draft: Draft, task: Task, node: Node) -> None:
-        spec = draft.get(Revision, task.revision_id).spec
-        for mount in local_mounts(spec):
-            name, disk = volume_name(mount, spec, task, node), self.disks.setdefault(node.id, {})
-            known = disk.get(name, ReportedVolume(name))
-            disk[name] = replace(known, used=known.used or not mount.read_only)
-            self._report_volumes(draft, node.id)
+    def _status(self, task: Task, node: Node, state: TaskState) -> TaskStatus:
+        """Return the next status of a task, which writes to its volumes when it starts."""
+        ran = state.terminal and task.status.state >= TaskState.STARTING
+        status = TaskStatus(state, state.name.lower(), "", self.now_ns(), 0 if ran else None)
+        status = replace(status, image_volumes=self.image_volumes(task))
+        if not (state >= TaskState.STARTING and (ran or not state.terminal)):
+            return status
+        spec = self.tables.get(Revision, task.revision_id).spec
+        writable = [each for each in spec.task.container.mounts if each.source and not each.read_only]
+        unwritten = tuple(each.target for each in writable if not self.writes(task, each))
+        if state is TaskState.STARTING:
+            for mount in (
+                each for each in local_mounts(spec) if each in writable and each.target not in unwritten
+            ):
+                self.node_disks.write_to(node.id, volume_name(mount, spec, task, node))
+            return status
+        seen = self.inspections.get(task.service_id)
+        if seen or unwritten or any(each.kind is MountKind.BIND for each in writable):
+            seen = replace(seen or MountInspection(), unwritten_targets=unwritten)
+        return replace(status, database=self.databases.get(task.service_id, ""), inspection=seen)
 
-    def _report_volumes(self, draft: Draft, node_id: str) -> None:
-        if has_reported_volumes(draft.get(Node, node_id)):
-            write_inventory(draft, node_id, self.disks.get(node_id, {}).values(), now_ns=self.now_ns())
+    def _mount_volumes(self, draft: Draft, task: Task, node: Node) -> bool:
+        spec = draft.get(Revision, task.revision_id).spec
+        names = (volume_name(mount, spec, task, node) for mount in local_mounts(spec))
+        return all(self.node_disks.has(draft, node, name, self.now_ns()) for name in names)
 
     def volume(self, node_id: str, name: str, **fields: Any) -> None:
-        """Create or replace a volume of a node, as people do."""
-        self.disks.setdefault(node_id, {})[name] = ReportedVolume(name, **fields)
+        """Create a volume on a node, as people do, or change what its directory says. `used` means that it is written."""
+        known = self.disks[node_id].get(name) or ReportedVolume(name, created_ns=self.now_ns())
+        self.disks[node_id][name] = replace(
+            known, **{"is_written": fields.get("used", known.is_written), **fields}
+        )
         self.report_volumes(node_id)
+
+    def restore_volume(self, node_id: str, name: str) -> None:
+        """Restore an archive on a node: the volume of that name keeps its id, and gets a higher generation."""
+        known, there = records.at_place(self.tables, node_id, name), self.disks[node_id].get(name)
+        stamp = max(known.stamp if known else 0, there.mark.stamp if there and there.mark else 0) + 1
+        mark = VolumeMark(known.id, known.generation + 1, stamp) if known else None
+        self.volume(node_id, name, used=True, lost=False, mark=mark, restored_ns=self.now_ns())
 
     def remove_volume(self, node_id: str, name: str) -> None:
-        del self.disks[node_id][name]
+        """Remove a volume, as `covey volume rm` does."""
+        found = (each for each in self.tables.all(Volume) if (each.home, each.name) == (node_id, name))
+        self.node_disks.removed_ids.update(each.id for each in found)
+        self.lose_volume(node_id, name)
+
+    def lose_volume(self, node_id: str, name: str) -> ReportedVolume | None:
+        """Have the directory of a volume vanish, and return it."""
+        directory = self.disks[node_id].pop(name, None)
         self.report_volumes(node_id)
+        return directory
 
     def report_volumes(self, node_id: str) -> None:
-        self.write(lambda draft: self._report_volumes(draft, node_id))
+        self.write(
+            lambda draft: self.node_disks.report(draft, draft.get(Node, node_id), self.now_ns(), always=True)
+        )
 
     def _next(self, task: Task) -> TaskState | None:
         state = task.status.state
@@ -332,8 +395,6 @@ class PlannerCluster:
                 return TaskState.SHUTDOWN
             if state is TaskState.PREPARING and owner.status.state < TaskState.RUNNING:
                 return None
-        if state is TaskState.PREPARING and lost_volumes(self.tables, task) and not gave_up_lost_data(task):
-            return None
         if (end := self.fails(task)) is not None:
             return end
         if state < TaskState.RUNNING and state < task.desired_state:

@@ -1,0 +1,299 @@
+"""Tells why a task waits for its data, for how long, and what a person can do. `covey.wording.waits` words it. Pure."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
+from typing import NamedTuple
+
+from covey.model.data_waits import awaits_data
+from covey.model.names import node_name
+from covey.model.nodes.conditions import excluding, is_schedulable
+from covey.model.objects import Advice, Binding, Cluster, Node, Revision, Service, Task, Volume
+from covey.model.placement.constraint import parse_all
+from covey.model.reasons import TaskReason
+from covey.model.services.jobs import extent
+from covey.model.specs import FOREVER_NS, DataWait, Mount, ServiceSpec
+from covey.model.standbys import standby_node
+from covey.model.states import AdviceKind, Availability, NodeState, TaskState
+from covey.model.storage import is_on_file_server
+from covey.model.stored_objects import StoredObjects
+from covey.model.updates.stable_revision import stable_revision
+from covey.model.volume_states import BUSY, IN_DOUBT, MISSING, OLD, USABLE, has_directory
+from covey.model.volumes import (
+    has_members,
+    is_common,
+    is_folder,
+    is_in_memory,
+    is_shared,
+    mounted_type,
+    volume_name,
+    writes_files,
+)
+
+from .bindings import BoundSlot, bound_slots, home_of, is_database, is_separate
+from .copy_advice import ways_back
+from .database_servers import Evidence, database_server
+from .doubts import rivals
+from .lost_data import backups_of
+from .related import related
+from .wanted_volumes import WaitCause, Want, WantedVolumes, common_homes
+
+_CAUSES = {BUSY: WaitCause.BUSY, MISSING: WaitCause.MISSING, IN_DOUBT: WaitCause.IN_DOUBT}
+ENDS_BY_ITSELF = (WaitCause.BUSY, WaitCause.UNREPORTED, WaitCause.UPGRADE)
+"""No limit and no empty start ends a wait with these causes."""
+
+
+class Wait(NamedTuple):
+    """Why a task waits for a `volume`, which has no id if there is no record of it, and for at most `limit_ns`.
+
+    `wants` are what an empty start would give up. `others` are the volumes to choose from, or those on other nodes.
+    """
+
+    cause: WaitCause
+    volume: Volume
+    binding: Binding | None = None
+    limit_ns: int = FOREVER_NS
+    wants: Sequence[Want] = ()
+    others: Sequence[Volume] = ()
+    advice: Sequence[Advice] = ()
+
+
+def service_wait_ns(view: StoredObjects, spec: ServiceSpec) -> int:
+    """Return how long a service waits by its own settings, and those of the cluster."""
+    if spec.task.placement.data_wait_ns is not None:
+        return spec.task.placement.data_wait_ns
+    wait = next((each.spec.data_wait for each in view.all(Cluster)), None) or DataWait()
+    replicas = extent(spec.mode)[0] if spec.mode.kind.job else spec.mode.replicas
+    if spec.autoscale is not None:  # load must not cut the wait short
+        replicas = spec.autoscale.min_replicas
+    if not is_separate(spec) or (replicas <= 1 and not spec.mode.kind.everywhere) or has_members(spec):
+        return wait.single_ns
+    service = (view := related(view)).service_named(spec.name)
+    return (
+        wait.single_ns if is_database(spec, view.tasks_of(service.id) if service else ()) else wait.others_ns
+    )
+
+
+def deciding_slots(view: StoredObjects, binding: Binding) -> list[BoundSlot]:
+    """List the writers of a binding or, without any, its readers. Only these can give it up."""
+    slots = list(bound_slots(view, binding))
+    return [each for each in slots if each.writes] or slots
+
+
+def data_wait_ns(view: StoredObjects, binding: Binding, spec: ServiceSpec | None = None) -> int:
+    """Return how long the tasks of a binding wait for its volume. `spec` counts in place of its service's stored one."""
+    view, volume = related(view), view.get(Volume, binding.volume_id)
+    if volume is not None and _is_never_left(view, volume):
+        return FOREVER_NS
+    specs = {each.spec.name: each.spec for each in deciding_slots(view, binding)}
+    if spec is not None and (spec.name in specs or not specs):
+        specs[spec.name] = spec
+    return max((service_wait_ns(view, each) for each in specs.values()), default=FOREVER_NS)
+
+
+def _is_never_left(view: StoredObjects, volume: Volume) -> bool:
+    return bool(standby_node(volume) or (volume.state is IN_DOUBT and backups_of(view, [volume]).series))
+
+
+def is_silent(view: StoredObjects, task: Task) -> bool:
+    """Tell whether a task may run on a node that is down."""
+    is_assigned = TaskState.ASSIGNED <= task.status.state < TaskState.COMPLETE
+    node = view.get(Node, task.node_id) if is_assigned else None
+    return node is not None and node.status.state is NodeState.DOWN
+
+
+def is_on_server(mount: Mount) -> bool:
+    """Tell whether the options of a volume name a file server."""
+    return is_shared(kind := mounted_type(mount.volume_options)) and not is_in_memory(kind)
+
+
+class Waits(WantedVolumes):
+    """Also knows what keeps the tasks of one spec from the volumes that they want."""
+
+    def find(self, task: Task, wants: Sequence[Want] | None = None) -> Wait | None:
+        """Say what a task waits for, given that it is on a silent node, or has found none. None: it is not its data."""
+        wants = self.of(task) if wants is None else wants
+        wait = self.for_server(task) or self._for_binding(wants) or self._for_volumes(wants)
+        if wait is None or wait.cause in ENDS_BY_ITSELF:
+            return wait
+        homes = (self.view.get(Node, id) for id in {wait.volume.home}.union(*(e.homes for e in wait.wants)))
+        if any(map(_is_waited_out, filter(None, homes))):
+            return wait
+        return wait._replace(limit_ns=max(map(self._limit_ns, wait.wants), default=self._own_wait_ns))
+
+    def _for_binding(self, wants: Sequence[Want]) -> Wait | None:
+        if not (blocked := [each for each in wants if each.obstacle is not None]):
+            return None
+        want = blocked[0]
+        assert want.obstacle is not None, "it is blocked"
+        others = [each for each in self.view.volumes_named(want.name) if each.state is IN_DOUBT]
+        if want.obstacle is not WaitCause.UNHEARD:
+            others = list(want.volumes)
+        return Wait(want.obstacle, Volume(name=want.name), wants=blocked, others=others)
+
+    def _for_volumes(self, wants: Sequence[Want]) -> Wait | None:
+        held = self.held(wants)
+        if unusable := [e for e in held if not any(volume.state in USABLE for volume in e.volumes)]:
+            want = min(unusable, key=lambda each: each.volumes[0].state)
+            volume, bindings = want.volumes[0], self.view.lookup(Binding, "volume", want.name)
+            others = rivals(self.view.volumes_named(want.name), bindings) if volume.state is IN_DOUBT else ()
+            lost = [each for each in held if each in unusable or not any(map(self.can_take, each.volumes))]
+            return Wait(_CAUSES[volume.state], volume, want.binding, wants=lost, others=others)
+        if not held:
+            return None
+        lost = [each for each in held if not any(map(self.can_take, each.volumes))]
+        want, homes = (lost or held)[0], common_homes(held) or ()
+        volume = min(want.volumes, key=lambda each: (each.home not in homes, each.state not in USABLE))
+        others = [each.volumes[0] for each in held if volume.home not in each.homes]
+        cause = WaitCause.APART if others and not lost else WaitCause.HOME
+        return Wait(cause, volume, want.binding, wants=lost or held, others=others)
+
+    def can_take(self, volume: Volume) -> bool:
+        """Tell whether the home of a volume could take a task, if it had the room."""
+        node, constraints = home_of(self.view, volume), parse_all(self.spec.task.placement.constraints)
+        return is_schedulable(node) and excluding(node) is None and all(e.holds(node) for e in constraints)
+
+    def _limit_ns(self, want: Want) -> int:
+        if want.binding is not None:
+            if want.binding.id not in self._limits_ns:
+                self._limits_ns[want.binding.id] = data_wait_ns(self.view, want.binding, self.in_force)
+            return self._limits_ns[want.binding.id]
+        volumes = self.candidates(want.name) if want.obstacle is WaitCause.UNHEARD else want.volumes
+        is_kept = self.decided_by(want) or any(_is_never_left(self.view, each) for each in volumes)
+        return FOREVER_NS if is_kept else self._own_wait_ns
+
+    @cached_property
+    def _limits_ns(self) -> dict[str, int]:
+        return {}
+
+    @cached_property
+    def _own_wait_ns(self) -> int:
+        return service_wait_ns(self.view, self.in_force)
+
+    def decided_by(self, want: Want) -> list[str]:
+        """Name the other services whose files a task only reads or borrows. It cannot be started without them."""
+        if want.writes and self.spec.one_off is None:
+            return []
+        found = (each for volume in want.volumes for each in self.view.bindings_to(volume))
+        slots = (
+            e for each in ([want.binding] if want.binding else found) for e in bound_slots(self.view, each)
+        )
+        writers = sorted({each.spec.name for each in slots if each.writes})
+        return [] if self.spec.name in writers else writers
+
+    # --- database servers on file servers ---
+
+    @cached_property
+    def served_mounts(self) -> Sequence[Mount]:
+        """The mounts of a database's files that are on a file server. No agent sees a server on another node."""
+        if self.spec.mode.kind.everywhere or not writes_files(self.spec):
+            return ()
+        tasks = self.view.tasks_of(self.service_id)
+        server = database_server(self.spec, tasks)
+        return [
+            mount
+            for mount in (server.mounts if server and server.evidence >= Evidence.NAME else ())
+            if is_on_server(mount)
+            or any(is_on_file_server(mount, each) for each in tasks)
+            or (not mount.volume_options and any(e.is_remote for e in self.view.volumes_named(mount.source)))
+        ]
+
+    def silent_servers(self, task: Task) -> list[Task]:
+        """List the tasks on silent nodes that may still run a server on the files of this one, even if told to stop."""
+        if not self.served_mounts:
+            return []
+        is_shared_by_slots = any(map(is_common, self.served_mounts))
+        return [
+            each
+            for each in self.view.tasks_of(self.service_id)
+            if (is_shared_by_slots or each.slot == task.slot)
+            and each.status.reason != TaskReason.WAIT_ENDED
+            and is_silent(self.view, each)
+        ]
+
+    def for_server(self, task: Task) -> Wait | None:
+        """Say which silent node a database on a file server waits for."""
+        for each in self.silent_servers(task):
+            node = self.view.get(Node, each.node_id) or Node()
+            name = volume_name(self.served_mounts[0], self.spec, each, node)
+            return Wait(WaitCause.SERVER, Volume(name=name, home=node.id, home_name=node_name(node)))
+        return None
+
+
+def _is_waited_out(node: Node) -> bool:
+    """Tell whether a node is rebooted, or has a condition. Only people end that wait, as by a drain."""
+    has_condition = node.spec.availability is not Availability.DRAIN and excluding(node) is not None
+    return has_condition or node.reboot is not None
+
+
+def waits_of(view: StoredObjects, service: Service, revision: Revision) -> Waits | None:
+    """Read the volumes of a revision; None if no data can hold its tasks."""
+    if not revision.spec.task.container.mounts:
+        return None
+    waits = Waits(view, service.id, revision.spec, stable_revision(view, service).spec)
+    return waits if waits.mounts or waits.served_mounts else None
+
+
+def why_waiting(view: StoredObjects, task: Task) -> Wait | None:
+    """Say why a task waits for its data, with the advice; None if it does not."""
+    is_held_up = task.status.reason in (TaskReason.AWAITS_MOVE, TaskReason.AWAITS_RESTORE)
+    if not (awaits_data(task) or (is_held_up and task.desired_state.wants_up)):
+        return None
+    service, revision = view.get(Service, task.service_id), view.get(Revision, task.revision_id)
+    waits = waits_of(view, service, revision) if service and revision else None
+    wait = None if waits is None else waits.find(task)
+    if waits is None or wait is None:
+        return None
+    is_lost = wait.volume.id and (wait.volume.fault or _is_down(view, wait.volume))
+    back = ways_back(view, wait.volume) if is_lost and not is_folder(wait.volume.name) else ()
+    return wait._replace(advice=(*keeping_advice(waits, wait), *back, *empty_advice(waits, wait)))
+
+
+def keeping_advice(waits: Waits, wait: Wait) -> Iterator[Advice]:
+    """Yield the ways out of a wait that need no other copy, and give up nothing. The best comes first."""
+    volume, node = wait.volume, waits.view.get(Node, wait.volume.home)
+    if volume.operation is not None:
+        yield from filter(None, (volume.operation.finish, volume.operation.undo))
+    elif node is not None and node.status.state is not NodeState.READY:
+        yield Advice(AdviceKind.START_NODE, node_id=node.id)
+    elif wait.cause in (WaitCause.HOME, WaitCause.APART) and node is not None:
+        if node.spec.availability is not Availability.ACTIVE:
+            yield Advice(AdviceKind.ACTIVATE_NODE, node_id=node.id)
+        yield from _moves(volume, wait.others)
+    if wait.cause in (WaitCause.IN_DOUBT, WaitCause.UNHEARD):
+        yield from (
+            Advice(AdviceKind.START_NODE, node_id=id)
+            for id in waits.cluster.unheard_nodes[:1]
+            if id != volume.home
+        )
+    if wait.cause not in (WaitCause.HOME, WaitCause.APART, *ENDS_BY_ITSELF):
+        yield from (Advice(AdviceKind.USE, volume=e.name, node_id=e.home) for e in choices(waits, wait))
+
+
+def _moves(volume: Volume, others: Iterable[Volume]) -> Iterator[Advice]:
+    """Yield the move that takes a volume away, or joins it with another one. Folders do not move."""
+    for one, other in [*((volume, e) for e in others), *((e, volume) for e in others)] or [
+        (volume, Volume())
+    ]:
+        if not is_folder(one.name):
+            yield Advice(AdviceKind.MOVE, volume=one.name, node_id=other.home, source=other.home and one.home)
+            return
+
+
+def choices(waits: Waits, wait: Wait) -> list[Volume]:
+    """List the files that `covey volume use` could give a waiting task."""
+    if wait.cause is WaitCause.OLD_FILES:
+        ids = {each.owner[1:] for each in wait.wants if each.owner}
+        return [e for e in waits.view.volumes_named(wait.volume.name) if e.state is OLD and e.home in ids]
+    found = wait.others or ([wait.volume] if wait.volume.id else [])
+    return [each for each in found if has_directory(each) and not _is_down(waits.view, each)]
+
+
+def empty_advice(waits: Waits, wait: Wait) -> list[Advice]:
+    """Return the empty starts that would end a wait: of the task's service, or of those that write its files."""
+    others = sorted({name for each in wait.wants for name in waits.decided_by(each)})
+    services = () if wait.cause in ENDS_BY_ITSELF else others or [waits.spec.name]
+    return [Advice(AdviceKind.START_EMPTY, each) for each in services]
+
+
+def _is_down(view: StoredObjects, volume: Volume) -> bool:
+    return home_of(view, volume).status.state is not NodeState.READY

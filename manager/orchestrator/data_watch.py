@@ -1,0 +1,73 @@
+"""Finds the services that a change of a volume, a binding or a copy concerns, so that they are reconciled."""
+
+from collections.abc import Iterable, Iterator
+
+from covey.model.binding_owners import is_of_node, services_of
+from covey.model.data_waits import awaits_data, is_only_stamped
+from covey.model.objects import BackupSeries, Binding, Object, Revision, Service, SpareCopy, Task, Volume
+from covey.model.volume_states import USABLE
+from covey.model.volumes import is_folder
+from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME, View
+
+DATA_KINDS = frozenset((Volume, Binding, SpareCopy, BackupSeries))
+
+
+class DataWatch:
+    """Knows which services wait for which names. The limit of a wait and its advice depend on much else."""
+
+    def __init__(self, view: View) -> None:
+        self._view = view
+        self._names = dict[str, set[str]]()  # by service
+
+    @property
+    def waiting(self) -> list[str]:
+        """The ids of the services that wait for any data."""
+        return list(self._names)
+
+    def note(self, service_id: str, tasks: Iterable[Task]) -> None:
+        """Take note of the live tasks that a service has after it was reconciled."""
+        if names := {each.missing_data.volume for each in tasks if each.missing_data and awaits_data(each)}:
+            self._names[service_id] = names
+        else:
+            self._names.pop(service_id, None)
+
+    def concerned(self, before: Object | None, after: Object | None) -> Iterator[str]:
+        """Yield the ids of the services to reconcile after a change of one of the `DATA_KINDS`."""
+        if is_only_stamped(before, after):
+            return
+        match changed := after or before:
+            case Volume() | Binding() | SpareCopy():
+                yield from (id for id, names in self._names.items() if changed.name in names)
+            case _:
+                yield from self._names
+        if isinstance(changed, Binding) and _means_more(before, after):
+            yield from self._of_binding(changed, was_moved=before is not None)
+        elif isinstance(after, Volume) and _may_stop_tasks(before, after):
+            for home in sorted({each.home for each in (before, after) if isinstance(each, Volume)}):
+                yield from self._mounting_on(home)
+
+    def _of_binding(self, binding: Binding, *, was_moved: bool) -> Iterator[str]:
+        for name in sorted(services_of(binding)) if was_moved or not is_of_node(binding) else ():
+            yield from (each.id for each in self._view.find(Service, BY_NAME, name))
+        if not (is_folder(binding.name) or is_of_node(binding)):
+            yield from (each.service_id for each in self._view.find(Revision, BY_VOLUME, binding.name))
+
+    def _mounting_on(self, node_id: str) -> Iterator[str]:
+        for id in dict.fromkeys(each.revision_id for each in self._view.find(Task, BY_NODE, node_id)):
+            if (revision := self._view.get(Revision, id)) is not None and revision.spec.task.container.mounts:
+                yield revision.service_id
+
+
+def _means_more(before: Object | None, after: Object | None) -> bool:
+    """Tell whether a binding was made, deleted, released or given another volume."""
+    if not (isinstance(before, Binding) and isinstance(after, Binding)):
+        return True
+    return (before.volume_id, before.may_start_empty) != (after.volume_id, after.may_start_empty)
+
+
+def _may_stop_tasks(before: Object | None, after: Volume) -> bool:
+    """Tell whether a volume has become unusable, has another fault or home, or is found to be on a file server."""
+    if not isinstance(before, Volume):
+        return after.state not in USABLE
+    is_worse = after.state not in USABLE and (before.state, before.fault) != (after.state, after.fault)
+    return is_worse or (before.home, before.is_remote) != (after.home, after.is_remote)
