@@ -43,10 +43,10 @@ def dev(release: Release) -> Iterator[SeveralManagers]:
 
 def test_every_task_keeps_its_files(dev: SeveralManagers, release: Release) -> None:
     with release.as_command():
-        _fill(dev)
+        away = _fill(dev)
     saved, places = database_services.rows(dev, "postgres"), _places(dev)
     containers = dev.processes("postgres") | dev.processes("split")
-    away = row_writer.rows(dev, "w3", "away")
+    assert any(".trash" in path for _, path, _ in places), "the pinned copy is among them"
     assert _states(dev, "postgres") == {"w1": VolumeState.OLD, "w2": VolumeState.READY}, "from an old manager"
 
     for node in ("w1", "m1", "m2"):
@@ -73,10 +73,10 @@ def test_every_task_keeps_its_files(dev: SeveralManagers, release: Release) -> N
 
     with release.for_new_nodes():
         nodes.boot(dev.paths, "w3")
-    assert _until_writing(dev, "away", "w3", after=len(away))
+    _until_writing(dev, "away", "w3", after=len(away) + 10)
     _upgrade(dev, "w3")
     dev.until("the mark", lambda: _volumes(dev, "away")["w3"].is_marked)
-    assert row_writer.rows(dev, "w3", "away")[: len(away)] == away
+    assert row_writer.rows(dev, "w3", "away")[: len(away)] == away != []
     assert dev.processes("postgres") | dev.processes("split") == containers, "the same processes"
     assert database_services.rows(dev, "postgres") == saved
     counts = [_until_writing(dev, "split", node) for node in WRITERS["split"]]
@@ -84,13 +84,17 @@ def test_every_task_keeps_its_files(dev: SeveralManagers, release: Release) -> N
         f"rows: postgres {len(saved.splitlines())}, split {counts}, mirrored {before_loss}, away {len(away)}"
     )
 
+    dev.covey("volume", "rm", "--force", "--node", "w1", "postgres")
     dev.covey("volume", "move", "postgres", "--to", "w1", timeout_s=180)
     database_services.until_healthy(dev, "postgres")
     assert (dev.running("postgres")[0].node, database_services.rows(dev, "postgres")) == ("w1", saved)
 
 
-def _fill(dev: SeveralManagers) -> None:
-    """Leave a moved database, split replicas, a standby, and a pinned copy of a volume whose node is down."""
+def _fill(dev: SeveralManagers) -> list[list[str]]:
+    """Leave a moved database, split replicas, a standby, and a pinned copy of a volume whose node is down.
+
+    Returns the rows of that volume.
+    """
     dev.covey("volume", "create", "--node", "w1", "postgres")
     dev.create(
         *("postgres", f"--mount=source=postgres,target={POSTGRES.data}"),
@@ -108,8 +112,10 @@ def _fill(dev: SeveralManagers) -> None:
     until_sent(dev)
     dev.covey("service", "update", "--standby=off", "away")
     dev.until("the former standby in the trash", lambda: "away" in dev.covey("trash", "ls"))
+    away = row_writer.rows(dev, "w3", "away")
     nodes.power_loss(dev.paths, "w3")
     dev.until("its pin", lambda: _is_pinned(dev, "away"))
+    return away
 
 
 def _write(dev: SeveralManagers, name: str, *options: str) -> None:
