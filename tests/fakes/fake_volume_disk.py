@@ -179,13 +179,13 @@ class FakeVolumeDisk:
         self._mark(name)
         return self.volumes[name].mark if stamp is None else self._stamp(name, expected.id, stamp)
 
-    def raise_stamp(self, name: str) -> VolumeMark:
+    def raise_stamp(self, name: str, at_least: int = 0) -> VolumeMark:
         """Raise the stamp of a directory that is the volume which the node was told, and return its mark."""
         volume = self.told.in_use(name) if self.told.is_current else None
         if volume is None or volume.is_remote or fault_of(volume, self.directory(name)):
             return self.volumes[name].mark
         self._mark(name)
-        return self._stamp(name, volume.id, 0)
+        return self._stamp(name, volume.id, at_least)
 
     def _stamp(self, name: str, id: str, at_least: int) -> VolumeMark:
         volume = self.volumes[name]

@@ -83,7 +83,7 @@ def _bound(view: StoredObjects, task: Task) -> Iterator[Volume]:
 
 def check_start(task: Task, names: Collection[str], disk: FakeVolumeDisk) -> None:
     for name in names:
-        told = [each for each in disk.told if each.name == name and each.id in task.volume_ids]
+        told = [each for each in disk.told.named(name) if each.id in task.volume_ids]
         mark = disk.volumes[name].mark
         if told and (mark.id != told[0].id or mark.generation < told[0].generation):
             raise InvariantViolation(f"(4) task {task.id} of volume {told[0].id} starts on {mark}")
