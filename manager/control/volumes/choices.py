@@ -117,6 +117,7 @@ class _Chooser:
             self._await_trash(name, "")
             return retiring
         directory = self._listed.get(name)
+        found: Volume | None
         if directory is not None and not directory.lost:
             found = self._volume_of(directory)
         elif not known:
@@ -267,11 +268,15 @@ class _Chooser:
             note_rewound(draft, chosen)
         if not self._bindings(chosen):
             records.bind(draft, CLUSTER, chosen)
-        for each in draft.find(Volume, BY_VOLUME, chosen.name):
-            is_rival = each.state is IN_DOUBT and not draft.find(Binding, BY_BOUND, each.origin)
-            is_rival |= each.state is IN_DOUBT and each.origin == chosen.id
-            if (is_rival or each.id in (e.id for e in sources)) and not self._bindings(each):
-                self._give_up(each)
+        left = {each.id for each in sources}
+        for other in draft.find(Volume, BY_VOLUME, chosen.name):
+            if (other.id in left or self._is_rival(other, chosen)) and not self._bindings(other):
+                self._give_up(other)
+
+    def _is_rival(self, other: Volume, chosen: Volume) -> bool:
+        """Tell whether a choice turns down a volume in doubt. One with the id of another replica's is for that one."""
+        is_of_others = other.origin != chosen.id and self._draft.find(Binding, BY_BOUND, other.origin)
+        return other.state is IN_DOUBT and not is_of_others
 
     def _is_same(self, bound: Volume, chosen: Volume) -> bool:
         """Tell whether a directory has all that is known of a volume that is lost or in doubt."""

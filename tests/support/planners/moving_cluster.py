@@ -1,16 +1,20 @@
 """A cluster of the planners in which a test takes the steps of `covey volume move` and `use`."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TypeVar
 
 from msgspec.structs import replace
 
 from covey.ids import new_id
-from covey.model.volume_moves import PlannedMove
+from covey.model.assignments import ReportedTrash, ReportedVolume, TrashReport
+from covey.model.objects import VolumeMark
+from covey.model.volume_moves import PlannedMove, moved_mark
+from covey.trash.entries import entry_id
+from manager.control.volumes.choices import Choice, InTrash, use_files
 from manager.control.volumes.move_plan import plan_moves
-from manager.control.volumes.moves import begin_move, end_move, renew_move
-from manager.control.volumes.other_copy import Switched, use_volume
+from manager.control.volumes.moves import begin_move, end_move, renew_move, target_marks
 from manager.store.draft import Draft
+from manager.volumes.spares import record_trash
 from tests.support.planners.data_cluster import DataCluster
 
 T = TypeVar("T")
@@ -35,16 +39,24 @@ class MovingCluster(DataCluster):
         return self.call(lambda draft: renew_move(draft, move))
 
     def copy(self, move: PlannedMove) -> None:
-        """Create the targets, wait as the command does, and fill them."""
-        for name in move.volumes:
-            self.volume(move.to_node_id, name)
+        """Wait as the command does, and give the target the files."""
         self.run(0.3)
         assert self.renew(move) == ""
-        for name in move.volumes:
-            self.volume(move.to_node_id, name, used=True)
+        marks = target_marks(self.tables, move)
+        for name, planned in zip(move.volumes, move.marks or move.volumes, strict=True):
+            self.receive(move, name, marks[name] if name in move.standby_volumes else moved_mark(planned))
+        self.report_volumes(move.to_node_id)
+
+    def receive(self, move: PlannedMove, name: str, mark: VolumeMark) -> None:
+        self.disks[move.to_node_id][name] = ReportedVolume(name, created_ns=self.now_ns(), mark=mark)
+
+    def directories(self, node_id: str, names: Iterable[str]) -> list[ReportedVolume]:
+        """Return what a node answers about these names."""
+        return [self.disks[node_id].get(name, ReportedVolume(name, lost=True)) for name in names]
 
     def end(self, move: PlannedMove, *, verified: bool = True) -> bool:
-        return self.call(lambda draft: end_move(draft, move, verified=verified))
+        made = self.directories(move.to_node_id, move.volumes)
+        return self.call(lambda d: end_move(d, move, verified=verified, made=made, now_ns=self.now_ns()))
 
     def complete(self, move: PlannedMove) -> None:
         self.copy(move)
@@ -56,7 +68,48 @@ class MovingCluster(DataCluster):
         self.complete(move)
         return move
 
-    def use(self, node_id: str, name: str = "data", source: str = "") -> Switched:
-        done = self.call(lambda draft: use_volume(draft, name, node_id, source, self.rng, self.now_ns()))
+    def use(self, node_id: str, name: str = "data", source: str = "", *, alone: bool = False) -> Choice:
+        """Do as the command does: it takes from the trash what the managers ask for."""
+        names = {name}
+
+        def choose(draft: Draft) -> Choice:
+            listed = self.directories(node_id, sorted(names))
+            return use_files(
+                draft, name, node_id, self.now_ns(), from_node_id=source, directories=listed, alone=alone
+            )
+
+        self.report_trash(node_id)
+        try:
+            done = self.call(choose)
+        except InTrash as refusal:
+            assert all(refusal.entries.values()), "the node has yet to retire them"
+            for each, id in refusal.entries.items():
+                self.take_from_trash(node_id, id)
+                names.add(each)
+            done = self.call(choose)
+        self.report_trash(node_id)
         self.run(1)
         return done
+
+    def _trash_entries(self, node_id: str) -> dict[str, ReportedVolume]:
+        """Return by id what a node has retired and pinned. A cancelled move leaves nothing that is written."""
+        found = (each for each in self.node_disks.trash[node_id] if each.is_written)
+        return {entry_id(f"{node_id} {each}"): each for each in found}
+
+    def report_trash(self, node_id: str) -> None:
+        entries = tuple(
+            ReportedTrash(
+                id,
+                name=each.name,
+                removed_ns=at,
+                is_permanent=True,
+                volume_id=each.mark.id if each.mark else "",
+            )
+            for at, (id, each) in enumerate(self._trash_entries(node_id).items(), 1)
+        )
+        self.write(lambda draft: list(record_trash(draft, node_id, TrashReport(entries), self.now_ns())))
+
+    def take_from_trash(self, node_id: str, id: str) -> None:
+        directory = self._trash_entries(node_id)[id]
+        self.node_disks.trash[node_id].remove(directory)
+        self.disks[node_id][directory.name] = replace(directory, created_ns=self.now_ns())

@@ -1,20 +1,22 @@
 """A cluster of the planners with the leader's chores for standbys, whose calls fake nodes answer at once."""
 
 from collections import Counter
-from collections.abc import Callable, Coroutine
-from copy import deepcopy
+from collections.abc import Callable, Coroutine, Iterable
 from functools import partial
-from itertools import count
 from typing import Any
 
 from msgspec.structs import replace
 
+from agent.volumes.told_volumes import ToldVolumes
 from covey.derived.known_copies import KnownCopies
 from covey.errors import CoveyError, ResourceExhausted
-from covey.model.objects import Node, VolumeLocation, location_id
+from covey.model.assignments import ReportedVolume, VolumeReport
+from covey.model.objects import Node, Volume, VolumeMark
 from covey.model.specs import Mount
 from covey.model.standbys import StandbyStatus
-from covey.model.states import NodeState
+from covey.model.states import NodeState, TaskState, VolumeState
+from covey.model.volume_moves import PlannedMove
+from covey.model.volume_states import has_directory
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from manager.control.lost_nodes import find_lost_node, find_lost_service
@@ -24,10 +26,12 @@ from manager.control.volumes.users import mounting_tasks
 from manager.standbys.chores import Chores
 from manager.standbys.passes import DiskFull
 from manager.standbys.sets import node_fault
+from manager.standbys.switches import promotion_request
 from manager.store.draft import Draft
-from manager.store.view import View
-from manager.volumes.inventory import write_inventory
-from tests.fakes.fake_standbys import FakeStandbys, FakeVolume
+from manager.store.view import BY_NODE, View
+from manager.volumes.reports import write_report
+from tests.fakes.fake_standbys import FakeStandbys
+from tests.support.planners.data_cluster import mount
 from tests.support.planners.moving_cluster import MovingCluster
 from tests.support.planners.problems import problems_of
 
@@ -82,25 +86,106 @@ def _finish(work: Coroutine[Any, Any, None]) -> None:
     raise AssertionError("nothing waits here")
 
 
+class _Disks:
+    """Takes the place of `NodeDisks`, with disks that also have snapshots and a trash."""
+
+    def __init__(self, nodes: dict[str, FakeStandbys]) -> None:
+        self._nodes, self._sent = nodes, dict[str, tuple[VolumeReport, object]]()
+
+    def _told(self, view: View, node: Node) -> FakeStandbys:
+        found = view.find(Volume, BY_NODE, node.id)
+        told = (e for e in found if e.state is not VolumeState.OLD or e.retirement or has_directory(e))
+        self._nodes[node.id].follow(ToldVolumes(told, is_current=True))
+        return self._nodes[node.id]
+
+    def has(self, view: View, node: Node, name: str, now_ns: int) -> bool:
+        try:
+            self._told(view, node).mount(name)
+        except CoveyError:
+            return False
+        return True
+
+    def write_to(self, node_id: str, name: str) -> None:
+        """A task writes its first files. They are no rows, so that tests see only their own."""
+        self._nodes[node_id].volumes[name].restored_ns = 1
+        self._nodes[node_id].raise_stamp(name)
+
+    def report(self, draft: Draft, node: Node, now_ns: int, *, always: bool = False) -> None:
+        """As on a node, the stamp of a snapshot causes no report."""
+        disk = self._told(draft, node)
+        report, changes = disk.report(), self._sent.get(node.id)
+        state = replace(
+            report, volumes=tuple(replace(e, mark=replace(e.mark, stamp=0)) for e in report.volumes)
+        )
+        if always or changes != (state, disk.told.by_id):
+            write_report(draft, node.id, report, now_ns=now_ns)
+            self._sent[node.id] = state, disk.told.by_id
+
+
 class StandbyCluster(MovingCluster):
-    """`calls` counts the calls to nodes by kind, and those with `errors` fail."""
+    """`nodes` are the disks. `calls` counts the calls to nodes by kind, and those with `errors` fail."""
 
     def __init__(self, btrfs: str = "abc") -> None:
         super().__init__()
-        self.calls, self.errors, ids = Counter[str](), dict[str, CoveyError](), map(str, count())
+        self.calls, self.errors = Counter[str](), dict[str, CoveyError]()
         self.nodes = {
-            id: FakeStandbys(partial(next, ids), partial(self._in_use, id), lambda _: None) for id in "abc"
+            id: FakeStandbys(self._new_id, partial(self._in_use, id), now_ns=self.now_ns) for id in "abc"
         }
+        self.node_disks, self.disks = _Disks(self.nodes), self.nodes
         for id in btrfs:
             self.describe(id, takes_snapshots=True)
+
+    def _new_id(self) -> str:
+        return f"{self.rng.getrandbits(48):012x}"
 
     def new_leader(self, *arguments: Any) -> None:
         super().new_leader(*arguments)
         self.chores = Chores(_Leader(self), _Leader(self))
 
     def _in_use(self, node_id: str, name: str) -> bool:
-        copy = VolumeLocation(location_id(node_id, name), name=name, node_id=node_id)
-        return any(each.may_run for each in mounting_tasks(self.tables, copy))
+        tasks = mounting_tasks(self.tables, Volume(name=name, home=node_id))
+        return any(each.may_run and each.task.status.state >= TaskState.READY for each in tasks)
+
+    # --- what people and failures do to directories ---
+
+    def volume(self, node_id: str, name: str, *, used: bool = False, lost: bool = False) -> None:
+        if lost:
+            self.lose_volume(node_id, name)
+        else:
+            self.nodes[node_id].create(name).restored_ns |= used
+            self.report_volumes(node_id)
+
+    def restore_volume(self, node_id: str, name: str, rows: Iterable[str] = ()) -> None:
+        self.nodes[node_id].replace_files(name, frozenset(rows))
+        self.report_volumes(node_id)
+
+    def remove_volume(self, node_id: str, name: str) -> None:
+        self.nodes[node_id].remove_volume(name)
+        self.report_volumes(node_id)
+
+    def lose_volume(self, node_id: str, name: str) -> None:
+        del self.nodes[node_id].volumes[name]
+        self.report_volumes(node_id)
+
+    def receive(self, move: PlannedMove, name: str, mark: VolumeMark) -> None:
+        target = self.nodes[move.to_node_id]
+        if name in move.standby_volumes:
+            target.answer(promotion_request(replace(move, standby_volumes=(name,)), {name: mark}, ""))
+        else:
+            target.receive_move(name, self.nodes[move.from_node_id].rows_of(name), mark)
+            target.volumes[name].is_subvolume = self.nodes[move.from_node_id].volumes[name].is_subvolume
+
+    def directories(self, node_id: str, names: Iterable[str]) -> list[ReportedVolume]:
+        return [self.nodes[node_id].directory(name) or ReportedVolume(name, lost=True) for name in names]
+
+    def report_trash(self, node_id: str) -> None:
+        """The reports of these disks have it."""
+
+    def take_from_trash(self, node_id: str, id: str) -> None:
+        disk = self.nodes[node_id]
+        disk.restore_entry(next(each for each in disk.trash if each.id == id))
+
+    # --- standbys ---
 
     def add(
         self, name: str = "db", words: str = "", *mounts: Mount, on: str = "c", standby: bool = True
@@ -109,8 +194,9 @@ class StandbyCluster(MovingCluster):
         self.only(on)
         id = self.deploy(name, words, *mounts)
         self.only("a", "b", "c")
-        for volume in self.disks[on]:
-            self.nodes[on].volumes.setdefault(volume, FakeVolume(f"{volume} of {on}", is_subvolume=standby))
+        for each in mounts or [mount("data")]:
+            if each.source in self.nodes[on].volumes:
+                self.nodes[on].volumes[each.source].is_subvolume |= standby
         if standby:
             self.set_standby(id, INTERVAL_NS)
             self.keep(6)
@@ -153,24 +239,10 @@ class TrashCluster(StandbyCluster):
 
     def __init__(self) -> None:
         super().__init__()
-        for node in self.nodes.values():
-            node.now_ns = self.now_ns
-            node.new_id = lambda: f"{self.rng.getrandbits(48):012x}"
         self.id = self.add()
         self.add_row("first")
         self.keep(12)
         self.keeper, self.third = self.status().node_id, self.spare_node()
-
-    def _report_volumes(self, draft: Draft, node_id: str) -> None:
-        trash = self.nodes[node_id].trash_report()
-        write_inventory(draft, node_id, self.disks.get(node_id, {}).values(), trash=trash)
-
-    def keep(self, seconds: int, step_s: int = 1) -> None:
-        for _ in range(seconds // step_s):
-            super().keep(step_s, step_s)
-            for node in list(self.tables.all(Node)):
-                if node.status.state is NodeState.READY:
-                    self.report_volumes(node.id)
 
     def turn(self, node_id: str, state: NodeState) -> None:
         self.set_node(node_id, state)
@@ -204,10 +276,10 @@ class TrashCluster(StandbyCluster):
     def deploy_again(self, name: str = "db") -> list[str]:
         return [each.text for each in self.risks_of(lambda: self.deploy(name))]
 
-    def return_old_disk(self, *, reboots: bool = True) -> None:
-        old = deepcopy((self.nodes["c"].volumes, self.nodes["c"].snapshots))
+    def return_old_disk(self) -> None:
+        """Have node c go back to before the row `newer`, which its standby has."""
+        old = self.nodes["c"].image()
         self.add_row("newer")
         self.keep(12)
-        self.nodes["c"].volumes, self.nodes["c"].snapshots = old
-        if reboots:
-            self.describe("c", boot_id="second")
+        self.report_volumes("c")
+        self.nodes["c"].put_back(old)

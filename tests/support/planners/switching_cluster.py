@@ -1,22 +1,20 @@
 """Clusters of the planners whose services switch to the standby copies of their volumes."""
 
-import pytest
 from msgspec.structs import replace
 
 from covey.derived.known_copies import KnownCopies
 from covey.derived.recovery_plan import RecoveryPlan
-from covey.errors import FailedPrecondition
 from covey.model.backups import Backup, SeriesEntry
-from covey.model.objects import Retirement, VolumeLocation
+from covey.model.objects import Retirement, Volume
 from covey.model.specs import Mount
-from covey.model.standbys import standby_id
+from covey.model.standbys import standby_node
 from covey.model.states import NodeState
 from covey.model.volume_moves import PlannedMove
 from manager.control.lost_nodes import find_lost_node, find_lost_service
 from manager.control.node_recovery import lost_switches, plan_recovery, wanted_series
 from manager.standbys.planner import StandbyPlanner
-from manager.volumes import copies
-from manager.volumes.standby_records import all_standbys
+from manager.volumes import records
+from manager.volumes.standby_records import with_standbys
 from tests.support.planners.backup_clusters import LosingCluster
 
 SECOND_NS = 10**9
@@ -28,6 +26,7 @@ class SwitchingCluster(LosingCluster):
     def __init__(self) -> None:
         super().__init__()
         self.equal_at = dict[str, int]()
+        self.retirements = dict[str, Retirement]()  # by name, as the last switch has ordered them
         for name in "bc":
             self.describe(name, takes_snapshots=True)
 
@@ -41,29 +40,28 @@ class SwitchingCluster(LosingCluster):
         self.send()
         return id
 
+    def set_standby_state(self, volume: Volume, **state: object) -> None:
+        self.write(
+            lambda draft: records.amend(draft, replace(volume, standby=replace(volume.standby, **state)))
+        )
+
     def send(self, **state: bool) -> None:
-        for row in all_standbys(self.tables):
-            assert row.standby is not None
-            self.equal_at[row.name] = self.now_ns()
-            standby = replace(row.standby, equal_at_ns=self.now_ns(), **state)
-            self.write(lambda draft, row=row, standby=standby: draft.put(copies.with_standby(row, standby)))
+        for each in with_standbys(self.tables):
+            self.equal_at[each.name] = self.now_ns()
+            self.set_standby_state(each, equal_at_ns=self.now_ns(), **state)
 
     def make_incomplete(self, name: str) -> None:
-        row = self.tables.get(VolumeLocation, standby_id("c", name))
-        self.write(lambda draft: draft.put(copies.with_standby(row, replace(row.standby, equal_at_ns=0))))
+        self.set_standby_state(self.location("c", name), equal_at_ns=0)
 
     def standbys(self) -> dict[str, tuple[str, str]]:
-        return {e.name: (e.standby.source_node_id, e.node_id) for e in all_standbys(self.tables) if e.standby}
+        return {each.name: (each.home, standby_node(each)) for each in with_standbys(self.tables)}
 
     def promote(self, move: PlannedMove) -> None:
         """Take the steps after the beginning of a switch."""
         self.run(1)
-        assert self.renew(move) == ""
-        with pytest.raises(FailedPrecondition, match=f"waits for node {move.to_node_id} to report"):
-            self.end(move)
-        for name in move.volumes:
-            self.volume(move.to_node_id, name, used=True)
+        self.copy(move)
         assert self.end(move)
+        self.retirements |= {e.name: e.retirement for e in self.tables.all(Volume) if e.retirement}
         self.run(2)
 
     def switch(self, planned: PlannedMove) -> None:
@@ -81,12 +79,6 @@ class SwitchingCluster(LosingCluster):
         wanted = [] if unreadable else wanted_series(self.tables, lost, switches)
         listed = [each for each in self.listed if each.name in wanted]
         return plan_recovery(self.tables, lost, listed, (), switches, unreadable)
-
-    def retirement(self, name: str) -> Retirement | None:
-        old = self.location("c", name)
-        assert old is not None
-        assert old.superseded
-        return old.retirement
 
 
 class RenamingCluster(SwitchingCluster):
