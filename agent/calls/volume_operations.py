@@ -115,7 +115,7 @@ class VolumeOperations:
             raise InvalidArgument(f"option: {value!r} {problem}")
         if request.accept_files and not request.will_choose and self._volumes.told().is_current:
             raise FailedPrecondition(
-                f"this command is older than the cluster, and cannot accept the files of volume {request.name}; upgrade it"
+                f"this command is older than the cluster, so it cannot accept volume {request.name}; upgrade it"
             )
         anonymous = {} if request.name else {ANONYMOUS_LABEL: ""}
         name = request.name or uuid4().hex * 2  # as long as Docker's

@@ -129,8 +129,11 @@ class CheckedVolumes(CopyingVolumes):
         return await self._change(partial(self._records.use, container, admit))
 
     async def find_unwritten(self, names: Collection[str]) -> Collection[str]:
-        """See `NodeVolumes.find_unwritten`."""
-        return await self._change(lambda: list(filter(self._records.is_unwritten, names)))
+        """See `NodeVolumes.find_unwritten`. Unlike a change, it can be cancelled while the disk hangs."""
+        found = await asyncio.to_thread(lambda: list(filter(self._records.is_unwritten, names)))
+        if len(found) < len(names):
+            self.changed.set()
+        return found
 
     # --- stamps ---
 
@@ -160,7 +163,7 @@ class CheckedVolumes(CopyingVolumes):
 
         def choose(name: str, directory: ReportedVolume | None) -> VolumeMark | None:
             self._told().require_expected(name, expected[name], directory)
-            mark = self._next_mark(directory) or (directory and directory.mark)
+            mark = self._next_mark(directory) or (directory.mark if directory else None)
             if stamp is None or mark is None or mark.id != expected[name].id:
                 return None
             return replace(mark, stamp=max(mark.stamp + 1, stamp))

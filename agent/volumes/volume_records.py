@@ -177,7 +177,9 @@ class VolumeRecords:
         )
 
     def _compared(self, volume: VolumeRecord | None) -> ReportedVolume | None:
-        return volume and replace(self._identify(volume), lost=self._losses.is_lost(volume.name, volume))
+        if volume is None:
+            return None
+        return replace(self._identify(volume), lost=self._losses.is_lost(volume.name, volume))
 
     def identify(self, name: str) -> ReportedVolume | None:
         """Describe a directory as far as comparisons need it; None if there is none."""

@@ -1,10 +1,13 @@
 """A volume that is gone from its node, although nobody has removed it through Covey."""
 
+import json
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
 
+from covey.client.stored_volumes import volumes_named
 from devcluster import nodes
 from tests.support.clusters.dev_cluster import DevCluster
 
@@ -26,6 +29,39 @@ def test_its_task_waits_until_it_is_started_empty(dev: DevCluster) -> None:
     assert not (dev.paths.state("w1") / "volumes/gone").exists()
     dev.covey("service", "start", "--empty", "db")
     assert (dev.paths.state("w1") / "volumes/gone/data").exists()
+
+
+def test_an_older_disk_is_noticed_before_a_task_starts_or_a_backup_is_made(
+    dev: DevCluster, tmp_path: Path
+) -> None:
+    def stamp() -> int:
+        return max(each.stamp for each in dev.call(lambda cluster: volumes_named(cluster, "aged")))
+
+    def copy(source: Path, target: Path) -> None:
+        subprocess.run(["cp", "-a", source, target], check=True, timeout=60)
+
+    def boot_on(name: str, keep_as: str) -> None:
+        nodes.power_loss(dev.paths, "w1")
+        copy(top, tmp_path / keep_as)
+        shutil.rmtree(top)
+        copy(tmp_path / name, top)
+        dev.power_on()
+
+    dev.create("db", "--mount=source=aged,target=/data", *ON_W1, dev.tools)
+    top = dev.paths.state("w1") / "volumes/aged"
+    dev.covey("exec", "db", "touch", "/data/old")
+    copy(top, tmp_path / "old")
+    dev.covey("exec", "db", "touch", "/data/new")
+    dev.covey("service", "restart", "db")
+    copied = json.loads((tmp_path / "old/volume.json").read_text())["mark"].get("stamp", 0)
+    dev.until("a higher stamp", lambda: stamp() > copied)
+    boot_on("old", keep_as="new")
+    dev.until("db to wait", lambda: "older" in dev.covey("service", "why", "db"), 120)
+    assert not dev.running("db")
+    assert "older files" in dev.refused("volume", "backup", "-o", str(tmp_path / "archive"), "aged")
+    boot_on("new", keep_as="refused")
+    dev.until_ready("db")
+    assert dev.covey("exec", "db", "ls", "/data").split() == ["new", "old"]
 
 
 @pytest.mark.campaign

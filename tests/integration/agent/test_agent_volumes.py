@@ -16,7 +16,7 @@ from covey import docker_json, limits
 from covey.client.volumes import NodeVolume, volume_from
 from covey.errors import Unavailable
 from covey.model.assignments import KeptVolumes, NamedVolumes, ReportedVolume, VolumeReport, VolumeSources
-from covey.model.objects import ClusterVersion
+from covey.model.objects import ClusterVersion, VolumeMark
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.trash.entries import TrashedFiles, TrashNote
@@ -29,7 +29,10 @@ from tests.fakes.fake_volumes import EmptyTrash, FakeVolume, FakeVolumes
 from tests.support.agents.agent_node import Node, play, registered
 from tests.support.agents.fake_manager import FakeManager
 from tests.support.agents.node_calls import call_agent, start_task
+from tests.support.agents.task_host import full
 from tests.support.waiting import until
+
+DATA = ReportedVolume("data", used=True, mark=VolumeMark(), is_written=True)
 
 
 def test_volumes_are_reported_but_not_while_they_cannot_be_listed(
@@ -39,7 +42,7 @@ def test_volumes_are_reported_but_not_while_they_cannot_be_listed(
         raise Unavailable("the disk is broken")
 
     async def story(node: Node, manager: FakeManager) -> None:
-        report, data = FakeVolumes.report, ReportedVolume("data", used=True)
+        report, data = FakeVolumes.report, DATA
         monkeypatch.setattr(FakeVolumes, "report", fail)
         async with node.agent():
             await start_task(node, manager, mounts=(Mount(MountKind.VOLUME, "data", "/data"),))
@@ -47,7 +50,9 @@ def test_volumes_are_reported_but_not_while_they_cannot_be_listed(
             monkeypatch.setattr(FakeVolumes, "report", report)
             await manager.until(lambda: manager.volumes == VolumeReport((data,)))
             await call_agent(node, NodeCallRequest(create_volume=CreateVolume(name="new")))
-            await manager.until(lambda: manager.volumes == VolumeReport((data, ReportedVolume("new"))))
+            await manager.until(
+                lambda: manager.volumes == VolumeReport((data, ReportedVolume("new", mark=VolumeMark())))
+            )
 
     monkeypatch.setattr(limits, "task_retry_delay_ms", 10)
     monkeypatch.setattr(limits, "volume_scan_period_s", 3600.0)
@@ -59,12 +64,16 @@ def test_the_first_report_to_a_restored_cluster_has_the_data_that_is_there_now(
 ) -> None:
     async def story(node: Node, manager: FakeManager) -> None:
         async with node.agent():
+            await registered(manager)
+            manager.say(full())
             await manager.until(lambda: manager.volumes == VolumeReport())
             node.host.volumes["data"] = FakeVolume(VolumeRecord("data", used=True))
             manager.started, manager.volumes = replace(manager.started, version=ClusterVersion(2, 1)), None
             manager.end_sessions()
+            await registered(manager, 2)
+            manager.say(replace(full(), version=ClusterVersion(2, 1)))
             await manager.until(lambda: manager.volumes is not None)
-            assert manager.volumes == VolumeReport((ReportedVolume("data", used=True),))
+            assert manager.volumes == VolumeReport((DATA,))
 
     monkeypatch.setattr(limits, "volume_scan_period_s", 3600.0)
     play(tmp_path, story)

@@ -1,4 +1,4 @@
-"""A source that has gone back in time is noticed, and nothing else raises that alarm. On real Btrfs."""
+"""Under a manager of 0.8.0, a source that has gone back in time is noticed, and nothing else is. On real Btrfs."""
 
 import shutil
 import time
@@ -16,7 +16,7 @@ from covey import limits
 from covey.errors import NotFound
 from covey.v1 import standbys_pb2 as pb
 from tests.support.agents.container_bed import ContainerBed
-from tests.support.data.node_volumes import END, member
+from tests.support.data.node_volumes import END, member, undated_report
 from tests.support.data.standby_bed import (
     data_of,
     demote,
@@ -219,7 +219,7 @@ async def test_a_stamp_causes_no_report_and_an_unchanged_volume_gets_none(
     data_of(a).mkdir(parents=True)  # without a record, as the first releases made them
     (data_of(a) / "f").touch()
     await make_pass(a, b)
-    before, stamps = await a.runtime.volumes.report(), list[int]()
+    before, stamps = await undated_report(a.runtime.volumes), list[int]()
     a.runtime.volumes.changed.clear()
     for text in "12":
         (data_of(a) / "f").write_text(text)
@@ -228,4 +228,4 @@ async def test_a_stamp_causes_no_report_and_an_unchanged_volume_gets_none(
     assert (await take(a, b)).unchanged
     assert stamps[0] < stamps[1] == int(data_of(a).with_name("stamp").read_text())
     assert not a.runtime.volumes.changed.is_set()
-    assert await a.runtime.volumes.report() == before
+    assert await undated_report(a.runtime.volumes) == before

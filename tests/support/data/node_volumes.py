@@ -51,9 +51,10 @@ ARCHIVE = member("restored", b"x") + END
 
 
 async def undated_report(volumes: NodeVolumes) -> VolumeReport:
-    """Return the report without the times of creation and the trash."""
+    """Return the report without the times of creation and the trash, and without what only marks and scans add."""
     report = await volumes.report()
-    return replace(report, volumes=tuple(replace(each, created_ns=0) for each in report.volumes), trash=None)
+    plain = (replace(each, created_ns=0, mark=None, is_written=False) for each in report.volumes)
+    return replace(report, volumes=tuple(plain), trash=None)
 
 
 async def reported(volumes: NodeVolumes, name: str = "data") -> ReportedVolume:

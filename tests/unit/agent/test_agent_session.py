@@ -42,7 +42,7 @@ from covey import limits
 from covey.feature_level import OLDEST_LEVEL
 from covey.model.assignments import Assignments, AssignmentSet, ReportedVolume, TaskReport, VolumeReport
 from covey.model.networks.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
-from covey.model.objects import ClusterVersion, Network, NodeDescription, NodeNetworking, TaskStatus
+from covey.model.objects import ClusterVersion, Network, NodeDescription, NodeNetworking, TaskStatus, Volume
 from covey.model.states import EndpointState, TaskState
 from covey.statemachine import Tick
 
@@ -170,7 +170,11 @@ def test_a_leader_that_tells_a_too_old_level_is_left(level: int, is_refused: boo
 
 def test_fitting_assignments_are_applied_and_then_their_version_is_saved() -> None:
     session = opened()
-    assert hear(session, SET) == [ApplyAssignments(SET), SaveSession(ClusterVersion(1, 10), ("m1:2377",))]
+    assert hear(session, SET) == [
+        ApplyAssignments(SET),
+        RelistVolumes(),
+        SaveSession(ClusterVersion(1, 10), ("m1:2377",)),
+    ]
     fitting = Assignments(applies_to=ClusterVersion(1, 10), version=ClusterVersion(1, 12))
     assert hear(session, fitting) == [
         ApplyAssignments(fitting),
@@ -364,34 +368,35 @@ def test_the_heartbeat_period_has_a_minimum(period_ms: int) -> None:
     assert session.period_ms >= limits.heartbeat_period_ms_min
 
 
-def test_volumes_go_to_each_manager_and_again_when_they_change() -> None:
-    def reports_at_start() -> list[object]:
-        session.step(StreamClosed(session.number, "gone"))
-        session.step(Tick(session.dial_at_ms))
-        session.step(StreamOpened(session.number))
-        return sent(hear(session, STARTED))
+def listed(session: ManagerSession, report: VolumeReport, round: int | None = None) -> list[object]:
+    return sent(list(session.step(VolumesListed(report, round))))
 
+
+def test_each_manager_gets_only_listings_that_began_after_its_assignments() -> None:
     session, one, two = new(), VolumeReport((ReportedVolume("data"),)), VolumeReport()
-    assert reports_at_start() == [], "not yet listed is not the same as none"
-    assert sent(list(session.step(VolumesListed(one)))) == [one]
-    assert not session.step(VolumesListed(one))
-    assert sent(list(session.step(VolumesListed(two)))) == [two]
-    assert reports_at_start() == [two]
-
-
-@pytest.mark.parametrize("used", [False, True])
-def test_a_restored_cluster_gets_no_listing_that_began_before_it_was_met(used: bool) -> None:
-    def meet() -> list[Effect]:
+    for _ in range(2):
+        early = opened(session).listing_round
+        assert listed(session, one, early) == []
+        assert RelistVolumes() in hear(session, SET)
+        assert listed(session, one, early) == []
+        assert [listed(session, each) for each in (one, one, two, one)] == [[one], [], [two], [one]]
         session.step(StreamClosed(session.number, "gone"))
-        session.step(Tick(session.dial_at_ms))
-        session.step(StreamOpened(session.number))
-        return hear(session, replace(STARTED, version=ClusterVersion(7, 1), takes_volumes=True))
 
-    session = new()
-    old, fresh = (VolumeReport((ReportedVolume("data", used=each),)) for each in (False, used))
-    session.step(VolumesListed(old, epoch=1))
-    assert meet() == [RelistVolumes()]
-    assert not session.step(VolumesListed(old, epoch=1))
-    assert meet() == []
-    assert sent(list(session.step(VolumesListed(fresh, epoch=7)))) == [fresh]
-    assert sent(meet()) == [fresh]
+
+def test_a_change_of_the_told_volumes_has_a_report_repeated_unless_it_is_only_a_stamp() -> None:
+    def repeats(*volumes: Volume, removed: tuple[str, ...] = ()) -> bool:
+        changed = AssignmentSet(volumes=volumes)
+        message = Assignments(
+            False, SET.version, SET.version, changed, removed_volumes=removed, has_volumes=True
+        )
+        assert RelistVolumes() in hear(session, message)
+        return bool(listed(session, VolumeReport()))
+
+    session, volume = opened(), Volume("one", name="data")
+    hear(session, SET)
+    assert listed(session, VolumeReport())
+    assert repeats(), "the cluster has begun to store volumes"
+    assert repeats(volume)
+    assert not repeats(replace(volume, stamp=1))
+    assert repeats(replace(volume, stamp=1, origin="other"))
+    assert repeats(removed=("one",))
