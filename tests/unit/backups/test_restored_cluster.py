@@ -1,6 +1,7 @@
 """In a restored cluster, no service with backups starts without its data until somebody says so."""
 
 import pytest
+from manager.volumes.awaited_backups import awaited_backups
 from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup
@@ -19,7 +20,6 @@ from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
 from manager.group.bootstrap.content import restored_content
 from manager.store.tables import Tables
-from manager.volumes.awaited_backups import awaited_backups
 from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.moving_cluster import MovingCluster
 
