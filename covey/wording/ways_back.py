@@ -9,13 +9,14 @@ from covey.derived.copy_advice import best_ways, newer_copies, survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
 from covey.derived.lost_data import backups_of, is_member, recover_advice
 from covey.model.backups import moment_text
-from covey.model.missing_data import REPLACE_MEMBER
 from covey.model.names import listed
 from covey.model.objects import Advice, Volume
 from covey.model.specs import ServiceSpec
 from covey.model.states import AdviceKind
 
 from .advice import advice_command
+
+REPLACE_MEMBER = "replace the member with its program's tools"
 
 
 def copy_name(copy: KnownCopy) -> str:

@@ -18,13 +18,12 @@ from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwit
 from covey.errors import InvalidArgument, Refused
 from covey.model.backups import SeriesEntry, moment_text
 from covey.model.data_waits import awaits_data
-from covey.model.missing_data import REPLACE_MEMBER
 from covey.model.names import listed
 from covey.model.objects import Advice, BackupSeries, Node, Service, Task, Volume
 from covey.model.states import AdviceKind, NodeRole, VolumeFault
 from covey.model.volumes import is_folder
 from covey.wording.advice import advice_command
-from covey.wording.ways_back import shard_text, ways_among
+from covey.wording.ways_back import REPLACE_MEMBER, shard_text, ways_among
 from manager.backups.restore_plan import NodeHasData, RestorePlan, plan_restore
 from manager.backups.restore_progress import foresee_restore
 from manager.backups.restore_target import NoEmptyNode, own_target
