@@ -106,7 +106,7 @@ def _has_progress(shown: StoredObjects, volume: Volume) -> bool:
 def _old_spare(shown: StoredObjects, spare: SpareCopy) -> SpareCopy:
     def location(id: str) -> VolumeLocation | None:
         volume = shown.get(Volume, id)
-        return volume and shown.get(VolumeLocation, location_id(volume.home, volume.name))
+        return None if volume is None else shown.get(VolumeLocation, location_id(volume.home, volume.name))
 
     source, lost = location(spare.source_id), location(spare.pinned_for)
     pin = spare.pinned_for if lost is None else files_of(lost)
