@@ -162,9 +162,7 @@ def test_after_a_restore_has_met_damage_the_next_backup_is_whole(dev: DevCluster
 
 
 @pytest.mark.campaign
-def test_a_series_follows_a_move_and_a_restore_but_not_an_empty_start(
-    dev: DevCluster, root: Path, tmp_path: Path
-) -> None:
+def test_a_series_follows_a_move_but_not_an_empty_start(dev: DevCluster, root: Path, tmp_path: Path) -> None:
     dev.create("app", *MOUNT, "--constraint", "node.role==worker", "--backup", RARELY, dev.tools)
     first = dev.running("app")[0].node
     other = "w1" if first == "w2" else "w2"
@@ -193,9 +191,13 @@ def test_a_series_follows_a_move_and_a_restore_but_not_an_empty_start(
     dev.covey("backup", "restore", "--force", good)
     dev.covey("service", "start", "app")
     assert (files(dev, dev.running("app")[0].node) / "rows").read_text() == "good"
-    assert dev.covey("backup", "run", "app").startswith(f"{name}:")
-    dev.covey("backup", "rm", empty)
-    assert [each["name"] for each in dev.rows("backup", "ls")] == [name]
+    assert dev.covey("backup", "run", "app").startswith(f"{empty}:"), "the volume has kept its id"
+    assert "stop it first" in dev.refused("backup", "restore", "--force", "app"), (
+        "and its series is meant now"
+    )
+    dev.covey("backup", "rm", name)
+    (name,) = [each["name"] for each in dev.rows("backup", "ls")]
+    assert name == empty
 
     (tmp_path / "new").write_text("another-long-password\n")
     (tmp_path / "wrong").write_text(f"RESTIC_REPOSITORY={root}\nRESTIC_PASSWORD=another-long-password\n")

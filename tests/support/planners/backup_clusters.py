@@ -22,6 +22,7 @@ from covey.model.objects import (
 from covey.model.specs import Mount, StoredFileSpec
 from covey.model.states import AdviceKind, NodeState
 from covey.model.volume_marks import mark_above
+from covey.model.volume_sharing import SEPARATE
 from covey.parse.backup import backup_policy
 from covey.problems.backups import of_series, unloaded_dumps, without_series
 from covey.problems.facts import ProblemFacts
@@ -44,9 +45,10 @@ from manager.control.services.changes import start_service
 from manager.group.bootstrap.content import restored_content
 from manager.store.lookup import find_service
 from manager.store.tables import Tables
-from tests.support.planners.data_cluster import mount
+from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.moving_cluster import MovingCluster
 from tests.support.planners.problems import problems_of
+from tests.support.planners.scenario import FRESH, spec_with
 
 MINUTE_S = 60
 FINISH = Advice(AdviceKind.RESTORE_BACKUP, source="again")
@@ -63,6 +65,14 @@ class BackupCluster(MovingCluster):
             lambda draft: create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 0)
         )
         self.set_cluster(backups=BackupSettings(secret.id, "s3:there"))
+
+    def deploy_separate(self, replicas: int) -> str:
+        """Create the service `db`, each of whose replicas has its own volume `data`."""
+        spec = with_mounts(spec_with(replace(FRESH, name="db"), [f"replicas={replicas}"]), mount("data"))
+        placement = replace(spec.task.placement, volume_sharing=SEPARATE)
+        id = self.create(replace(spec, task=replace(spec.task, placement=placement)))
+        self.run(1)
+        return id
 
     def back_up(self, id: str, text: str = "* * * * * keep-last=1", command: str = "") -> str:
         self.update(id, lambda spec: replace(spec, backup=backup_policy(text), backup_command=command))

@@ -20,7 +20,6 @@ from manager.backups.restore_plan import plan_restore
 from manager.backups.restore_progress import note_loaded
 from manager.backups.runner.restorer import Restorer
 from manager.control.services import update_service
-from manager.control.volumes.empty_start import start_empty
 from manager.metrics.cluster_metrics import cluster_families
 from manager.store.view import BY_TASK
 from tests.support.planners.backup_clusters import MINUTE_S, BackupCluster
@@ -88,11 +87,9 @@ def test_a_new_leader_repeats_what_was_asked_for(cluster: BackupCluster) -> None
     id = cluster.back_up(cluster.deploy(), "@yearly")
     cluster.stop(id)
     cluster.run(2)
-    (asked,) = cluster.call(
-        lambda draft: request_backups(draft, cluster.service(id), cluster.rng, cluster.now_ns())
-    )
+    (asked,) = cluster.call(lambda draft: request_backups(draft, cluster.service(id), cluster.now_ns()))
     assert len(cluster.begun()) == 1
-    cluster.planner, cluster.running_attempts = BackupPlanner(cluster.rng), {}
+    cluster.planner, cluster.running_attempts = BackupPlanner(), {}
     (again,) = cluster.begun()
     assert again.series.finished < asked.wanted
     cluster.finish(again)
@@ -155,9 +152,9 @@ def test_a_canary_changes_no_backup_until_it_is_promoted(cluster: BackupCluster)
     assert (attempt.item.spec.backup_command, attempt.item.slot.task) == ("old", stable)
 
 
-@pytest.mark.parametrize("words", ["replicas=3", "mode=global"])
-def test_each_copy_is_a_series(cluster: BackupCluster, words: str) -> None:
-    cluster.back_up(cluster.deploy("db", words))
+@pytest.mark.parametrize("is_global", [False, True])
+def test_each_volume_is_a_series(cluster: BackupCluster, is_global: bool) -> None:
+    cluster.back_up(cluster.deploy("db", "mode=global") if is_global else cluster.deploy_separate(3))
     saved = cluster.saved()
     assert (len(dict(saved)), sorted(node for _, node in saved)) == (3, ["a", "b", "c"])
 
@@ -208,7 +205,7 @@ def test_a_task_that_starts_empty_begins_another_series(cluster: BackupCluster, 
     (attempt,) = cluster.begun(MINUTE_S)
     assert "node c is down" in attempt.obstacle
     cluster.finish(attempt, attempt.obstacle)
-    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.start_empty(id)
     cluster.run(8)
     cluster.set_node("c", NodeState.READY)
     cluster.run(2)
@@ -242,6 +239,7 @@ def test_without_a_local_volume_each_task_has_its_own_dumps_unless_the_data_is_e
 def test_external_data_is_other_data_on_another_node_only_in_a_bind(
     cluster: BackupCluster, mounts: tuple[Mount, ...]
 ) -> None:
+    cluster.writes = lambda task, mount: False  # or the folder would hold the task
     cluster.back_up(without_volumes(cluster, *mounts), "* * * * * data=external", "dump")
     ((name, node),) = cluster.saved()
     cluster.set_node(node, NodeState.DOWN)
@@ -349,10 +347,15 @@ def test_a_task_gets_no_clients_and_no_backup_until_its_dump_is_loaded(
             severity
         ]
         cluster.run(6)
-    cluster.write(lambda draft: note_loaded(draft, plan) if loads else start_empty(draft, id))
+    if loads:
+        cluster.write(lambda draft: note_loaded(draft, plan))
+    else:
+        cluster.start_empty(id)
     cluster.run(1)
     assert (state(), cluster.problems()) == (EndpointState.ACTIVE, [])
-    assert (cluster.saved() == [(series.id, "b")]) is loads, "half a dump does not go on with the series"
+    (attempt,) = cluster.begun(MINUTE_S)
+    assert (attempt.series.id, attempt.item.node_id) == (series.id, "b")
+    assert attempt.item.generation, "so the last backup before it is protected, also from half a dump"
 
 
 @pytest.mark.parametrize("command", ["", "dump"])

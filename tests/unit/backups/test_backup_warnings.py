@@ -34,7 +34,7 @@ def deployed(project: StoreWithDatabase, spec: ServiceSpec, maker: StackMaker = 
 def project() -> StoreWithDatabase:
     made = StoreWithDatabase()
     (cluster,) = made.tables.all(Cluster)
-    change(made.tables, replace(cluster, backups=THERE))
+    change(made.tables, replace(cluster, volumes_migrated=True, backups=THERE))
     return made
 
 

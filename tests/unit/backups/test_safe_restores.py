@@ -5,15 +5,14 @@ from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup
 from covey.errors import CoveyError, FailedPrecondition
-from covey.model.assignments import ReportedVolume
 from covey.model.backups import Backup, SeriesEntry
 from covey.model.objects import (
-    AwaitedBackup,
     BackupFinding,
     BackupSeries,
     BackupSettings,
     BackupSource,
     Service,
+    VolumeMark,
 )
 from covey.model.specs import Mount
 from covey.model.states import MountKind, NodeState
@@ -21,10 +20,9 @@ from covey.parse.backup import backup_policy
 from manager.backups.known_series import live_series, with_losses, without_earlier_series
 from manager.backups.planner import reads_data, record_check, record_damage, request_backups
 from manager.backups.restore_plan import RestorePlan, check_no_shared_storage, plan_restore
-from manager.backups.restore_progress import failed_loads, note_written, set_awaits_dump
+from manager.backups.restore_progress import failed_loads, set_awaits_dump
 from manager.backups.sources import lacks_its_dump
-from manager.control.volumes.empty_start import start_empty
-from manager.volumes.inventory import write_inventory
+from manager.volumes.doubts import doubt_all
 from tests.support.planners.backup_clusters import MINUTE_S, BackupCluster
 from tests.support.planners.data_cluster import mount
 from tests.support.planners.problems import problems_of
@@ -43,9 +41,7 @@ def newest(series: BackupSeries, **facts: object) -> ChosenBackup:
 
 
 def carry_out(cluster: BackupCluster, plan: RestorePlan) -> None:
-    for volume in plan.volumes:
-        cluster.volume(plan.node.id, volume.name, used=True, restored_ns=cluster.now_ns())
-        cluster.write(lambda draft, volume=volume: note_written(draft, plan, volume, is_whole=True))
+    cluster.carry_out(plan)
     cluster.run(8)
 
 
@@ -64,42 +60,41 @@ def test_the_end_of_an_attempt_does_not_count_for_a_series_that_was_begun_anew(
     cluster.back_up(id, "@yearly")
     cluster.running_attempts[late.series.id] = late
     cluster.finish(late)
-    (asked,) = cluster.call(lambda draft: request_backups(draft, cluster.service(id), cluster.rng, 0))
+    (asked,) = cluster.call(lambda draft: request_backups(draft, cluster.service(id), 0))
     assert (asked.finished < asked.wanted, asked.good_id) == (True, "")
     assert [each.by_hand for each in cluster.begun()] == [True]
 
 
-@pytest.mark.parametrize(
-    ("is_newest", "saved_since", "goes_on"), [(1, 0, True), (1, 1, False), (0, 0, False)]
-)
-def test_a_spare_copy_goes_on_with_a_series_only_while_it_is_as_new(
-    cluster: BackupCluster, is_newest: bool, saved_since: bool, goes_on: bool
+@pytest.mark.parametrize(("is_newest", "saved_since"), [(1, 0), (1, 1), (0, 0)])
+def test_a_spare_copy_has_a_series_of_its_own(
+    cluster: BackupCluster, is_newest: bool, saved_since: bool
 ) -> None:
     cluster.back_up(cluster.deploy_on_c())
     ((name, _),) = cluster.saved()
     chosen = newest(cluster.series()[0])
     chosen = chosen if is_newest else chosen._replace(backup=Backup("00000000"))
     carry_out(cluster, plan_restore(cluster.tables, [chosen], "a", "", force=False))
+    assert cluster.homes() == {"": "c"}
     if saved_since:
-        cluster.saved()
+        assert cluster.saved() == [(name, "c")]
     cluster.use("a")
     cluster.run(8)
     ((after, node),) = cluster.saved()
-    assert (after == name, node) == (goes_on, "a")
+    assert (after == name, node) == (False, "a")
 
 
 def test_a_restore_changes_the_generation_and_a_move_does_not(cluster: BackupCluster) -> None:
     def generation() -> str:
         (attempt,) = cluster.begun(MINUTE_S)
         cluster.finish(attempt)
-        return attempt.generation
+        return attempt.item.generation
 
     cluster.back_up(cluster.deploy_on_c())
     assert generation() == ""
-    cluster.volume("c", "data", used=True, restored_ns=7)
-    assert generation() == "7"
+    cluster.restore_volume("c", "data")
+    assert generation() == "1"
     cluster.complete(cluster.begin("a"))
-    assert generation() == "7"
+    assert generation() == "1"
 
 
 def test_a_refused_restore_advises_no_backup_that_would_become_the_newest(cluster: BackupCluster) -> None:
@@ -119,18 +114,23 @@ def test_a_task_that_goes_to_its_restored_data_is_no_problem(cluster: BackupClus
 
 
 @pytest.mark.parametrize("only_files", [False, True])
-def test_a_volume_that_has_vanished_is_a_problem_and_ends_its_series(
+def test_a_volume_that_has_vanished_is_not_saved_and_an_empty_start_begins_another_series(
     cluster: BackupCluster, only_files: bool
 ) -> None:
-    cluster.back_up(cluster.deploy_on_c())
-    before, now_ns = cluster.saved(), cluster.now_ns()
-    emptied = ReportedVolume("data", used=True, emptied_ns=now_ns * only_files)
-    for report in ([emptied] * only_files, [emptied]):
-        cluster.write(lambda draft, report=report: write_inventory(draft, "c", report, now_ns=now_ns))
-    assert "data-left" in kinds(cluster)
-    after = cluster.saved()
-    cluster.write(lambda draft: write_inventory(draft, "c", [emptied]))
-    assert before != after == cluster.saved()
+    id = cluster.back_up(cluster.deploy_on_c())
+    before = cluster.saved()
+    if only_files:
+        cluster.volume("c", "data", used=False, lost=True)
+    else:
+        cluster.lose_volume("c", "data")
+    (attempt,) = cluster.begun(MINUTE_S)
+    assert "volume data is missing" in attempt.obstacle
+    cluster.finish(attempt, attempt.obstacle)
+    cluster.crash(id)
+    cluster.run(8)
+    cluster.start_empty(id)
+    cluster.run(8)
+    assert before != cluster.saved() == cluster.saved()
 
 
 def test_restores_are_spread_over_the_nodes(cluster: BackupCluster) -> None:
@@ -220,22 +220,18 @@ def test_what_a_failed_load_has_left_is_not_set_aside_and_its_series_are_remembe
     cluster.run(2)
     plan = plan_restore(cluster.tables, chosen, "", "", force=True)
     assert failed_loads(cluster.tables, plan) == set()
-    cluster.write(lambda draft: set_awaits_dump(draft, plan, True))
     carry_out(cluster, plan)
     if is_reverted:
-        reports = [ReportedVolume("pg", used=True, restored_ns=7)]
-        cluster.write(lambda draft: write_inventory(draft, plan.node.id, reports, ["up"]))
+        cluster.restore_volume(plan.node.id, "pg")
     assert failed_loads(cluster.tables, plan) == ({"up"} if is_reverted else {"pg", "up"})
     assert (cluster.begun(MINUTE_S), [bool(each.good_id) for each in cluster.series()]) == ([], [True, True])
-    cluster.write(lambda draft: start_empty(draft, plan.service_id))
+    cluster.start_empty(plan.service_id)
     cluster.write(lambda draft: set_awaits_dump(draft, plan, True))  # weeks later, and then interrupted
     assert failed_loads(cluster.tables, plan) == set()
 
 
 def test_the_restore_of_one_slot_does_not_forget_the_failed_load_of_another(cluster: BackupCluster) -> None:
-    id = cluster.deploy()
-    cluster.scale(id, 2)
-    cluster.run(2)
+    id = cluster.deploy_separate(2)
     cluster.back_up(id, command="dump")
     cluster.saved()
     first, second = cluster.series()
@@ -246,14 +242,15 @@ def test_the_restore_of_one_slot_does_not_forget_the_failed_load_of_another(clus
     assert failed_loads(cluster.tables, failed) == {each.name for each in failed.volumes}
 
 
-def test_another_service_gets_the_volumes_by_their_paths_and_no_series(cluster: BackupCluster) -> None:
+def test_another_service_gets_the_volumes_by_their_paths_and_keeps_their_ids(cluster: BackupCluster) -> None:
     chosen = database(cluster)
     stopped(cluster, replace(PG, source="pg2"), replace(UPLOADS, source="up2"))
     with pytest.raises(FailedPrecondition, match="--force"):
         plan_restore(cluster.tables, chosen, "", "", force=False, into="staging")
     plan = plan_restore(cluster.tables, chosen, "", "", force=True, into="staging.1")
     assert (written(plan), plan.service) == ({"pg2": False, "up2": True}, "staging")
-    assert {each.lineage for each in plan.volumes} == {""}
+    own = {each.volume_id for each in map(cluster.binding, ("pg2", "up2"))}
+    assert {each.former_id for each in plan.volumes} == own
     check_no_shared_storage(plan, {"up": "/srv/up", "up2": "/srv/up2"})
     with pytest.raises(FailedPrecondition, match="shares /srv/up/x with db"):
         check_no_shared_storage(plan, {"up": "/srv/up/", "up2": "/srv//up/x"})
@@ -379,13 +376,20 @@ def test_the_store_knows_that_the_newest_backup_or_a_whole_series_is_missing(clu
     assert unreadable() == "it is missing in the catalog"
 
 
-def test_a_restored_cluster_means_the_series_that_it_waits_for_unless_another_is_newer(
-    cluster: BackupCluster,
+@pytest.mark.parametrize("cause", ["", "doubt", "restore"])
+def test_the_series_of_a_doubted_or_restored_volume_is_meant_unless_another_is_newer(
+    cluster: BackupCluster, cause: str
 ) -> None:
-    cluster.set_cluster(awaited_backups=(AwaitedBackup("db", "1", "data", "data", lineage="b"),))
+    cluster.deploy_on_c()
+    id = cluster.location("c").id
+    if cause == "doubt":
+        cluster.write(doubt_all)
+    else:  # without a backup since, the last one may be of an empty start
+        cluster.restore_volume("c", "data")
+    marks = (VolumeMark(id, int(cause == "restore"), 1),)
     listed = [
-        SeriesEntry(name, BackupSource("db", "1", "data", name), backups=(Backup(name, at),))
-        for at, name in enumerate("abc")
+        SeriesEntry(name, BackupSource("db", "1", "data", name), backups=(Backup(name, at, marks=marks),))
+        for at, name in enumerate(("a", id, "c"))
     ]
-    assert without_earlier_series(cluster.tables, listed, ["db.1"]) == listed[1:]
+    assert without_earlier_series(cluster.tables, listed, ["db.1"]) == listed[bool(cause) :]
     assert without_earlier_series(cluster.tables, listed[:2], ["a"]) == listed[:2]
