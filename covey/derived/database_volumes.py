@@ -80,7 +80,7 @@ def unnamed_data(spec: ServiceSpec, declared: Collection[str] = ()) -> list[str]
 
 
 def _major_version(image: str) -> int:
-    """Read the version of PostgreSQL from a tag such as `18.1-alpine`, or `2.23-pg18` of an extension; 0 if it has none."""
+    """Read the version of PostgreSQL from a tag such as `18.1-alpine`, or an extension's `2.23-pg18`; else 0."""
     name, _, tag = image.partition("@")[0].rpartition("/")[2].partition(":")
     found = re.search(r"\bpg(\d\d?)\b" if name in ("pgvector", "timescaledb") else r"^(\d\d?)(?!\d)", tag)
     return int(found[1]) if found else 0

@@ -1,9 +1,9 @@
 """How anonymous volumes outlive their tasks (ADR 46). Pure.
 
 Compose keeps a container's anonymous volumes when it replaces the container. So managers give those of a project names,
-one for each slot, and likewise those of database servers (`covey.derived.database_volumes`). From then on they are volumes
-like any other, and no prune takes them. The names have the id of the service, so a service that is removed and created
-again gets new ones.
+one for each slot, and likewise those of database servers (`covey.derived.database_volumes`). From then on they are
+volumes like any other, and no prune takes them. The names have the id of the service, so a service that is removed and
+created again gets new ones.
 """
 
 import hashlib

@@ -26,10 +26,13 @@ def unnamed_data_text(view: StoredObjects, spec: ServiceSpec, task: Task, path: 
         f"covey service update {shlex.join(options)} {spec.name}",
         f"covey service start {spec.name}",
     )
-    is_single = most_replicas(spec) <= 1 and not spec.mode.kind.everywhere
-    keep = f"then run `{' && '.join(commands)}`" if is_single else "and load it after the change"
+    keep = "save a dump of each replica first, and load it after the change"
+    if most_replicas(spec) <= 1 and not spec.mode.kind.everywhere:
+        keep = (
+            f"run `{' && '.join(commands)}`. If the trash has several such entries, give the id of the newest; if a "
+            "stack file has the service, add that mount to it"
+        )
     return (
         f"service {spec.name} has its database at {path} in a volume without a name, which ends with its task, so the "
-        f"next task starts empty. To keep the files, first save a dump (a full disk keeps nothing in its trash), {keep}"
-        f"{'. If a stack file has the service, add that mount to it' if is_single else ''}"
+        f"next task starts empty; to keep the files, {keep}"
     )

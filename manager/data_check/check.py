@@ -13,6 +13,7 @@ from covey.model.updates.stable_revision import current_revision
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
 from manager.volumes import records
+from manager.volumes.binding_upkeep import note_dropped_mounts
 from manager.volumes.upgrade import is_migrated, require_migrated
 
 from . import databases, nodes, paths, placement
@@ -62,7 +63,7 @@ def judge(
     labels = (current_revision(draft, each).spec.labels.get(ACCEPT_RISK_LABEL) for each in _changed(draft))
     only_warns = any(each.spec.refuse_risky_changes is False for each in draft.all(Cluster))
     if accepted or only_warns or needed in (code, *labels):
-        _leave_folders(draft, risks)
+        _settle(draft, risks)
         return Verdict(texts)
     if plan:
         return Verdict(
@@ -102,7 +103,10 @@ def _changed(draft: Draft) -> Iterator[Service]:
     return iter(sorted((each for each in services if not each.one_off), key=lambda each: each.name))
 
 
-def _leave_folders(draft: Draft, risks: Sequence[Risk]) -> None:
+def _settle(draft: Draft, risks: Sequence[Risk]) -> None:
+    """Free the folders that the risks leave. A service that is created again forgets the mounts that it has dropped."""
+    for service in (each for each in _changed(draft) if draft.base.get(Service, each.id) is None):
+        note_dropped_mounts(draft, service, ())
     for id in sorted({id for each in risks for id in each.leaves}):
         require_migrated(draft, "leaving a written folder")
         if (binding := draft.get(Binding, id)) is not None:

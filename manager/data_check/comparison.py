@@ -89,7 +89,7 @@ def comparisons(draft: Draft, service: Service) -> Iterator[Comparison]:
     """Yield the pairs of specs of a changed service. While canaries run, its stable tasks have one of their own."""
     before, earlier = draft.base, draft.base.get(Service, service.id)
     for revision_of in (current_revision, stable_revision)[: 2 if service.trial else 1]:
-        old = earlier and Side(before, earlier, revision_of(before, earlier).spec)
+        old = None if earlier is None else Side(before, earlier, revision_of(before, earlier).spec)
         yield Comparison(before, old, Side(draft, service, revision_of(draft, service).spec))
 
 

@@ -15,7 +15,7 @@ from covey.model.storage import is_on_file_server, may_hold_data, storage_of, st
 from covey.model.updates.stable_revision import current_revision
 from covey.model.updates.task_changes import needs_new_tasks
 from covey.model.volume_sharing import SEPARATE, USE_SEPARATE, most_replicas, spreading_rule
-from covey.model.volumes import is_common, local_mounts
+from covey.model.volumes import is_common, is_folder, local_mounts
 from covey.wording.unnamed_data import unnamed_data_text
 from manager.store.draft import Draft
 from manager.store.view import BY_NODE, BY_VOLUME, View
@@ -27,15 +27,11 @@ from .comparison import Comparison, Side
 def cannot_share(change: Comparison) -> Iterator[Risk]:
     """Yield the local names that a change gives more replicas than can have them."""
     side, count = change.new, most_replicas(change.new.spec)
-    known = dict(_unshared(change.old)) if change.old else {}
+    known = {e.source: most_replicas(change.old.spec) for e, _ in _unshared(change.old)} if change.old else {}
     for mount, why in _unshared(side):
-        slots = {owning_slot(each) for each in side.bindings if each.name == mount.source} - {None}
-        had = (
-            change.old
-            and any(each.source == mount.source for each in known)
-            and most_replicas(change.old.spec)
-        )
-        if count > max(len(slots), had or 1):
+        own = (each for each in side.bindings if each.name == mount.source and not is_folder(each.name))
+        slots = set(map(owning_slot, own)) - {None}
+        if count > max(len(slots), known.get(mount.source, 1)):
             storage = storage_of(mount, mount.source) or Storage(mount.source)
             text = (
                 f"service {change.name}: {count} replicas cannot share {storage_text(storage)}, because {why}"
@@ -115,11 +111,8 @@ def second_server(change: Comparison) -> Iterator[Risk]:
             yield Risk(RiskKind.SECOND_SERVER, name, mount.target, f"{mount.source} {count}", text)
         for other in (each for each in side.view.all(Service) if each.id != side.service.id):
             if _present_servers(Side(side.view, other, current_revision(side.view, other).spec), storage):
-                stop = (
-                    "wait until that has ended"
-                    if other.pending_delete
-                    else f"first run `covey service stop {other.name}`"
-                )
+                stop = f"first run `covey service stop {other.name}`"
+                stop = "wait until that has ended" if other.pending_delete or other.stopped else stop
                 text = f"service {name}: {other.name} also runs a database server on {harm}; {stop}"
                 yield Risk(RiskKind.SECOND_SERVER, name, mount.target, f"{mount.source} {other.name}", text)
 

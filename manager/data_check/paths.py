@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from covey.derived.bindings import data_folders, is_database, is_separate, uses_own_node
 from covey.derived.copied_folder import folder_text
+from covey.derived.database_servers import database_server
 from covey.derived.database_volumes import (
     is_directory_chosen,
     is_same_directory,
@@ -26,7 +27,7 @@ from covey.model.states import MountKind, VolumeState
 from covey.model.storage import may_hold_data, mount_at, storage_at, storage_of, storage_text
 from covey.model.templates.expansion import mounted_at
 from covey.model.volume_states import USABLE
-from covey.model.volumes import is_folder, writable_volumes
+from covey.model.volumes import bound_directory, is_folder, writable_volumes
 from manager.store.view import BY_BOUND, BY_VOLUME, View
 
 from .comparison import Comparison, Side, is_written
@@ -58,10 +59,10 @@ def path_risks(change: Comparison) -> list[Risk]:
 
 def _of_spec(side: Side) -> Iterator[_Held]:
     """Yield what a service has written. Of an anonymous volume beside a database's files, nothing counts."""
-    view, spec = side.view, side.spec
+    view, spec, server = side.view, side.spec, database_server(side.spec, side.tasks)
     bound = {(slot, mount.target): want for slot, want in side.wants for mount in want.mounts}
     for mount in filter(may_hold_data, spec.task.container.mounts):
-        if is_kept(mount) and side.server and mount not in side.server.mounts:
+        if is_kept(mount) and server and mount not in server.mounts:
             continue
         for slot in side.slots:
             want = bound.get((slot, mount.target))
@@ -138,15 +139,18 @@ def _hidden(change: Comparison, held: list[_Held]) -> Iterator[_Held]:
         yield from (e.below(path) for e in around if e.path == inner != path and not e.mount.read_only)
 
 
-def _storage_at(change: Comparison, held: _Held, spec: ServiceSpec, path: str) -> Storage | None:
-    if change.old is None:  # the options of the earlier mounts are not known
-        mounts = tuple(replace(each, volume_options={}) for each in spec.task.container.mounts)
-        spec = replace(spec, task=replace(spec.task, container=replace(spec.task.container, mounts=mounts)))
-    return storage_at(spec, path, lambda mount: change.new.source_of(mount, held.slot, held.node_id))
+def _storage_at(change: Comparison, held: _Held, path: str) -> Storage | None:
+    """Return where the slot will keep the files at a path. Of a removed service, no options of volumes are known."""
+    spec = change.new.spec
+    mount = mount_at(spec, path)
+    if change.old is None and held.storage.volume and mount and bound_directory(mount.volume_options):
+        container = replace(spec.task.container, mounts=(replace(mount, volume_options={}),))
+        spec = replace(spec, task=replace(spec.task, container=container))
+    return storage_at(spec, path, lambda each: change.new.source_of(each, held.slot, held.node_id))
 
 
 def _other_files(change: Comparison, held: _Held) -> Risk | None:
-    mount, new = mount_at(change.new.spec, held.path), _storage_at(change, held, change.new.spec, held.path)
+    mount, new = mount_at(change.new.spec, held.path), _storage_at(change, held, held.path)
     is_renewed = (
         is_kept(held.mount) and mount is not None and is_kept(mount) and mount.target == held.mount.target
     )
@@ -163,7 +167,7 @@ def _other_files(change: Comparison, held: _Held) -> Risk | None:
 
 
 def _named(mount: Mount | None) -> str:
-    storage = mount and storage_of(mount, mount.source)
+    storage = None if mount is None else storage_of(mount, mount.source)
     return "" if storage is None else storage_text(storage)
 
 
@@ -211,7 +215,7 @@ def _other_directory(change: Comparison, held: list[_Held]) -> Iterator[Risk]:
     old, new = (_directory(server.title, each.spec) for each in (change.old, change.new))
     outer = mount_at(change.old.spec, old) if old else None
     for each in (each for each in held if new and each.mount == outer and not is_same_directory(old, new)):
-        if each.below(old).storage != _storage_at(change, each, change.new.spec, new):
+        if each.below(old).storage != _storage_at(change, each, new):
             text = (
                 f"service {change.name}: its database will use the directory {new}, instead of its data in {old}, and "
                 "starts empty or fails; keep the directory, or first stop the service and move the files. Another "

@@ -114,12 +114,12 @@ class PlanReport:
         for task in self._latest.values():
             if awaits_data(task) and task.id not in self._made:
                 texts.append((task, task.status.err))
-            elif (left := left_data(task)) is not None and task.id not in self._had_node:
-                if waited := self._waited.get(slot_key(self._kind, task)):
-                    texts.append((task, waited))
-                    texts.append(
-                        (task, f"would start without its data in {left.volume} on node {left.node_name}")
-                    )
+            waited = "" if task.id in self._had_node else self._waited.get(slot_key(self._kind, task))
+            if waited and (left := left_data(task)) is not None:
+                texts.append((task, waited))
+                texts.append(
+                    (task, f"would start without its data in {left.volume} on node {left.node_name}")
+                )
         return notes(service, texts)
 
     def _why_stopped(self, task: Task, service: Service) -> str:

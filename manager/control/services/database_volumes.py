@@ -1,4 +1,4 @@
-"""Names the anonymous volume of a database server, so that its files outlast its tasks. It is stored in the spec. Pure."""
+"""Names the anonymous volume of a database server, in its spec, so that its files outlast its tasks. Pure."""
 
 from collections.abc import Sequence
 

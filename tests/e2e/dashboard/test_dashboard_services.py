@@ -335,3 +335,16 @@ def test_a_task_that_was_replaced_on_a_lost_node_is_history(dev: DevCluster, pag
     expect(page.locator("#past")).to_contain_text("Abandoned (its node is down)")
     expect(page.locator("#current .badge")).to_have_text(["Running"] * 3)
     expect(page.locator("#standing .caption")).to_contain_text("3 running")
+
+
+def test_a_risky_change_needs_a_confirmation(dev: DevCluster, page: "Page") -> None:
+    dev.create("wiki", "--replicas-max-per-node", "1", "--mount", "source=up,target=/up", dev.tools)
+    page.goto("services/wiki/scale?replicas=2")
+    expect(page.locator(".notice.bad").first).to_contain_text("cannot share volume up")
+    expect(page.locator(".command code")).to_have_text("covey service scale wiki=2 --accept-risk")
+    page.locator("#confirm").click()
+    expect(page.locator("#accept-risk")).to_be_focused()
+    assert detail(dev, "wiki").desired == 1
+    page.locator("#accept-risk").check()
+    page.locator("#confirm").click()
+    dev.until("the second replica", lambda: detail(dev, "wiki").desired == 2)

@@ -274,7 +274,7 @@ class DevCluster:
             spec = replace(  # an update keeps what is None
                 wanted.cluster,
                 rebalance_after_ns=wanted.cluster.rebalance_after_ns or 0,
-                refuse_risky_changes=bool(wanted.cluster.refuse_risky_changes),
+                refuse_risky_changes=wanted.cluster.refuse_risky_changes is not False,
                 new_node_routes_denied=bool(wanted.cluster.new_node_routes_denied),
                 routes=replace(wanted.cluster.routes or RouteSettings(), proxy_protocol=ProxyProtocol()),
             )

@@ -20,7 +20,7 @@ def output_of(dev: DevCluster, *arguments: str, code: int = 0) -> str:
     return done.stdout + done.stderr
 
 
-RISK_REFUSAL = "This cluster refuses risky changes"
+RISK_REFUSAL = "This change is risky, so it was not made"
 
 
 def warnings(dev: DevCluster, *arguments: str) -> str:

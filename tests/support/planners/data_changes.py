@@ -11,7 +11,7 @@ from tests.support.planners.data_cluster import DataCluster, with_constraints, w
 from tests.support.planners.problems import problems_of
 from tests.support.planners.scenario import FRESH, spec_with
 
-NO_FILES, OLDER, OTHER = RiskKind.NO_FILES, RiskKind.OLDER_FILES, RiskKind.OTHER_FILES
+OTHER, OFF_HOME, REMOVED = RiskKind.OTHER_FILES, RiskKind.OFF_HOME, RiskKind.NODE_REMOVED
 
 
 def volume(name="data", target="/data", **fields):
@@ -40,7 +40,12 @@ def started(spec, cluster=None):
 
 
 def kinds(cluster, change, **options):
-    found = [each.kind for each in cluster.risks_of(change, **options)]
+    """Make a change, by default with its risks accepted, and return their kinds."""
+    return [each.kind for each in risks(cluster, change, **options)]
+
+
+def risks(cluster, change, **options):
+    found = cluster.risks_of(change, **{"accepted": True, **options})
     cluster.wait(20)
     return found
 
@@ -63,10 +68,17 @@ def removed(cluster, node):
     return kinds(cluster, lambda: cluster.write(lambda draft: remove_node(draft, node, force=False)))
 
 
-def inspected(cluster, **found):
-    for task in cluster.running("svc-db"):
-        status = replace(task.status, inspection=MountInspection(**found))
-        cluster.write(lambda draft, task=task, status=status: draft.put(replace(task, status=status)))
+def inspecting(**found):
+    """Return a cluster whose nodes find this in the mounts of the service `db`."""
+    cluster = DataCluster()
+    cluster.inspections["svc-db"] = MountInspection(**found)
+    return cluster
+
+
+def never_writing():
+    cluster = DataCluster()
+    cluster.writes = lambda task, mount: False
+    return cluster
 
 
 def problems(cluster):

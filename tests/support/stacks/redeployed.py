@@ -3,18 +3,15 @@
 from msgspec.structs import replace
 
 from covey.model.objects import Task
-from covey.model.project_data import with_label
+from covey.model.services.timeline import may_have_run
 from covey.model.specs import EndpointSpec, ResourceRequirements, ServiceSpec
 from covey.model.stacks import StackMaker, StackSpecs
-from covey.model.states import MountKind
-from covey.model.volumes import FOLDERS_LABEL, folders_label
 from manager.control.stacks.deploy import WantedStack, deploy_stack
 from manager.control.stacks.stack_server import with_maker_labels
-from manager.volumes.inventory import may_have_run
 from tests.support.planners.data_cluster import DataCluster
 
 
-def _runnable(spec: ServiceSpec, tag: str, by_compose: bool) -> ServiceSpec:
+def _runnable(spec: ServiceSpec, tag: str) -> ServiceSpec:
     """Leave out what needs other objects or particular nodes. Images, mounts, modes and sharing stay."""
     container = spec.task.container
     image = container.image.partition("@")[0]
@@ -24,8 +21,6 @@ def _runnable(spec: ServiceSpec, tag: str, by_compose: bool) -> ServiceSpec:
     task = replace(
         spec.task, container=container, placement=placement, networks=(), resources=ResourceRequirements()
     )
-    binds = [each for each in container.mounts if each.kind is MountKind.BIND and not each.read_only]
-    spec = with_label(spec, FOLDERS_LABEL, folders_label(binds if by_compose else ()))
     return replace(spec, task=task, endpoint=EndpointSpec(), depends_on=(), backup=None)
 
 
@@ -34,7 +29,7 @@ def risks_of_redeploying(name: str, specs: StackSpecs, *, by_compose: bool) -> l
     cluster, maker = DataCluster(), StackMaker.COMPOSE if by_compose else StackMaker.STACK
 
     def deploy(tag: str) -> list[str]:
-        services = tuple(_runnable(each, tag, by_compose) for each in specs.services)
+        services = tuple(_runnable(each, tag) for each in specs.services)
         members = frozenset(each.name for each in services)
         stack = with_maker_labels(WantedStack(name, services=services, members=members, maker=maker))
         risks = cluster.risks_of(

@@ -4,11 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Release, Service, StoredFile, Task, Timeline
-from covey.model.services.timeline import Stage
+from covey.model.objects import Release, Service, StoredFile, Task
 from covey.model.specs import FileReference, StoredFileSpec
 from covey.model.stacks import NAMESPACE_LABEL, NewFile
-from covey.model.states import HealthState, TaskState, UpdateState
+from covey.model.states import TaskState, UpdateState
 from manager.control.stacks.rollback import roll_back_stack
 from tests.support.planners.problems import problems_of, summary
 from tests.support.planners.scenario import spec_with
@@ -98,47 +97,34 @@ def test_a_rollback_by_hand_goes_on_past_an_earlier_failed_deploy(stack: Failing
     assert set(stack.images.values()) == {"web:1"}
 
 
-def test_a_database_that_has_served_on_a_new_volume_is_skipped(stack: FailingStack) -> None:
+def test_a_database_that_has_written_to_a_new_volume_is_skipped(stack: FailingStack) -> None:
     stack.file.services["db"] = with_volume(stack.file.services["db"], "new")
     stack.deploy(web="image=bad")
     stack.run(10, step_ms=250)
     assert (stack.images["web"], stack.volume_of_db) == ("web:1", "new")
-    assert stack.release(2).notes == (
-        "Skipped db: it has served on other files at /data, and would leave what it has written there",
-    )
+    assert stack.release(2).notes == ("Skipped db: that would put its data at /data at risk (other-files)",)
     assert "rollback-skipped:db rollback-skipped warning" in summary(stack)
 
 
-def test_a_replica_that_has_served_on_a_volume_of_its_own_stays(stack: FailingStack) -> None:
+def test_a_second_replica_goes_again_since_it_has_shared_the_volume(stack: FailingStack) -> None:
     stack.node("b")
     stack.describe("b", feature_level=FEATURE_LEVEL)
     stack.deploy(db="replicas=2", web="image=bad")
     stack.run(10, step_ms=250)
-    assert (stack.images["web"], stack.spread("svc-db")) == ("web:1", {"a": 1, "b": 1})
+    assert (stack.images["web"], stack.spread("svc-db")) == ("web:1", {"a": 1})
 
 
-@pytest.mark.parametrize(
-    ("health", "reached", "is_kept"),
-    [
-        (HealthState.HEALTHY, {Stage.STARTED: 0, Stage.HEALTHY: 100, Stage.STOPPED: 200}, True),
-        (HealthState.STARTING, {Stage.STARTED: 0, Stage.STOPPED: 9_000}, False),
-        (HealthState.NONE, {Stage.STARTED: 0, Stage.STOPPED: 3_000}, True),
-        (HealthState.NONE, {Stage.STARTED: 0, Stage.STOPPED: 300}, False),
-    ],
-)
-def test_the_failure_action_pauses_only_if_the_task_has_served(
-    stack: FailingStack, health: HealthState, reached: dict[str, int], is_kept: bool
-) -> None:
+@pytest.mark.parametrize("is_kept", [False, True])
+def test_the_failure_action_pauses_only_if_the_task_has_written(stack: FailingStack, is_kept: bool) -> None:
+    stack.writes = lambda task, mount: is_kept
     stack.file.services["db"] = with_volume(stack.file.services["db"], "new")
     stack.deploy(db="action=rollback", careful=False)
     stack.run(2)
     (task,) = stack.running("svc-db")
-    status = replace(task.status, state=TaskState.FAILED, health=health)
-    timeline = Timeline({str(stage): ms for stage, ms in reached.items()})
-    stack.write(lambda draft: draft.put(replace(task, status=status, timeline=timeline)))
+    stack.report(task, TaskState.FAILED)
     stack.plan()
     update = stack.service("svc-db").update_status
     assert (stack.volume_of_db, update.state is UpdateState.PAUSED) == ("new" if is_kept else "old", is_kept)
-    assert ("no rollback: it has served on other files" in stack.release(2).reason) == is_kept
+    assert ("no rollback: that would put its data" in stack.release(2).reason) == is_kept
     remedies = " ".join(each.remedy for each in problems_of(stack))
     assert ("keeps the files of db" in remedies, "stack rollback" in remedies) == (is_kept, False)

@@ -109,8 +109,8 @@ def test_what_is_skipped_is_named(world: StackStore) -> None:
 )
 def test_a_database_goes_back_only_if_its_image_stays(world: StackStore, db: ServiceSpec) -> None:
     world.deploy(stack(old := with_container(db, image_digest="sha256:1")))
-    world.deploy(stack(with_container(old, hostname="other")))
-    assert (roll_back(world), world.spec("db").task.container.hostname) == ("", "")
+    world.deploy(stack(with_container(old, user="other")))
+    assert (roll_back(world), world.spec("db").task.container.user) == ("", "")
     world.deploy(stack(with_container(db, image_digest="sha256:2")))
     assert "Skipped shop_db: it is a database" in roll_back(world)
     assert world.spec("db").task.container.image_digest == "sha256:2"

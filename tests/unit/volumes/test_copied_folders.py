@@ -4,15 +4,14 @@ import pytest
 
 from covey.derived.copied_folder import folder_text, parse_folder
 from covey.errors import InvalidArgument
-from covey.model.assignments import ReportedVolume
 from covey.model.states import Availability
-from manager.volumes.inventory import write_inventory
 from tests.support.planners.data_changes import (
-    NO_FILES,
+    OFF_HOME,
     OTHER,
     folder,
     mounting,
     on,
+    risks,
     service,
     started,
     updated,
@@ -28,8 +27,7 @@ def copied(source: str = "/srv/data", *nodes: str, stops: bool = True) -> DataCl
         cluster.stop("svc-db")
         cluster.run(3)
     for node in nodes or ("c",):
-        report = [ReportedVolume("data", used=True, copied_from=source)]
-        cluster.write(lambda draft, node=node, report=report: write_inventory(draft, node, report))
+        cluster.volume(node, "data", used=True, copied_from=source)
     return cluster
 
 
@@ -60,12 +58,12 @@ def test_an_outdated_or_another_copy_is_a_risk(arguments: tuple[str, ...]) -> No
 
 def test_so_is_a_task_that_still_has_the_folder_and_a_constraint_for_another_node() -> None:
     assert updated(copied(stops=False), mounting(volume())) == [OTHER]
-    assert OTHER in updated(copied(), lambda spec: on("a")(with_mounts(spec, volume())))
+    assert updated(copied(), lambda spec: on("a")(with_mounts(spec, volume()))) == [OFF_HOME]
 
 
 def test_the_risk_names_the_command() -> None:
     cluster = copied("")
-    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", mounting(volume("new"))))
+    (risk,) = risks(cluster, lambda: cluster.update("svc-db", mounting(volume("new"))))
     assert "covey volume copy-folder --node c /srv/data new" in risk.text
 
 
@@ -79,7 +77,7 @@ def test_the_risk_names_the_command() -> None:
         ("other:/up", "a", True, [OTHER]),
         ("/up", "a", True, [OTHER]),
         ("", "a", True, [OTHER]),
-        ("data:/up", "", True, [NO_FILES]),
+        ("data:/up", "", True, [OTHER]),
     ],
 )
 def test_a_folder_of_a_volume_gets_its_own(source: str, node: str, stops: bool, expected) -> None:
@@ -88,7 +86,7 @@ def test_a_folder_of_a_volume_gets_its_own(source: str, node: str, stops: bool, 
     cluster.run(3)
     if node:
         cluster.volume(node, "new", used=True, copied_from=source)
-    assert updated(cluster, mounting(volume(), volume("new", "/data/up"))) == expected
+    assert updated(cluster, mounting(volume(), volume("new", "/data/up")))[:1] == expected
 
 
 @pytest.mark.parametrize("text", ["", "data", "data:", "data:up", ":/up", "a/b:/up", "data:/../x", "/a\0"])

@@ -1,278 +1,214 @@
-"""The data check reports the changes of mounts that give a slot other, older or no files."""
+"""The check reports the changes of mounts that give a path with data other files."""
 
 import pytest
+from msgspec.structs import replace
 
-from covey.errors import FailedPrecondition
-from covey.model.objects import Task
-from covey.model.specs import ClusterSpec, DataWait, Mount, UpdateConfig
-from covey.model.states import MountKind, NodeState, TaskState, UpdateOrder
-from covey.model.volumes import ANONYMOUS_LABEL, FOLDERS_LABEL
+from covey.model.risks import RiskKind
+from covey.model.specs import Mount, ServiceMode
+from covey.model.states import MountKind, ServiceModeKind, TaskState
+from covey.model.volumes import ANONYMOUS_LABEL
 from tests.support.planners.data_changes import (
-    NO_FILES,
-    OLDER,
     OTHER,
     folder,
-    inspected,
+    inspecting,
     kinds,
     mounting,
+    never_writing,
     nfs,
-    on,
-    problems,
+    risks,
     service,
     started,
     updated,
     volume,
 )
-from tests.support.planners.data_cluster import DataCluster
-from tests.support.planners.problems import problems_of
 from tests.support.planners.scenario import spec_with
 
-REFUSING = ClusterSpec(data_wait=DataWait(), refuse_risky_changes=True)
 BOUND = {"type": "none", "o": "bind", "device": "/srv/data"}
 TMPFS = Mount(MountKind.TMPFS, "", "/data")
+GLOBAL = ServiceMode(ServiceModeKind.GLOBAL)
+ANONYMOUS = {ANONYMOUS_LABEL: "", "covey.stack.made-by": "compose"}
 
 
-@pytest.mark.parametrize(
-    ("before", "after", "expected"),
-    [
-        ([volume()], [volume("renamed")], [NO_FILES]),
-        ([volume()], [], [NO_FILES]),
-        ([volume()], [volume("")], [NO_FILES]),
-        ([volume()], [TMPFS], [NO_FILES]),
-        ([volume()], [volume("data-{{.Task.ID}}")], [NO_FILES]),
-        ([volume()], [volume("data-{{.Task.Slot}}")], [NO_FILES]),
-        ([volume()], [volume(target="/srv")], [NO_FILES]),
-        ([volume(target="/pg/data")], [volume(target="/pg")], [OTHER]),
-        ([volume()], [volume(subpath="part")], [OTHER]),
-        ([volume()], [volume(), volume("new", "/data/uploads")], [NO_FILES]),
-        ([volume()], [folder()], [OTHER]),
-        ([volume()], [nfs()], [OTHER]),
-        ([volume(), volume("b", "/b")], [volume("b"), volume(target="/b")], [OLDER, OLDER]),
-        ([folder()], [folder("/home/other/data")], [OTHER]),
-        ([folder()], [volume()], [NO_FILES]),
-        ([nfs()], [nfs(export=":/other")], [OTHER]),
-        ([volume()], [volume(target="/data/")], []),
-        ([volume()], [volume(read_only=True)], []),
-        ([volume()], [volume(), volume("logs", "/logs"), folder("/etc/app.ini", "/data/app.ini")], []),
-        ([volume(subpath="part", target="/data/part")], [volume()], []),
-        ([folder()], [folder("/srv/./data/")], []),
-        ([folder()], [folder("/srv", "/")], []),
-        ([folder()], [volume("alias", volume_options=BOUND)], []),
-        ([nfs()], [nfs("renamed")], []),
-        ([folder(read_only=True)], [folder("/other", read_only=True)], []),
-        ([folder("/var/run/docker.sock")], [], []),
-        ([volume("")], [volume()], []),
-        ([TMPFS], [volume()], []),
-    ],
-)
-def test_changes_of_mounts(before, after, expected) -> None:
+def next_image(spec):
+    return spec_with(spec, ["image=next"])
+
+
+def created_again(before, after):
+    cluster = started(before)
+    cluster.remove("svc-db")
+    cluster.wait(20)
+    return cluster, kinds(cluster, lambda: cluster.create(after, "x" * 25))
+
+
+CHANGES = [
+    ([volume()], [volume("renamed")], 1),
+    ([volume()], [], 1),
+    ([volume()], [volume("")], 1),
+    ([volume()], [TMPFS], 1),
+    ([volume()], [volume("data-{{.Task.ID}}")], 1),
+    ([volume()], [volume("data-{{.Task.Slot}}")], 1),
+    ([volume()], [volume(target="/srv")], 1),
+    ([volume(target="/pg/data")], [volume(target="/pg")], 1),
+    ([volume()], [volume(subpath="part")], 1),
+    ([volume()], [volume(), volume("new", "/data/uploads")], 1),
+    ([volume()], [folder()], 1),
+    ([volume()], [nfs("remote")], 1),
+    ([volume(), volume("b", "/b")], [volume("b"), volume(target="/b")], 2),
+    ([folder()], [folder("/home/other/data")], 1),
+    ([folder()], [volume()], 1),
+    ([volume()], [volume()], 0),
+    ([volume("data-1")], [volume("data-{{.Task.Slot}}")], 0),
+    ([volume("d-{{.Node.ID}}")], [volume("d-{{.Node.ID}}")], 0),
+    ([volume()], [volume(target="/data/")], 0),
+    ([volume()], [volume(read_only=True)], 0),
+    ([volume(), volume("up", "/data/up")], [volume(), volume("up", "/data/up")], 0),
+    ([volume()], [volume(), volume("logs", "/logs"), folder("/etc/app.ini", "/data/app.ini")], 0),
+    ([volume(subpath="part", target="/data/part")], [volume()], 0),
+    ([volume(volume_options=BOUND)], [volume(volume_options=BOUND)], 0),
+    ([folder()], [folder("/srv/./data/")], 0),
+    ([folder()], [folder("/srv", "/")], 0),
+    ([folder()], [volume("alias", volume_options=BOUND)], 0),
+    ([nfs()], [nfs("renamed")], 0),
+    ([folder(read_only=True)], [folder("/other", read_only=True)], 0),
+    ([folder("/var/run/docker.sock")], [], 0),
+    ([folder("/srv/logs", "/var/log/nginx")], [], 0),
+    ([volume("")], [volume()], 0),
+    ([TMPFS], [volume()], 0),
+]
+
+
+@pytest.mark.parametrize(("before", "after", "count"), [*CHANGES, ([nfs()], [nfs(export=":/other")], 1)])
+def test_changes_of_mounts(before, after, count) -> None:
     cluster = started(service("", *before))
-    assert updated(cluster, mounting(*after)) == expected
-    assert bool(problems(cluster)) == bool(expected)
-    assert updated(cluster, lambda spec: spec_with(spec, ["image=next"])) == []
+    assert updated(cluster, mounting(*after)) == [OTHER] * count
+    assert updated(cluster, next_image) == []
+
+
+@pytest.mark.parametrize(("before", "after", "count"), CHANGES)
+def test_a_service_that_is_created_again_is_compared_with_what_it_had(before, after, count) -> None:
+    cluster, found = created_again(service("", *before), again := mounting(*after)(service()))
+    assert found == [OTHER] * count
+    cluster.remove("x" * 25)
+    cluster.wait(20)
+    assert kinds(cluster, lambda: cluster.create(again, "third")) == []
+
+
+@pytest.mark.parametrize("replicas", [1, 3, 4])
+def test_members_may_return_in_another_number(replicas: int) -> None:
+    mount = volume("d-{{.Task.Slot}}")
+    assert created_again(service("replicas=3", mount), service(f"replicas={replicas}", mount))[1] == []
+
+
+@pytest.mark.parametrize("mount", [volume(), folder("/home/a/conf")])
+def test_what_was_never_written_is_no_data(mount) -> None:
+    cluster = started(service("", mount), never_writing())
+    assert updated(cluster, mounting(folder("/home/b/conf"))) == []
 
 
 def test_a_bind_mount_of_a_file_is_no_data() -> None:
-    cluster = started(service("", folder("/home/a/Caddyfile")))
-    inspected(cluster, file_targets=("/data",))
+    cluster = started(service("", folder("/home/a/Caddyfile")), inspecting(file_targets=("/data",)))
     assert updated(cluster, mounting(folder("/home/b/Caddyfile"))) == []
 
 
-def test_a_return_gives_the_older_files_and_ends_the_problem() -> None:
+@pytest.mark.parametrize(
+    ("spec", "found", "expected"),
+    [
+        (service("", folder(), sharing="separate"), {}, []),
+        (
+            service("image=postgres", folder(), sharing="separate"),
+            {"unreadable_targets": ("/data",)},
+            [OTHER],
+        ),
+        (service("", folder()), {"shared_targets": ("/data",)}, [OTHER]),
+        (service("", folder(), mode=GLOBAL), {}, [OTHER]),
+        (service(mode=GLOBAL), {}, [OTHER]),
+        (service("replicas=3", sharing="separate"), {}, [OTHER]),
+    ],
+)
+def test_data_that_holds_no_task_counts_unless_it_is_declared_disposable(spec, found, expected) -> None:
+    assert updated(started(spec, inspecting(**found)), mounting(volume("new"))) == expected
+
+
+@pytest.mark.parametrize("writes", [False, True])
+def test_the_return_after_a_mistake_is_a_risk_only_if_the_new_volume_was_written(writes: bool) -> None:
     cluster = started(service())
-    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", mounting(volume("new"))))
-    assert risk.text.startswith(
-        "task db.1 will have the empty volume new at /data, instead of its data in volume data"
-    )
-    cluster.wait(20)
-    (problem,) = problems(cluster)
-    assert "db has left its earlier data in volume data, which was at /data" in problem
-    assert updated(cluster, mounting(volume())) == [OLDER]
-    assert problems(cluster) == []
-
-
-@pytest.mark.parametrize(("first", "second"), [(volume(), volume("new")), (folder(), folder("/other"))])
-def test_the_way_back_is_named_and_nothing_is_to_be_copied_over_the_data(first, second) -> None:
-    cluster = started(service("", first))
-    updated(cluster, mounting(second))
-    assert "`) and --accept-risk" in "".join(each.remedy for each in problems_of(cluster))
-    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", mounting(first)))
-    assert "a return to earlier files" in risk.text
-    assert "copy" not in risk.text
+    cluster.writes = lambda task, mount: writes
+    assert updated(cluster, mounting(volume("new"))) == [OTHER]
+    found = risks(cluster, lambda: cluster.update("svc-db", mounting(volume())))
+    assert [each.text.endswith("leave the mounts as they were") for each in found] == [True] * writes
 
 
 @pytest.mark.parametrize(
     ("before", "after", "ending"),
     [
-        (volume(), [volume("new")], "covey volume restore --node NODE new FILE)"),
+        (volume(), [volume("new")], "covey volume restore --node a new FILE)"),
         (volume(), [volume("taken")], "leave the mounts as they were"),
-        (
-            volume(),
-            [volume(), volume("new", "/data/up")],
-            "(covey service stop db) and copy it (covey volume copy-folder --node a data:/up new)",
-        ),
-        (folder(), [folder("/b")], "same folder as before), or first stop the service and copy the files"),
+        (volume(), [volume(), volume("new", "/data/up")], "(covey volume copy-folder --node a data:/up new)"),
+        (folder(), [folder("/b")], "copy the files, unless these are its earlier ones"),
     ],
 )
 def test_the_remedy_fits_the_change_of_mounts(before, after, ending) -> None:
     cluster = started(service("", before))
     cluster.volume("a", "taken", used=True)
-    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", mounting(*after)))
+    (risk,) = risks(cluster, lambda: cluster.update("svc-db", mounting(*after)))
     assert risk.text.endswith(ending)
 
 
-def test_the_flag_accepts_what_was_left_before() -> None:
-    cluster = started(service("", folder()))
-    updated(cluster, mounting(folder("/other")), named=["db"])
-    assert problems(cluster)
-    kinds(cluster, lambda: cluster.write(lambda _: None), accepted=True, named=["db"])
-    assert problems(cluster) == []
-
-
-@pytest.mark.parametrize("named", [[], ["db"]])
-@pytest.mark.parametrize("mounts", [[volume("new")], [volume(), volume("new", "/data/up")], [folder()]])
-def test_one_acceptance_is_enough(mounts, named) -> None:
-    cluster = started(service())
-    assert updated(cluster, mounting(*mounts), accepted=True, named=named)
-    assert problems(cluster) == []
-
-
 def test_undoing_an_update_that_never_started_is_no_risk() -> None:
-    cluster = started(service())
+    cluster = started(service("constraint=node.id==a"))
     cluster.holds = lambda task, state: state is TaskState.READY
-    assert updated(cluster, mounting(volume("new"))) == [NO_FILES]
-    assert updated(cluster, lambda spec: spec_with(spec, ["image=next"])) == [], "it was reported before"
+    cluster.only("b")
+    assert updated(cluster, mounting(volume("new"))) == [OTHER]
+    assert updated(cluster, next_image) == [], "it was reported before"
     assert updated(cluster, mounting(volume())) == []
 
 
 def test_a_volume_that_a_restore_has_filled_is_no_surprise() -> None:
     cluster = started(service())
-    cluster.volume("b", "new", used=True, restored_ns=1)
+    cluster.volume("b", "new")
+    cluster.restore_volume("b", "new")
     assert updated(cluster, mounting(volume("new"))) == []
     assert cluster.where("svc-db") == ["b"]
 
 
-@pytest.mark.parametrize("gone", ["removed", "scaled to 0", "stopped"])
-@pytest.mark.parametrize(
-    ("old", "new", "kind"), [(volume(), volume("new"), NO_FILES), (folder(), folder("/b"), OTHER)]
-)
-def test_a_service_without_tasks_still_has_its_data(gone, old, new, kind) -> None:
-    labels = {FOLDERS_LABEL: "/data"}
-    cluster = started(service("", old, labels=labels))
-    {"removed": cluster.remove, "stopped": cluster.stop}.get(gone, lambda id: cluster.scale(id, 0))("svc-db")
+@pytest.mark.parametrize("gone", ["scaled to 0", "stopped"])
+@pytest.mark.parametrize("old", [volume(), folder(), volume("d-{{.Task.Slot}}")])
+def test_a_service_without_tasks_still_has_its_data(gone, old) -> None:
+    cluster = started(service("", old))
+    cluster.stop("svc-db") if gone == "stopped" else cluster.scale("svc-db", 0)
     cluster.wait(20)
-    if gone == "removed":
-        assert kinds(cluster, lambda: cluster.create(service("", new, labels=labels), "again")) == [kind]
-    else:
-        assert updated(cluster, mounting(new)) == [kind]
-        assert kinds(cluster, lambda: cluster.scale("svc-db", 1)) == []
+    assert updated(cluster, next_image) == []
+    assert updated(cluster, mounting(volume("new"))) == [OTHER]
+    assert kinds(cluster, lambda: cluster.scale("svc-db", 1)) == []
+    assert updated(started(service("replicas=0", old)), mounting(volume("new"))) == []
 
 
-def test_a_service_is_created_again_without_a_risk_also_after_an_earlier_renaming() -> None:
-    cluster = started(service())
-    updated(cluster, mounting(volume("new")))
-    cluster.remove("svc-db")
-    cluster.wait(20)
-    again = service("", volume("new"), volume("cache", "/cache"))
-    assert kinds(cluster, lambda: cluster.create(again, "again")) == []
+def test_a_reader_has_data_too() -> None:
+    cluster = started(service("", volume(read_only=True), name="web"), started(service()))
+    assert updated(cluster, mounting(volume("new")), "svc-web") == [OTHER]
 
 
 def test_new_anonymous_volumes_of_a_project_were_asked_for() -> None:
-    labels = {ANONYMOUS_LABEL: "", "covey.stack.made-by": "compose"}
-    cluster = started(service("", volume("one", labels=labels)))
-    assert updated(cluster, mounting(volume("two", labels=labels))) == []
-    assert updated(cluster, mounting(volume("named"))) == [NO_FILES]
+    cluster = started(service("", volume("one", labels=ANONYMOUS)))
+    assert updated(cluster, mounting(volume("two", labels=ANONYMOUS))) == []
+    assert updated(cluster, mounting(volume("named"))) == [OTHER]
 
 
-def test_a_refusal_changes_nothing_and_names_the_way_out() -> None:
-    cluster = started(service(), DataCluster(REFUSING))
-    index = cluster.tables.index
-    with pytest.raises(
-        FailedPrecondition, match=r"(?s)task db\.1 will have .*\nThis cluster refuses.*--accept-risk"
-    ):
-        updated(cluster, mounting(volume("new")))
-    assert cluster.tables.index == index
-    assert updated(cluster, mounting(volume("new")), accepted=True) == [NO_FILES]
-
-
-@pytest.mark.parametrize("old", [folder(), nfs()])
-def test_a_service_without_replicas_has_data_that_no_slot_claims(old) -> None:
-    cluster = started(service("", old))
-    cluster.scale("svc-db", 0)
+def test_a_removal_renews_anonymous_volumes() -> None:
+    spec = service("", volume("db-data-1f0c2a-{{.Service.ID}}-{{.Task.Slot}}", labels=ANONYMOUS))
+    cluster, _ = created_again(spec, spec)
+    cluster.remove("x" * 25)
     cluster.wait(20)
-    assert updated(cluster, lambda spec: spec_with(spec, ["image=next"])) == []
-    assert updated(cluster, mounting(folder("/other"))) == [OTHER]
-    never_ran = started(service("replicas=0", old))
-    assert updated(never_ran, mounting(folder("/other"))) == []
+    assert cluster.binding(f"db-data-1f0c2a-{'x' * 25}-1") is not None
+    assert not any("x" * 25 in each.text for each in risks(cluster, lambda: cluster.create(spec, "y" * 25)))
 
 
-def test_a_reader_has_data_in_the_copy_that_the_writer_has_left() -> None:
-    cluster = started(service("", volume(read_only=True), name="web"), started(service()))
-    updated(cluster, on("b"))
-    assert updated(cluster, mounting(volume("new")), "svc-web") == [NO_FILES]
-
-
-def test_a_slot_has_the_files_of_the_task_that_still_runs() -> None:
-    cluster = started(service(update=UpdateConfig(order=UpdateOrder.START_FIRST)))
-    cluster.holds = lambda task, state: state is TaskState.RUNNING
-    assert updated(cluster, mounting(volume("new"))) == [NO_FILES]
-    assert [each.status.state for each in cluster.live("svc-db")].count(TaskState.STARTING) == 1
-    assert kinds(cluster, lambda: cluster.roll_back("svc-db")) == []
-    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", mounting()))
-    assert "its data in volume data" in risk.text
-
-
-def test_a_volume_that_was_given_up_for_a_folder_is_not_missed_again() -> None:
-    cluster = started(service())
-    assert updated(cluster, mounting(folder())) == [OTHER]
-    cluster.remove("svc-db")
-    cluster.wait(20)
-    assert kinds(cluster, lambda: cluster.create(service("", folder()), "again")) == []
-
-
-def test_mounts_that_change_and_change_back_at_no_replicas_are_reported_once() -> None:
-    cluster = started(service("", folder()))
-    kinds(cluster, lambda: cluster.scale("svc-db", 0))
-    assert updated(cluster, mounting(nfs())) == [OTHER]
-    assert updated(cluster, lambda _: service("", folder())) == []
-
-
-def test_a_folder_is_still_data_between_a_scale_from_zero_and_the_first_start() -> None:
-    cluster = started(service("", folder()))
-    kinds(cluster, lambda: cluster.scale("svc-db", 0))
-    cluster.scale("svc-db", 1)
-    assert updated(cluster, mounting(nfs())) == [OTHER]
-
-
-def test_an_old_task_on_a_lost_node_does_not_stand_for_a_slot_that_was_scaled_away() -> None:
-    cluster = started(service())
-    cluster.set_node("a", NodeState.DOWN)
-    cluster.wait(20)
-    updated(cluster, on("b"))
-    updated(cluster, mounting(volume("new")))
-    kinds(cluster, lambda: cluster.scale("svc-db", 0))
-    assert [each.node_id for each in cluster.tables.all(Task)] == ["a"]
-    assert updated(cluster, mounting(volume())) == [OLDER]
-
-
-@pytest.mark.parametrize("mount", [nfs(), folder()], ids=["file server", "folder"])
-def test_a_slot_remembers_its_files_through_more_rejected_tasks_than_its_history_holds(mount) -> None:
-    cluster = started(service("", mount))
-    (ran,) = cluster.running("svc-db")
-    cluster.fails = lambda task: TaskState.FAILED if task.id == ran.id else TaskState.REJECTED
-    cluster.wait(600)
-    assert [each.status.state for each in cluster.tasks("svc-db")].count(TaskState.FAILED) == 1
-    assert len(cluster.tasks("svc-db")) == 6
-    cluster.fails = lambda task: None
-    assert updated(cluster, mounting(volume("new"))) == [NO_FILES]
-    assert len(cluster.tasks("svc-db")) == 5
-
-
-def test_a_slot_that_has_run_without_its_earlier_volume_is_not_reported_again() -> None:
-    cluster = started(service("replicas=2"))
-    cluster.remove("svc-db")
-    cluster.wait(20)
-    bare = mounting()(service("replicas=2"))
-    assert kinds(cluster, lambda: cluster.create(bare, "again")) == [NO_FILES]
-    assert kinds(cluster, lambda: cluster.scale("again", 1)) == []
-    assert kinds(cluster, lambda: cluster.scale("again", 2)) == []
+@pytest.mark.parametrize("becomes_global", [False, True])
+def test_another_mode_is_reported_once(becomes_global: bool) -> None:
+    modes = [service(), replace(service(), mode=GLOBAL)]
+    cluster, found = created_again(*(modes if becomes_global else reversed(modes)))
+    assert found == [RiskKind.OTHER_SCOPE]
+    if becomes_global:
+        cluster.remove("x" * 25)
+        cluster.wait(20)
+        assert kinds(cluster, lambda: cluster.create(modes[1], "third")) == []
