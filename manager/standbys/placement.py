@@ -3,12 +3,12 @@
 from collections.abc import Collection
 
 from covey.model.names import node_name
-from covey.model.objects import Node
+from covey.model.objects import Node, Volume
 from covey.model.standbys import standby_node
-from manager.control.volumes.move_plan import directories_at, name_conflict
+from manager.control.volumes.move_plan import name_conflict
 from manager.control.volumes.users import Room
 from manager.store.lookup import name_of_node
-from manager.store.view import View
+from manager.store.view import BY_VOLUME, View
 from manager.volumes.standby_records import with_standbys
 
 from .sets import StandbySet, node_fault
@@ -61,10 +61,9 @@ class StandbyNodes:
             able_first = sorted(obstacles, key=lambda id: bool(node_fault(view, id)))
             reasons = "; ".join(obstacles[id] for id in able_first[:_OBSTACLES_SHOWN])
             return "", f"no other node can keep it: {reasons or 'add a node'}"
-        # `--move-volumes` drains a node only after its moves, so the one that a switch has just left comes last.
-        staying = [
-            e for e in feasible if not any(v.retirement for v in directories_at(view, e.id, each.names[0]))
-        ]
+        # `--move-volumes` drains a node only after its moves, so the one that a switch has last left comes last.
+        last = max(view.find(Volume, BY_VOLUME, each.names[0]), key=lambda volume: volume.left_ns)
+        staying = [node for node in feasible if not last.left_ns or node.id != last.home]
         return self._room_for(each).choose(each.slots, staying or feasible).id, ""
 
     def reserve(self, each: StandbySet, node: Node) -> str:

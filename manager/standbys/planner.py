@@ -95,7 +95,7 @@ class StandbyPlanner:
         if not is_wanted:
             self._set_aside(draft, volume, now_ns)
             records.amend(draft, replace(volume, standby=None))
-        elif standby_node(volume) == volume.home:  # a restore or a choice has made that node the home
+        elif standby_node(volume) == volume.home:  # a restore has made that node the home
             self._set_aside(draft, volume, now_ns)
             place_standby(draft, volume, "")
 

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from covey import limits
 from covey.derived.bindings import bound_mounts
-from covey.model.binding_owners import owning_slot, services_of
+from covey.model.binding_owners import services_of
 from covey.model.cluster_images import image_reference
 from covey.model.names import node_name
 from covey.model.objects import Binding, Node, Revision, Service, Task, Volume
@@ -14,7 +14,7 @@ from covey.model.standbys import covered_mounts, is_complete
 from covey.model.states import NodeState, OperationKind, VolumeFault, VolumeState
 from covey.model.updates.stable_revision import current_revision, stable_revision
 from covey.model.volume_moves import move_operation
-from manager.control.volumes.users import BoundSlot, bound_slots
+from manager.control.volumes.users import BoundSlot, bound_slots, own_slots
 from manager.scheduler.sidecars import sidecar_services
 from manager.store.view import BY_BOUND, BY_NAME, BY_SERVICE, BY_STANDBY, BY_VOLUME, View
 from manager.volumes.homes import Indexed
@@ -115,7 +115,7 @@ def _specs(view: View, service: Service) -> tuple[ServiceSpec, ServiceSpec]:
 def _covered_volumes(view: View, service: Service, spec: ServiceSpec) -> Iterator[Volume]:
     """Yield the volumes of the slots that have run, as soon as their homes have made them."""
     mounts, bindings = covered_mounts(spec), view.find(Binding, BY_SERVICE, service.name)
-    slots = {*range(1, (spec.mode.replicas or 1) + 1), *filter(None, map(owning_slot, bindings))}
+    slots = {*range(1, (spec.mode.replicas or 1) + 1), *own_slots(spec, bindings)}
     for slot in sorted(slots):
         for mount, binding, volume in bound_mounts(
             Indexed(view), spec, Task(service_id=service.id, slot=slot)

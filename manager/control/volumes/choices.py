@@ -20,6 +20,7 @@ from covey.model.assignments import ReportedVolume
 from covey.model.binding_owners import CLUSTER, is_of_node
 from covey.model.names import listed, node_name
 from covey.model.objects import Binding, Node, SpareCopy, Task, Volume, VolumeMark
+from covey.model.standbys import standby_node
 from covey.model.states import NodeState, OperationKind, VolumeFault
 from covey.model.volume_marks import fault_of
 from covey.model.volume_states import IN_DOUBT, NEW, OLD
@@ -30,6 +31,7 @@ from manager.store.view import BY_BOUND, BY_NODE, BY_REPLACED, BY_VOLUME
 from manager.volumes import doubts, records, spares
 from manager.volumes.homes import Indexed
 from manager.volumes.rewinds import note_rewound
+from manager.volumes.standby_records import place_standby
 from manager.volumes.upgrade import require_migrated, require_upgraded_node
 
 from .move_plan import check_not_busy, check_stoppable, directories_at, no_such_volume
@@ -262,7 +264,7 @@ class _Chooser:
         coming = [each for each in bindings if each.volume_id != chosen.id]
         for each in coming:
             self._changed.add(each.volume_id)
-            bound = records.bind(draft, each.owner, chosen)
+            bound = draft.get(Binding, records.bind(draft, each.owner, chosen).id) or each
             draft.put(replace(bound, replaced_id="", users=each.users, addresses=each.addresses))
         if coming:
             note_rewound(draft, chosen)
@@ -292,6 +294,9 @@ class _Chooser:
         if chosen.generation > bound.generation:
             note_rewound(draft, bound)
             bound = spares.note_new_files(draft, bound, self._now_ns)
+        if standby_node(bound) == self._node.id:
+            spares.set_aside(draft, bound)
+            bound = place_standby(draft, bound, "")
         records.remove(draft, chosen)
         if (home := draft.get(Node, bound.home)) is not None:
             left = records.leave(

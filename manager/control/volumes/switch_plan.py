@@ -4,8 +4,8 @@ from collections.abc import Collection, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from covey.derived.copy_advice import ways_back
-from covey.derived.known_copies import down_at_ns
+from covey.derived.known_copies import CopyKind, KnownCopies, down_at_ns
+from covey.derived.lost_data import services_needing
 from covey.derived.recovery_plan import RecoverySwitch
 from covey.errors import FailedPrecondition
 from covey.model.binding_owners import is_of_node, owning_slot, services_of
@@ -16,7 +16,8 @@ from covey.model.standbys import is_complete, late_after_ns, standby_node
 from covey.model.states import AdviceKind, NodeState, OperationKind
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import is_folder
-from covey.wording.advice import hint_text
+from covey.wording.advice import advice_command
+from covey.wording.ways_back import ways_among
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_BOUND, BY_NODE, View
 from manager.volumes import records
@@ -98,17 +99,15 @@ def _left_out(bundle: VolumeBundle, move: PlannedMove, restored: Collection[str]
 
 def _without_standby(view: View, bundle: VolumeBundle) -> str:
     """Say how each volume's slots go on without it: by the best other copy, or empty."""
-    steps, empty = list[Advice](), list[Advice]()
+    known, names, steps = KnownCopies(view), NodeNames(view.all(Node)), list[str]()
     for source in bundle.sources:
-        if others := [each for each in ways_back(view, source) if each.kind is not AdviceKind.RECOVER]:
-            steps.append(others[0])
-        else:
-            empty += (Advice(AdviceKind.START_EMPTY, e.service) for e in bundle.slots if e.follows(source))
-    names = NodeNames(view.all(Node))
-    return (
-        ", and ".join(hint_text([e], names) for e in dict.fromkeys((*steps, *empty)))
-        or "no other copy is known"
-    )
+        others = [e for e in known.beside(source) if e.kind != CopyKind.STANDBY and e.node_id != source.home]
+        if ways := ways_among(known, others):
+            steps.append(ways)
+        elif writers := " ".join(dict.fromkeys(services_needing(view, source))):
+            empty = advice_command(Advice(AdviceKind.START_EMPTY, writers), names)
+            steps.append(f"give up volume {source.name}, which has no known backup ({empty})")
+    return ", and ".join(sorted(set(steps), reverse=True)) or "no other copy is known"  # restores come first
 
 
 def awaits_retirement(view: View, move: PlannedMove) -> bool:
@@ -158,6 +157,7 @@ def _standby_bundles(view: View, node_id: str, without: Collection[str]) -> list
     Those of removed services have no slots.
     """
     sources = [each for each in view.find(Volume, BY_NODE, node_id) if _usable_standby(view, each)]
+    sources.sort(key=lambda each: each.name)
     found = list[VolumeBundle]()
     for bundle in find_bundles(view, sources, bound_slots(view) if sources else ()):
         target_id = standby_node(bundle.sources[0])

@@ -1,5 +1,6 @@
 """Finds the slots and tasks that depend on a volume, and whether another node could run them."""
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from shlex import quote
@@ -9,8 +10,9 @@ from covey.derived.bindings import bound_mounts, uses_own_node
 from covey.model.binding_owners import owning_service, owning_slot
 from covey.model.names import task_name
 from covey.model.objects import Binding, Node, Revision, Service, Task, Volume
+from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
-from covey.model.volumes import local_mounts, volume_name
+from covey.model.volumes import local_mounts, member_mounts, volume_name
 from manager.orchestrator.slots import is_live
 from manager.scheduler.demand import Reservation
 from manager.scheduler.feasibility import build_node_set
@@ -76,15 +78,26 @@ def bound_slots(view: View, among: Iterable[Service] | None = None) -> list[Boun
     return [slot for some in slots.values() for slot in some if slot.volumes]
 
 
+def own_slots(spec: ServiceSpec, bindings: Iterable[Binding]) -> set[int]:
+    """Return the slots of a service that own one of these bindings, or have their number in its name."""
+    found, mounts = set[int](), member_mounts(spec)
+    for binding in bindings:
+        if owning_service(binding) == spec.name and (slot := owning_slot(binding)) is not None:
+            found.add(slot)
+        for slot in map(int, re.findall("[0-9]{1,9}", binding.name) if mounts else ()):
+            if any(volume_name(each, spec, Task(slot=slot), Node()) == binding.name for each in mounts):
+                found.add(slot)
+    return found
+
+
 def _slots_of(view: View, service: Service) -> Iterator[BoundSlot]:
-    """Yield the slots of a service that own a binding, or whose tasks run or will run again."""
+    """Yield the slots of a service that have a volume of their own, or whose tasks run or will run again."""
     revision, bindings = view.get(Revision, service.revision_id), view.find(Binding, BY_SERVICE, service.name)
     if revision is None or uses_own_node(spec := revision.spec) or not (bindings or local_mounts(spec)):
         return
     group = read_group(view, (service.id, revision.id))
     assert group is not None, "it has that revision"
-    owned = (owning_slot(each) for each in bindings if owning_service(each) == service.name)
-    by_slot = {number: list[Task]() for number in owned if number is not None}
+    by_slot = {number: list[Task]() for number in own_slots(spec, bindings)}
     runs_again = not spec.mode.kind.job or spec.schedule is not None
     for task in view.find(Task, BY_SERVICE, service.id):
         if task.desired_state < TaskState.REMOVE and (runs_again or is_live(task) or task.slot in by_slot):

@@ -175,7 +175,9 @@ def test_full_disks_stop_the_streams_and_not_the_services(two_hosts: Pair) -> No
     until_sent(pair.dev)
     pair.move()
     with pair.filled(pair.source, 100 * MB):
-        assert "stays on" in pair.dev.covey("volume", "move", *APPS, "--to", pair.standby, timeout_s=600)
+        assert "stays in the trash" in pair.dev.covey(
+            "volume", "move", *APPS, "--to", pair.standby, timeout_s=600
+        )
         pair.source, pair.standby = pair.standby, pair.source
         pair.check("a move by copying")
 

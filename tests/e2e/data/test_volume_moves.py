@@ -11,16 +11,17 @@ from pathlib import Path
 
 import pytest
 
-from cli.commands.volume.moves import _accept_files
 from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
-from covey.client.volume_moves import MoveStep, VolumeMover, _no_files
+from covey.client.stored_volumes import read_volumes
+from covey.client.volume_moves import MoveStep, VolumeMover
 from covey.client.volume_removal import remove_volumes
-from covey.client.volume_restores import restore_volume
 from covey.client.volumes import NodeVolume
-from covey.errors import FailedPrecondition, NotFound
+from covey.errors import FailedPrecondition
+from covey.model.objects import Volume
+from covey.model.states import VolumeState
 from tests.support.clusters.dev_cluster import DevCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
@@ -31,13 +32,15 @@ FILE_BYTES = 64 << 20
 @pytest.fixture(autouse=True)
 def _volume_on_w1(dev: DevCluster) -> Iterator[None]:
     dev.covey("volume", "create", "--node", "w1", "--label", "tier=db", "moving")
-    dev.until("its report", lambda: dev.call(lambda client: client.list_volume_locations("moving")))
+    dev.until("its report", lambda: counting(dev))
     yield
     dev.power_on()
     dev.covey("node", "update", "--availability", "active", "w1")
     dev.sweep()
     dev.until("its removal", lambda: dev.covey("volume", "rm", "--force", "moving") is not None)
-    dev.until_none("locations", lambda: dev.call(lambda client: client.list_volume_locations("moving")))
+    dev.until_none("volumes", lambda: counting(dev))
+    if entries := [str(each["id"]) for each in dev.rows("trash", "ls") if each["name"] == "moving"]:
+        dev.covey("trash", "rm", "--force", *entries)
 
 
 def files(dev: DevCluster, node: str) -> Path:
@@ -46,10 +49,9 @@ def files(dev: DevCluster, node: str) -> Path:
 
 def counting(dev: DevCluster) -> list[str]:
     """The nodes whose copy counts, once no move is under way."""
-    locations = dev.call(lambda client: client.list_volume_locations("moving"))
-    names = {node.id: node.description.hostname for node in dev.call(lambda client: client.nodes())}
-    at_rest = not any(each.move for each in locations)
-    return [names[each.node_id] for each in locations if at_rest and not each.superseded]
+    volumes = list(dev.call(lambda client: read_volumes(client, "moving")).all(Volume))
+    at_rest = not any(each.operation for each in volumes)
+    return [each.home_name for each in volumes if at_rest and each.state is not VolumeState.OLD]
 
 
 async def move_to_w2(dev: DevCluster, show: Callable[[MoveStep], None], timeout_s: float = 60) -> None:
@@ -60,29 +62,20 @@ async def move_to_w2(dev: DevCluster, show: Callable[[MoveStep], None], timeout_
         await VolumeMover(channel, planned, nodes, {"moving": NodeVolume("moving")}, (), show).run(timeout_s)
 
 
-def test_no_command_relies_on_the_report_of_a_removed_volume(
-    dev: DevCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    w2 = dev.call(lambda client: client.get_node("w2"))
-    dev.covey("volume", "create", "--node", "w2", "moving")
-    old = dev.until(
-        "its report", lambda: dev.call(lambda client: client.list_volume_locations("moving", w2.id))
-    )
-
-    async def outdated(*_: object) -> object:
-        return old
-
-    with monkeypatch.context() as patch:
-        patch.setattr(ClusterClient, "list_volume_locations", outdated)  # as if w2's reports were delayed
-        patch.setattr(limits, "volume_report_wait_s", 0.3)
-        (note,) = dev.call(lambda client: remove_volumes(client, ["moving"], [w2])).notes
-        assert "may still count on volume moving on w2" in note
-        with pytest.raises(NotFound, match="no volume moving on node w2"):
-            asyncio.run(_accept_files(Host(dev.paths.socket("m1")), "moving", w2))
-        with pytest.raises(FailedPrecondition, match="for node w2 to report volume moving"):
-            asyncio.run(move_to_w2(dev, lambda _: None, timeout_s=1))
-        restored = dev.call(lambda client: restore_volume(client, "moving", _no_files(), [w2]))
-    assert "tasks may not find it yet" in restored.warnings[-1]
+def test_a_move_is_undone_from_the_trash_and_a_removal_takes_only_the_old_copy(dev: DevCluster) -> None:
+    (files(dev, "w1") / "rows").write_text("first")
+    dev.create("db", "--mount", "source=moving,target=/data", dev.tools, "idle")
+    assert "stays in the trash of w1" in dev.covey(*MOVE)
+    (files(dev, "w2") / "rows").write_text("second")
+    for node, rows in (("w1", "first"), ("w2", "second")):
+        assert f"on {node} is now the active copy" in dev.covey("volume", "use", "moving", "--node", node)
+        assert (list(dev.spread("db")), (files(dev, node) / "rows").read_text()) == ([node], rows)
+    dev.until("the retirement", lambda: not files(dev, "w1").exists())
+    dev.covey("volume", "rm", "--node", "w1", "moving")
+    assert (counting(dev), list(dev.spread("db"))) == (["w2"], ["w2"])
+    for node in ("w1", "w2"):  # no move waits for a person to remove an old copy
+        dev.covey("volume", "move", "moving", "--to", node)
+        assert (list(dev.spread("db")), (files(dev, node) / "rows").read_text()) == ([node], "second")
 
 
 def test_a_removal_says_if_its_node_has_too_many_volumes_to_report_it(
@@ -109,10 +102,11 @@ def test_a_copy_that_differs_does_not_count_and_the_next_move_replaces_it(dev: D
 
     with pytest.raises(FailedPrecondition, match="the copy of volume moving on node w2 differs"):
         asyncio.run(move_to_w2(dev, write_meanwhile))
-    assert (counting(dev), (files(dev, "w2") / "rows").read_text()) == (["w1"], "1")
-    assert "covey volume rm --force --node w1 moving" in dev.covey(*MOVE)
+    assert counting(dev) == ["w1"]
+    assert "covey volume rm --node w1 moving" in dev.covey(*MOVE)
     assert (counting(dev), (files(dev, "w2") / "rows").read_text()) == (["w2"], "2")
-    assert [row["node"] for row in dev.rows("volume", "ls", "--filter", "label=tier=db")] == ["w1", "w2"]
+    dev.until("the retirement", lambda: not files(dev, "w1").exists())
+    assert [row["node"] for row in dev.rows("volume", "ls", "--filter", "label=tier=db")] == ["w2"]
 
 
 def start_writer(dev: DevCluster) -> bytes:

@@ -65,7 +65,6 @@ class RowChecker:
         return self._current[name].home == node_id
 
     def on_commit(self, commit: Commit) -> None:
-        earlier = {e.before.name: e.before for e in commit.changes if isinstance(e.before, Binding)}
         for change in commit.changes:
             if isinstance(change.after, Volume):
                 self._check_change(change.before or change.after, change.after)
@@ -73,7 +72,7 @@ class RowChecker:
             volume = self.world.tables.get(Volume, binding.volume_id)
             before, self._current[volume.name] = self._current.get(volume.name, volume), volume
             if (before.id, before.home) != (volume.id, volume.home):
-                self._on_other_files(before, volume, earlier.get(volume.name, binding))
+                self._on_other_files(before, volume, binding)
 
     def _check_change(self, before: Volume, after: Volume) -> None:
         if after.state is not VolumeState.OLD and after.fault not in (
@@ -102,9 +101,9 @@ class RowChecker:
             self._committed[name] = set(has)
         elif is_complete(before):
             raise InvariantViolation(f"the slots of volume {name} start empty, although it has a standby")
-        elif self._committed[name] and not binding.may_start_empty:
+        elif self._committed[name] and (name != "notes" or binding.replaced_id != before.id):
             raise InvariantViolation(
-                f"the slots of volume {name} start empty, although their wait has not ended"
+                f"the slots of volume {name} start empty without a limited wait, or silently"
             )
         else:
             self._committed[name] = set()

@@ -9,13 +9,15 @@ from covey.ids import new_id
 from covey.model.assignments import ReportedTrash, ReportedVolume, TrashReport
 from covey.model.objects import VolumeMark
 from covey.model.volume_moves import PlannedMove, moved_mark
+from covey.model.volume_sharing import SEPARATE
 from covey.trash.entries import entry_id
 from manager.control.volumes.choices import Choice, InTrash, use_files
 from manager.control.volumes.move_plan import plan_moves
 from manager.control.volumes.moves import begin_move, end_move, renew_move, target_marks
 from manager.store.draft import Draft
 from manager.volumes.spares import record_trash
-from tests.support.planners.data_cluster import DataCluster
+from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
+from tests.support.planners.scenario import FRESH, spec_with
 
 T = TypeVar("T")
 
@@ -25,6 +27,18 @@ class MovingCluster(DataCluster):
         results = list[T]()
         self.write(lambda draft: results.append(change(draft)))
         return results[0]
+
+    def deploy_separate(self, words: str = "") -> str:
+        """Deploy `db` with two replicas that have files of their own, on b and c."""
+        spec = with_mounts(
+            spec_with(replace(FRESH, name="db"), ["replicas=2", *words.split()]), mount("data")
+        )
+        placement = replace(spec.task.placement, volume_sharing=SEPARATE)
+        self.only("b", "c")
+        id = self.create(replace(spec, task=replace(spec.task, placement=placement)))
+        self.run(1)
+        self.only("a", "b", "c")
+        return id
 
     def begin(self, to: str, *names: str, source: str = "") -> PlannedMove:
         (planned,) = plan_moves(self.tables, names or ["data"], to, source)
@@ -82,7 +96,8 @@ class MovingCluster(DataCluster):
         try:
             done = self.call(choose)
         except InTrash as refusal:
-            assert all(refusal.entries.values()), "the node has yet to retire them"
+            if not all(refusal.entries.values()):
+                raise
             for each, id in refusal.entries.items():
                 self.take_from_trash(node_id, id)
                 names.add(each)
@@ -103,7 +118,7 @@ class MovingCluster(DataCluster):
                 name=each.name,
                 removed_ns=at,
                 is_permanent=True,
-                volume_id=each.mark.id if each.mark else "",
+                volume_id=each.mark.id,
             )
             for at, (id, each) in enumerate(self._trash_entries(node_id).items(), 1)
         )

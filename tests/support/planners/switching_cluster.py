@@ -101,7 +101,7 @@ class RenamingCluster(SwitchingCluster):
     def kinds(self, name: str) -> list[str]:
         return [each.kind for each in KnownCopies(self.tables).of_volume(name)]
 
-    def carry_out(self, service: str = "") -> None:
+    def recover_all(self, service: str = "") -> None:
         plan = self.recover(service)
         for switch in plan.switches:
             self.switch(switch.move)

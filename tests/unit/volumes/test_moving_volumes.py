@@ -3,21 +3,22 @@
 from collections.abc import Callable
 
 import pytest
+from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import AlreadyExists, CoveyError, FailedPrecondition, InvalidArgument, NotFound
-from covey.model.missing_data import left_data
-from covey.model.objects import VolumeLocation
-from covey.model.specs import ClusterSpec
-from covey.model.states import Availability, NodeState, TaskState
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.data_reports import left_data
+from covey.model.objects import Volume
+from covey.model.specs import Mount
+from covey.model.states import Availability, MountKind, NodeState, TaskState, VolumeState
 from manager.control.nodes import remove_node
 from manager.control.volumes.move_plan import plan_drain, plan_moves
-from manager.control.volumes.moves import begin_move
-from tests.support.planners.data_cluster import mount, with_constraints
+from manager.control.volumes.moves import check_planned, end_move
+from tests.support.planners.data_cluster import mount
 from tests.support.planners.moving_cluster import MovingCluster
 
 LEASE_S = limits.volume_move_lease_ms / 1000
-EARLIER_RELEASE = ClusterSpec()
 
 
 def test_a_task_stops_waits_and_starts_on_the_target() -> None:
@@ -27,15 +28,18 @@ def test_a_task_stops_waits_and_starts_on_the_target() -> None:
     assert (move.volumes, move.service_ids) == (("data",), (id,))
     assert cluster.renew(move) == "db.1 to stop"
     cluster.run(1)
-    assert cluster.renew(move) == "node a to report volume data"
-    with pytest.raises(FailedPrecondition, match="still waits for node a"):
+    assert cluster.renew(move) == ""
+    with pytest.raises(FailedPrecondition, match="on node a does not have its present files"):
         cluster.end(move)
     assert [task.status.err for task in cluster.live(id)] == ["waits while volume data is moved to node a"]
     cluster.complete(move)
     (task,) = cluster.running(id)
     assert (task.node_id, task.missing_data, task.status.err) == ("a", None, "")
-    old = cluster.location("c")
-    assert (old.superseded, old.claims, old.left_by) == (True, (), ())
+    assert (task.volume_ids, cluster.disks["c"], len(cluster.node_disks.trash["c"])) == (
+        (move.marks[0].id,),
+        {},
+        1,
+    )
     assert cluster.end(move), "the request can be repeated"
     assert cluster.end(move, verified=False), "and it is too late to call the move off"
 
@@ -63,7 +67,7 @@ def test_after_a_move_is_called_off_the_source_counts_and_it_can_be_repeated(
         assert cluster.where(id) == []
     cluster.wait(6)
     assert cluster.where(id) == ["c"]
-    assert (cluster.location("a") is not None) == copied
+    assert (cluster.disks["a"], len(cluster.node_disks.trash["a"])) == ({}, copied)
     for late in (cluster.renew, cluster.end):
         with pytest.raises(FailedPrecondition, match="have received no progress report on the move"):
             late(move)
@@ -99,45 +103,98 @@ def test_a_lease_ends_although_the_first_plan_for_that_is_refused() -> None:
 
     def interfere() -> None:
         cluster.interfere = None
-        cluster.volume("a", "data")
+        cluster.node_disks.write_to("c", "data")
+        cluster.report_volumes("c")
 
     cluster.interfere = interfere
     cluster.run(6)
     assert (cluster.refusals, cluster.where(id)) == (1, ["c"])
 
 
-def test_a_leftover_attracts_nobody_until_a_backup_is_restored_to_it() -> None:
+@pytest.mark.parametrize("is_late", [False, True])
+def test_what_a_cancelled_move_has_copied_attracts_nobody_and_blocks_no_move(is_late: bool) -> None:
     cluster = MovingCluster()
     cluster.volume("c", "data", used=True)
     move = cluster.begin("a")
-    cluster.volume("a", "data")
+    cluster.copy(move)
+    copied = cluster.disks["a"]["data"]
     cluster.end(move, verified=False)
-    cluster.volume("a", "data", used=True)  # the copy is completed only now
     id = cluster.deploy()
-    assert cluster.where(id) == ["c"]
-    with pytest.raises(FailedPrecondition, match="left over from a cancelled move"):
-        cluster.use("a")
+    if is_late:  # the copy is completed only now
+        cluster.disks["a"]["data"] = copied
     cluster.set_node("c", NodeState.DOWN)
     cluster.run(2)
     assert cluster.where(id) == []
-    cluster.volume("a", "data", used=True, restored_ns=1)
-    cluster.run(2)
-    assert (cluster.where(id), cluster.location("a").leftover) == (["a"], False)
+    with pytest.raises(CoveyError, match="is empty" if is_late else "no volume data on node a"):
+        cluster.use("a")
+    cluster.set_node("c", NodeState.READY)
+    cluster.move("a")
+    assert cluster.where(id) == ["a"]
 
 
-def test_a_leftover_that_a_task_has_written_to_is_not_overwritten() -> None:
+def test_an_old_copy_that_is_out_of_the_trash_is_not_overwritten() -> None:
+    cluster = MovingCluster()
+    cluster.deploy_on_c()
+    cluster.move("a")
+    cluster.disks["c"]["data"] = cluster.node_disks.trash["c"].pop()
+    cluster.run(1)
+    with pytest.raises(AlreadyExists, match="an old copy"):
+        cluster.begin("c")
+
+
+def test_a_move_ends_before_any_report_and_whatever_the_source_has_stamped() -> None:
     cluster = MovingCluster()
     id = cluster.deploy_on_c()
     move = cluster.begin("a")
+    cluster.silent.add("a")
+    cluster.run(1)
     cluster.copy(move)
-    cluster.end(move, verified=False)
-    for node in "ac":
-        cluster.update(id, lambda spec, node=node: with_constraints(spec, f"node.hostname=={node}"))
-        cluster.run(3)
-        assert cluster.where(id) == [node]
-    cluster.update(id, with_constraints)
-    with pytest.raises(AlreadyExists, match="an old copy"):
+    made = cluster.disks["a"].pop("data")
+    for _ in range(3):
+        cluster.node_disks.write_to("c", "data")
+    cluster.run(1)
+    assert cluster.call(lambda draft: end_move(draft, move, verified=True, made=[made]))
+    cluster.disks["a"]["data"] = made
+    cluster.silent.clear()
+    cluster.run(1)
+    assert (cluster.where(id), cluster.location("a").state) == (["a"], VolumeState.READY)
+
+
+def test_a_move_is_not_begun_or_completed_once_its_source_has_other_files() -> None:
+    cluster = MovingCluster()
+    cluster.deploy_on_c()
+    (planned,) = plan_moves(cluster.tables, ["data"], "a")
+    cluster.restore_volume("c", "data")
+    with pytest.raises(FailedPrecondition, match="has got other files"):
+        cluster.begin_planned(planned)
+    cluster.copy(move := cluster.begin("a"))
+    cluster.restore_volume("c", "data")
+    with pytest.raises(FailedPrecondition, match="does not have its present files"):
+        cluster.end(move)
+    cluster.lose_volume("c", "data")
+    with pytest.raises(FailedPrecondition, match="have vanished from node c"):
+        cluster.renew(move)
+
+
+def test_nothing_is_moved_or_chosen_before_the_migration() -> None:
+    cluster = MovingCluster()
+    cluster.deploy_on_c()
+    cluster.set_cluster(volumes_migrated=False)
+    with pytest.raises(FailedPrecondition, match="moving a volume"):
         cluster.begin("a")
+    with pytest.raises(FailedPrecondition, match="choosing the files of a volume"):
+        cluster.use("c")
+
+
+def test_a_written_folder_is_left_only_if_that_is_accepted() -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy_on_c("db", "", mount("data"), Mount(MountKind.BIND, "/srv/files", "/files"))
+    with pytest.raises(FailedPrecondition, match="/srv/files"):
+        cluster.risks_of(lambda: cluster.begin("a"))
+    with pytest.raises(FailedPrecondition, match="is a folder, which a move does not copy"):
+        cluster.begin("a", "/srv/files")
+    cluster.risks_of(lambda: cluster.move("a"), accepted=True)
+    assert cluster.where(id) == ["a"]
 
 
 def test_no_new_replica_gets_a_volume_while_it_is_copied() -> None:
@@ -166,9 +223,7 @@ def test_volumes_go_together_over_all_services_that_share_them() -> None:
 
 def test_of_several_replicas_only_the_chosen_one_moves() -> None:
     cluster = MovingCluster()
-    cluster.only("b", "c")
-    id = cluster.deploy("db", "replicas=2")
-    cluster.only("a", "b", "c")
+    id = cluster.deploy_separate()
     with pytest.raises(InvalidArgument, match="2 nodes have a volume data: b, c; choose one with --from"):
         cluster.begin("a")
     with pytest.raises(AlreadyExists, match=r"which is used by db\.1; choose another node"):
@@ -249,6 +304,9 @@ REFUSALS: dict[str, Callable[[MovingCluster], object]] = {
         c.deploy("agent", "mode=global"),
     ),
     "a task of job migrate on node c; wait for it to end": job_runs,
+    "have vanished from node c": lambda c: c.lose_volume("c", "data"),
+    "upgrade a first": lambda c: c.describe("a", feature_level=FEATURE_LEVEL - 1),
+    "upgrade c first": lambda c: (c.silent.add("c"), c.describe("c", feature_level=FEATURE_LEVEL - 1)),
     "is being moved to node b; wait": lambda c: c.begin("b"),
     "another name on each node": lambda c: c.deploy("app", "", mount("data"), mount("of-{{.Node.Hostname}}")),
 }
@@ -280,7 +338,9 @@ def test_wrong_names_are_refused() -> None:
         with pytest.raises(error, match=text):
             plan_moves(cluster.tables, names, to, source)
     with pytest.raises(InvalidArgument, match="needs an id"):
-        cluster.write(lambda draft: begin_move(draft, planned))
+        check_planned(planned)
+    with pytest.raises(InvalidArgument, match="this command is older than the managers"):
+        check_planned(replace(planned, id="move", marks=()))
     cluster.deploy("app", "", mount("data"), mount("more"))
     with pytest.raises(FailedPrecondition, match="now need volume more, too"):
         cluster.begin_planned(planned)
@@ -308,21 +368,20 @@ def test_a_move_is_not_completed_if_one_of_its_nodes_is_lost(node: str) -> None:
     with pytest.raises(FailedPrecondition, match="was removed"):
         cluster.renew(move)
     cluster.wait(LEASE_S + 2)
-    assert not any(each.move for each in cluster.tables.all(VolumeLocation))
+    assert not any(each.operation for each in cluster.tables.all(Volume))
 
 
-def test_a_move_is_not_completed_while_a_global_task_has_the_source() -> None:
+def test_a_global_task_does_not_get_the_source_of_a_move() -> None:
     cluster = MovingCluster()
     cluster.deploy_on_c()
     move = cluster.begin("a")
     cluster.copy(move)
-    cluster.deploy("agent", "mode=global constraint=node.hostname==c")
-    with pytest.raises(FailedPrecondition, match=r"waits for agent\.c to stop"):
-        cluster.end(move)
+    id = cluster.deploy("agent", "mode=global constraint=node.hostname==c")
+    assert (cluster.where(id), cluster.end(move)) == ([], True)
 
 
 def test_a_drain_spreads_the_volumes_and_no_task_starts_empty() -> None:
-    cluster = MovingCluster(EARLIER_RELEASE)
+    cluster = MovingCluster()
     cluster.only("c")
     ids = [cluster.deploy(name, "cpus=0.5", mount(name)) for name in ("one", "two", "stopped")]
     cluster.stop(ids[2])

@@ -6,9 +6,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.objects import Node, NodeReboot
-from covey.model.states import Availability, NodeState
-from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.v1.standbys_pb2 import PromoteStandbys
+from covey.model.states import Availability, NodeState, VolumeFault
 from manager.volumes.standby_records import hasten_standbys_on
 from tests.support.planners.standby_cluster import TrashCluster
 
@@ -80,10 +78,9 @@ def test_a_disk_without_the_volume_is_noticed_while_the_standby_changes_its_node
     cluster.errors["whole"] = Unavailable("too slow")
     cluster.set_node(cluster.keeper, NodeState.DOWN)
     cluster.keep(2 * OBSTACLE_S, step_s=120)
-    del cluster.nodes["c"].volumes["data"]
-    cluster.remove_volume("c", "data")
+    cluster.lose_volume("c", "data")
     cluster.keep(4)
-    assert cluster.problem("volume-gone-back")
+    assert (cluster.location("c").fault, cluster.status().node_id) == (VolumeFault.VANISHED, cluster.keeper)
 
 
 def test_a_reboot_causes_no_new_copy(cluster: TrashCluster) -> None:
@@ -140,19 +137,13 @@ def test_after_a_loss_a_free_node_gets_the_standby_at_once(cluster: TrashCluster
     cluster.set_node(cluster.third, NodeState.READY if has_third else NodeState.DOWN)
     cluster.turn("c", NodeState.DOWN)
     move = cluster.begin_planned(cluster.recovery().switches[0].move)
-    cluster.nodes[cluster.keeper].answer(promotion(cluster.keeper))
-    cluster.volume(cluster.keeper, "data", used=True)
     with pytest.raises(FailedPrecondition, match=r"waits for db\.1 to stop"):
         cluster.end(move)
-    cluster.run(1)
+    cluster.copy(move)
     assert cluster.end(move)
     cluster.keep(4)
     assert cluster.status().node_id == (cluster.third if has_third else "c")
     assert rows_on(cluster, cluster.third) == ({"first"} if has_third else None)
-
-
-def promotion(node_id: str) -> NodeCallRequest:
-    return NodeCallRequest(node_id=node_id, promote_standbys=PromoteStandbys(names=["data"]))
 
 
 def test_a_copy_that_does_not_fit_goes_to_another_node_at_once(cluster: TrashCluster) -> None:

@@ -1,25 +1,25 @@
 """The leader keeps a standby on a node that could run the tasks, says how far behind it is, and never costs data."""
 
 from contextlib import nullcontext
+from copy import deepcopy
 
 import pytest
 from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Corrupt, FailedPrecondition, InvalidArgument, ResourceExhausted, Unavailable
-from covey.model.data_waits import waits_for_ever
-from covey.model.missing_data import left_data
+from covey.model.data_reports import left_data
 from covey.model.nodes.conditions import EFFECT_EXCLUDE
 from covey.model.objects import NodeCondition
+from covey.model.reasons import TaskReason
 from covey.model.specs import Mount
-from covey.model.states import Availability, MountKind, NodeState
+from covey.model.states import Availability, MountKind, NodeState, VolumeFault
 from covey.parse.labelled_options import STANDBY
 from covey.validation.validate import check_service, doubts_about
 from manager.control.nodes import remove_node
 from manager.control.services.standby_notes import standby_warnings
-from manager.control.volumes.empty_start import start_empty
 from manager.metrics.manager_metrics import ManagerFacts, manager_families
-from tests.fakes.fake_standbys import Committed, FakeVolume, Snapshot
+from tests.fakes.fake_standbys import Committed, Snapshot
 from tests.support.planners.backup_clusters import backup_of, restore
 from tests.support.planners.data_cluster import mount, with_constraints, with_mounts
 from tests.support.planners.problems import problems_of
@@ -94,7 +94,7 @@ def test_passes_send_differences_and_commit_nothing_and_an_idle_volume_is_not_la
     cluster.add_row("new")
     cluster.keep(200)
     assert (node.standby_rows("data"), len(node.images)) == ({"new"}, 1)
-    assert (cluster.calls["whole"], cluster.calls["difference"], cluster.calls["take_snapshot"]) == (1, 1, 22)
+    assert (cluster.calls["whole"], cluster.calls["difference"], cluster.calls["take_snapshot"]) == (1, 1, 21)
     assert cluster.status().lag_ns <= INTERVAL_NS
     assert (cluster.tables.index, troubles(cluster)) == (index, [])
 
@@ -160,6 +160,39 @@ def test_a_new_leader_raises_no_alarm_and_knows_the_lag_while_the_source_is_down
     cluster.new_leader()
     cluster.keep(2)
     assert (cluster.status().equal_at_ns, troubles(cluster)) == (before.equal_at_ns, [])
+
+
+@pytest.mark.parametrize("new_leader", [False, True])
+def test_a_disk_that_is_older_than_its_standby_is_noticed_and_never_sent(new_leader: bool) -> None:
+    cluster = StandbyCluster()
+    id = cluster.add()
+    cluster.keep(10)
+    old, node = cluster.nodes["c"].image(), cluster.nodes[cluster.status().node_id]
+    cluster.add_row("newer")
+    cluster.keep(10)
+    cluster.nodes["c"].put_back(old)
+    assert cluster.location("c").stamp <= cluster.nodes["c"].volumes["data"].mark.stamp, (
+        "only the standby knows"
+    )
+    if new_leader:
+        cluster.new_leader()
+    cluster.keep(15)
+    assert (cluster.location("c").fault, cluster.where(id)) == (VolumeFault.GONE_BACK, [])
+    assert node.standby_rows("data") == {"newer"}
+
+
+def test_a_standby_whose_node_has_become_the_home_goes_to_the_trash_and_gets_another_node() -> None:
+    cluster = StandbyCluster()
+    cluster.add()
+    cluster.add_row("row")
+    cluster.keep(10)
+    keeper = cluster.status().node_id
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.nodes[keeper].volumes["data"] = deepcopy(cluster.nodes["c"].volumes["data"])
+    cluster.use(keeper)
+    cluster.keep(20)
+    assert (cluster.status().source_node_id, cluster.nodes[keeper].standbys) == (keeper, {})
+    assert cluster.nodes[cluster.status().node_id].standby_rows("data") == {"row"}
 
 
 # --- the choice of the node ---
@@ -273,7 +306,7 @@ def test_the_standby_follows_a_move_to_a_third_node() -> None:
     cluster.keep(10)
     node_id, third = cluster.status().node_id, cluster.spare_node()
     cluster.move(third)
-    cluster.nodes[third].volumes["data"] = FakeVolume("copied", frozenset(("old", "new")), is_subvolume=True)
+    cluster.add_row("new", third)
     cluster.errors["whole"] = Unavailable("cut off")
     cluster.keep(5)
     assert (cluster.status().source_node_id, cluster.nodes[node_id].standby_rows("data")) == (third, {"old"})
@@ -294,7 +327,6 @@ def test_all_tasks_of_an_existing_volume_restart_once() -> None:
     cluster.set_standby(ids[0], INTERVAL_NS)
     cluster.keep(2)
     assert [cluster.where(id) for id in ids] == [[], []]
-    cluster.nodes["c"].mount("data", has_standby=True)
     cluster.keep(60)
     assert [(cluster.where(id), len(cluster.tasks(id))) for id in ids] == [(["c"], 2), (["c", "c"], 4)]
     assert (cluster.status().equal_at_ns > 0, troubles(cluster)) == (True, [])
@@ -303,6 +335,7 @@ def test_all_tasks_of_an_existing_volume_restart_once() -> None:
 def test_a_restart_that_has_not_helped_is_not_repeated() -> None:
     cluster = StandbyCluster()
     id = cluster.add(standby=False)
+    cluster.nodes["c"].in_use = lambda name: True
     cluster.set_standby(id, INTERVAL_NS)
     cluster.keep(60)
     cluster.new_leader()
@@ -344,19 +377,15 @@ def test_a_slot_with_a_standby_starts_empty_only_on_request(loss: str) -> None:
         cluster.set_node("c", availability=Availability.DRAIN, deadline_s=0.2)
     elif loss == "vanished":
         cluster.volume("c", "data", used=True, lost=True)
-        cluster.nodes["c"].volumes["data"].rows = frozenset()
         cluster.crash(id)
     else:
-        before = cluster.revision(id).spec
-        after = with_constraints(before, "node.hostname!=c")
-        assert "covey volume move data --to NODE" in standby_warnings(cluster.tables, after, before)[0]
-        cluster.update(id, lambda _: after)
+        cluster.update(id, lambda spec: with_constraints(spec, "node.hostname!=c"))
     cluster.keep(120, step_s=5)
-    assert ([waits_for_ever(each) for each in cluster.waiting(id)], node.standby_rows("data")) == (
-        [True],
+    assert ([each.status.reason for each in cluster.waiting(id)], node.standby_rows("data")) == (
+        [TaskReason.AWAITS_DATA_FOREVER],
         {"row"},
     )
-    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.start_empty(id)
     cluster.run(2)
     assert [left_data(each) is not None for each in cluster.running(id)] == [True]
 
@@ -376,6 +405,7 @@ def test_the_source_cannot_be_removed(state: NodeState, remedy: str) -> None:
 def test_a_recovered_cluster_removes_a_lost_source_unless_its_standby_has_survived(heard: str) -> None:
     cluster = StandbyCluster("bc")
     cluster.add()
+    cluster.silent = set("abc") - set(heard)
     restore(cluster, backup_of(cluster), heard=heard, on=("a", "a"))
     cluster.set_node("c", NodeState.DOWN)
     with pytest.raises(FailedPrecondition, match="node recover c") if "b" in heard else nullcontext():
@@ -429,12 +459,14 @@ def test_a_restored_cluster_sends_and_removes_nothing_until_the_current_copy_is_
         node.snapshots[name] = {"newer": Snapshot("data of c", frozenset(("newer",)))}
         node.standbys[name] = Committed("newer", cluster.now_ns() + 60 * 10**9, "b")
     cluster.calls.clear()
+    cluster.silent.add("b")
     restore(cluster, backup, heard="ac", on=("a", "a"))
     cluster.keep(30)
     assert set(cluster.calls) == {"read_standbys"}
+    cluster.silent.clear()
     cluster.report_volumes("b")
     cluster.keep(130)
-    assert (node.standby_rows("data"), "is not confirmed" in troubles(cluster)[0]) == ({"newer"}, True)
+    assert (node.standby_rows("data"), "are not confirmed" in troubles(cluster)[0]) == ({"newer"}, True)
     cluster.use("c")
     cluster.keep(10)
     assert (node.standby_rows("data"), troubles(cluster)) == (frozenset(), [])

@@ -8,12 +8,11 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.model.objects import SwitchRecord, UnfinishedRestore, VolumeLocation
-from covey.model.states import Availability, NodeState
+from covey.model.objects import SwitchRecord, Volume, VolumeOperation
+from covey.model.states import Availability, NodeState, OperationKind
 from covey.wording.node_recovery import plan_text, question_text, switched_text
-from manager.control.volumes.empty_start import start_empty
+from manager.control.volumes.moves import target_marks
 from manager.control.volumes.switch_planner import (
-    LEAVE_WAIT_MS,
     RETRY_MS,
     SETTLE_MS,
     CallOutcome,
@@ -23,7 +22,7 @@ from manager.control.volumes.switch_planner import (
 from manager.control.volumes.switch_records import cancel_switch, find_under_way, request_switches, with_ids
 from manager.store.draft import Draft
 from manager.store.lookup import find_service
-from manager.volumes.unfinished_restores import mark_unfinished
+from manager.volumes import records
 from tests.support.planners.backup_clusters import POSTGRES
 from tests.support.planners.data_cluster import mount
 from tests.support.planners.switching_cluster import RenamingCluster
@@ -70,10 +69,9 @@ class SwitchLeader(RenamingCluster):
             step = RecoveryStep(backups=restore.backups, node_id=restore.node_id, force=restore.force)
             self.take(step, load_fails=load_fails)
             return CallOutcome(results=restore.backups)
-        created_ns = dict.fromkeys(call.move.volumes, self.now_ns())
-        for name, at_ns in created_ns.items():
-            self.volume(call.move.to_node_id, name, used=True, created_ns=at_ns)
-        return CallOutcome(created_ns=created_ns)
+        for name, mark in target_marks(self.tables, call.move).items():
+            self.receive(call.move, name, mark)
+        return CallOutcome(made=tuple(self.directories(call.move.to_node_id, call.move.volumes)))
 
     def answer(self, call: SwitchCall, outcome: CallOutcome | None = None) -> None:
         self.switches.note(call, outcome or self.act(call), self.now_ms)
@@ -87,7 +85,7 @@ class SwitchLeader(RenamingCluster):
 
     @property
     def marked(self) -> list[str]:
-        return [each.id for each in self.tables.all(VolumeLocation) if each.move]
+        return [each.id for each in self.tables.all(Volume) if each.operation]
 
 
 @pytest.fixture
@@ -210,11 +208,10 @@ def test_an_unreachable_target_is_called_again_for_a_limited_time(cluster: Switc
     assert (cluster.until_ended().error, cluster.marked) == (UNREACHABLE.error, [])
 
 
-def test_the_wait_for_the_targets_report_has_a_bound(cluster: SwitchLeader) -> None:
+def test_a_switch_does_not_end_with_a_directory_that_the_target_has_not_made(cluster: SwitchLeader) -> None:
     lose_one(cluster)
-    cluster.answer(cluster.until_call(), CallOutcome(created_ns={"data": 1}))
-    cluster.now_ms += int(limits.standby_stall_s * 1000)
-    assert "for node b to report volume data" in cluster.until_ended().error
+    cluster.answer(cluster.until_call(), CallOutcome())
+    assert "does not have its present files" in cluster.until_ended().error
 
 
 @pytest.mark.parametrize("error", ["node c is back", "node b went down", "it was cancelled", "it is damaged"])
@@ -243,7 +240,8 @@ def test_a_new_leader_replaces_only_what_an_interrupted_restore_has_left(cluster
     forced = [cluster.until_call().restore]
     cluster.elect()
     forced.append(cluster.until_call().restore)
-    cluster.write(lambda draft: mark_unfinished(draft, "b", "data", UnfinishedRestore("again")))
+    partial = VolumeOperation("restore", OperationKind.RESTORE, "b")
+    cluster.write(lambda draft: records.begin(draft, cluster.location("c"), partial))
     cluster.elect()
     forced.append(cluster.until_call().restore)
     assert [each and each.force for each in forced] == [False, False, True]
@@ -266,7 +264,6 @@ def test_a_repeated_restore_is_no_failure_if_the_node_completes_the_interrupted_
         cluster.answer(cluster.until_call(), refusal)
         cluster.advance()
     cluster.advance()
-    cluster.now_ms += LEAVE_WAIT_MS
     assert cluster.until_ended().restores[0].error == ("" if is_complete else refusal.error)
 
 
@@ -280,7 +277,6 @@ def test_the_leader_carries_out_the_restore_that_a_switch_has_left(cluster: Swit
     elif how == "failed":
         cluster.answer(cluster.until_call(), CallOutcome("it is damaged"))
     cluster.advance()
-    cluster.now_ms += LEAVE_WAIT_MS
     cluster.until_ended()
     plan, other = cluster.planned(), cluster.planned()
     (step,) = (each for each in plan.steps if each.switch_id)
@@ -306,7 +302,7 @@ def test_a_slot_that_has_gone_on_no_longer_belongs_to_its_switch(cluster: Switch
     cluster.cancel()
     cluster.run(2)
     for id in ids:
-        cluster.write(lambda draft, id=id: start_empty(draft, id, None))
+        cluster.start_empty(id)
     cluster.run(10)
     plan = with_ids(cluster.tables, cluster.recovery("db"), ["c"], cluster.rng)
     assert [each.switch_id for each in plan.steps if each.slot == "db.1" and not each.skipped] == [""]

@@ -1,24 +1,21 @@
-"""A switch is a move to a standby: planned, or after a loss. The real planner of standbys writes their rows."""
+"""A switch is a move to a standby: planned, or after a loss. The real planner of standbys places them."""
 
 import pytest
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
-from covey.model.missing_data import left_data
-from covey.model.objects import Retirement, VolumeLocation
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.data_reports import left_data
+from covey.model.objects import Retirement
 from covey.model.specs import Mount
-from covey.model.standbys import standby_id
 from covey.model.states import Availability, MountKind, NodeState
-from covey.v1.standbys_pb2 import HeldStandby, StandbyList
 from covey.wording.node_recovery import plan_text, switch_warnings, to_do_text
 from manager.control.lost_nodes import find_lost_node
 from manager.control.node_recovery import lost_switches
 from manager.control.nodes import remove_node
 from manager.control.volumes.move_plan import plan_drain, plan_moves, plan_standby_moves
 from manager.standbys.planner import StandbyPlanner
-from manager.standbys.switches import what_waits_after_promotion
-from manager.volumes import copies
-from manager.volumes.standby_records import all_standbys
+from manager.volumes import records
 from tests.support.planners.data_cluster import mount
 from tests.support.planners.switching_cluster import SwitchingCluster
 
@@ -36,58 +33,66 @@ def test_a_move_to_the_standby_swaps_the_nodes(cluster: SwitchingCluster) -> Non
     assert cluster.renew(move) == "db.1 to stop"
     cluster.promote(move)
     assert (cluster.where(id), cluster.standbys()) == (["b"], {"data": ("b", "c"), "wal": ("b", "c")})
-    assert cluster.retirement("data") == Retirement(0)
+    assert cluster.retirements["data"] == Retirement()
 
 
 def test_a_switch_back_begins_only_once_the_old_copy_is_retired(cluster: SwitchingCluster) -> None:
     id = cluster.covered("data")
-    cluster.switch(*plan_moves(cluster.tables, ["data"], "b"))
+    cluster.copy(move := cluster.begin("b"))
+    cluster.end(move)
     (back,) = plan_moves(cluster.tables, ["data"], "c")
     with pytest.raises(FailedPrecondition, match="node c still has the old copy of data"):
         cluster.begin_planned(back)
-    cluster.write(lambda draft: copies.delete(draft, copies.get_or_new(draft, "c", "data")))
+    cluster.run(1)
     cluster.switch(back)
     assert (cluster.where(id), cluster.standbys()) == (["c"], {"data": ("c", "b")})
 
 
 def test_a_cancelled_switch_leaves_source_and_standby_as_they_were(cluster: SwitchingCluster) -> None:
     id = cluster.covered("data")
-    before = cluster.tables.get(VolumeLocation, standby_id("c", "data"))
+    before = cluster.location("c").standby
     move = cluster.begin("b")
-    cluster.run(1)
-    cluster.volume("b", "data", used=True)
+    cluster.copy(move)
     assert not cluster.end(move, verified=False)
     cluster.run(2)
-    assert (cluster.where(id), all_standbys(cluster.tables)) == (["c"], [before])
+    assert (cluster.where(id), cluster.location("c").standby, cluster.disks["b"]) == (["c"], before, {})
 
 
-def test_a_switch_does_not_end_on_the_report_of_a_cancelled_ones_volume(cluster: SwitchingCluster) -> None:
+def test_a_switch_after_a_cancelled_one_begins_a_new_generation_of_the_same_volume(
+    cluster: SwitchingCluster,
+) -> None:
     id = cluster.covered("data")
+    before = cluster.location("c")
     cluster.lose()
     cancelled = cluster.begin_planned(cluster.recover().switches[0].move)
-    cluster.volume("b", "data", used=True, created_ns=1)
+    cluster.copy(cancelled)
     assert not cluster.end(cancelled, verified=False)
-    move = cluster.begin_planned(cluster.recover().switches[0].move)
+    assert "still has the old copy" in cluster.recover().switches[0].skipped
     cluster.run(1)
-    promoted = StandbyList(standbys=[HeldStandby(name="data", volume_created_ns=2)])
-    assert what_waits_after_promotion(cluster.tables, move, promoted) == "node b to report volume data"
-    cluster.remove_volume("b", "data")
-    assert what_waits_after_promotion(cluster.tables, move, promoted) == "node b to report volume data"
-    cluster.volume("b", "data", used=True, created_ns=2)
-    assert what_waits_after_promotion(cluster.tables, move, promoted) == ""
-    assert cluster.end(move)
-    cluster.run(2)
-    assert cluster.where(id) == ["b"]
+    cluster.switch(cluster.recover().switches[0].move)
+    after = cluster.location("b")
+    assert (cluster.where(id), after.id, after.generation) == (["b"], before.id, before.generation + 1)
+
+
+def test_a_switch_needs_an_upgraded_target_but_no_source(cluster: SwitchingCluster) -> None:
+    id = cluster.covered("data")
+    cluster.lose()
+    cluster.remove_node("c")
+    cluster.describe("b", feature_level=FEATURE_LEVEL - 1)
+    assert "upgrade" in cluster.recover("data").switches[0].skipped
+    cluster.describe("b", feature_level=FEATURE_LEVEL)
+    cluster.switch(cluster.recover("data").switches[0].move)
+    assert (cluster.where(id), cluster.standbys()) == (["b"], {"data": ("b", "")})
 
 
 @pytest.mark.parametrize(("to", "standby"), [("a", "b"), ("b", "")])
-def test_a_move_that_copies_keeps_the_old_copy(cluster: SwitchingCluster, to: str, standby: str) -> None:
-    """That is a move to a third node, or one of a command that knows no standbys."""
+def test_a_move_that_copies_pins_the_old_copy(cluster: SwitchingCluster, to: str, standby: str) -> None:
+    """That is a move to a third node, or one whose standby cannot be updated."""
     cluster.covered("data")
     (planned,) = plan_moves(cluster.tables, ["data"], to)
     assert bool(planned.standby_volumes) == (to == "b")
-    cluster.complete(cluster.begin_planned(replace(planned, standby_volumes=())))
-    assert (cluster.retirement("data"), cluster.standbys()) == (None, {"data": (to, standby)})
+    cluster.promote(cluster.begin_planned(replace(planned, standby_volumes=())))
+    assert (cluster.retirements["data"], cluster.standbys()) == (records.PINNED, {"data": (to, standby)})
 
 
 def test_a_drain_prefers_the_standby_and_leaves_none_on_the_node(cluster: SwitchingCluster) -> None:
@@ -108,7 +113,8 @@ def test_the_node_that_is_being_drained_gets_the_standby_only_if_no_other_can(
     cluster.covered("data")
     cluster.describe("a", takes_snapshots=has_btrfs)
     cluster.deploy("load", "replicas=3 constraint=node.hostname==a", mount("other"))
-    cluster.switch(*plan_drain(cluster.tables, "c", {}))
+    cluster.copy(move := cluster.begin_planned(*plan_drain(cluster.tables, "c", {})))
+    cluster.end(move)
     cluster.write(lambda draft: StandbyPlanner().plan(draft, cluster.now_ms, cluster.now_ns()))
     assert cluster.standbys() == {"data": ("b", chosen)}
 
@@ -148,7 +154,7 @@ def test_after_a_loss_all_that_share_volumes_switch_together(cluster: SwitchingC
     cluster.switch(switch.move)
     assert [cluster.where(id) for id in (*ids, other)] == [["b"], ["b"], ["b"], []]
     assert not any(left_data(task) for id in ids for task in cluster.running(id))
-    assert cluster.retirement("queue") == Retirement(cluster.equal_at["queue"])
+    assert cluster.retirements["queue"] == Retirement(cluster.equal_at["queue"], is_permanent=True)
     assert [each.slots for each in cluster.recover().switches] == [("other.1",)]
     cluster.set_node("c", NodeState.READY)
     cluster.run(3)
@@ -164,7 +170,7 @@ def test_a_node_that_is_back_keeps_its_data(cluster: SwitchingCluster, begun: bo
     move = cluster.recover().switches[0].move
     if begun:
         move = cluster.begin_planned(move)
-        cluster.volume("b", "data", used=True)
+        cluster.copy(move)
     cluster.set_node("c", NodeState.READY)
     with pytest.raises(FailedPrecondition, match="node c is not down"):
         (cluster.end if begun else cluster.begin_planned)(move)
@@ -223,7 +229,7 @@ def test_a_volume_without_a_standby_is_restored_beside_the_others(cluster: Switc
     id = cluster.covered("db", mount("data"), mount("wal"), saved=True)
     cluster.lose_c()
     cluster.send()
-    cluster.write(lambda draft: copies.delete(draft, copies.get_or_new_standby(draft, "c", "wal")))
+    cluster.write(lambda draft: records.amend(draft, replace(cluster.location("c", "wal"), standby=None)))
     plan = cluster.recover()
     (switch,), (step,) = plan.switches, plan.steps
     assert (switch.move.volumes, step.node_id, step.force, step.skipped) == (("data",), "b", False, "")
@@ -325,10 +331,8 @@ def test_a_move_reunites_the_volumes_that_such_a_switch_has_parted(
     cluster.lose()
     cluster.switch(cluster.recover().switches[0].move)
     cluster.set_node("c", NodeState.READY)
-    cluster.write(lambda draft: copies.delete(draft, copies.get_or_new(draft, "c", "uploads")))
     cluster.run(3)
-    # Separate copies would not help: the slot has data in both volumes.
-    advice = "on c); hint: bring its volumes together, which loses nothing (covey volume move uploads --to c --from "
+    advice = "hint: move the volume (covey volume move rows --to b --from c)"
     assert advice in cluster.waiting(id)[0].status.err
     (planned,) = plan_moves(cluster.tables, [volume], to)
     cluster.complete(cluster.begin_planned(replace(planned, standby_volumes=())))

@@ -1,13 +1,23 @@
-"""`covey volume use`: which slots go to the copy that is named."""
+"""`covey volume use`: which bindings get the files that are named, and what becomes of those that they leave."""
 
 import pytest
+from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.model.states import Availability, NodeState, TaskState
+from covey.model.objects import Service, VolumeMark
+from covey.model.specs import Mount
+from covey.model.states import Availability, MountKind, NodeState, TaskState, VolumeFault, VolumeState
+from manager.control.volumes.choices import InTrash, use_files
+from tests.support.planners.backup_clusters import backup_of, restore
 from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.moving_cluster import MovingCluster
+from tests.support.planners.standby_cluster import StandbyCluster
 
 SHORT = "data-wait=1s"
+
+
+def trash(cluster: MovingCluster, node: str) -> list[str]:
+    return [each.name for each in cluster.node_disks.trash[node]]
 
 
 def fail_over(cluster: MovingCluster, node: str = "c") -> None:
@@ -20,21 +30,24 @@ def fail_over(cluster: MovingCluster, node: str = "c") -> None:
 def test_a_slot_goes_back_and_forth_and_its_tasks_never_overlap() -> None:
     cluster = MovingCluster()
     id = cluster.deploy_on_c("db", SHORT)
+    first = cluster.location("c").id
     fail_over(cluster)
+    assert (cluster.binding().replaced_id, trash(cluster, "c")) == (first, ["data"])
     cluster.crash(id)  # the task that started empty is history
     cluster.run(6)
     assert cluster.where(id) == ["a"]
     cluster.holds = lambda task, state: state is TaskState.SHUTDOWN
     done = cluster.use("c")
-    assert (done.service_ids, [(each.node_id, each.superseded) for each in done.left]) == (
+    assert (done.service_ids, [(each.home, each.retirement.is_permanent) for each in done.left]) == (
         [id],
         [("a", True)],
     )
-    assert cluster.where(id) == []
+    assert (cluster.where(id), trash(cluster, "a")) == ([], [])
     cluster.holds = lambda task, state: False
     cluster.run(6)
     (task,) = cluster.running(id)
-    assert (task.node_id, task.missing_data, cluster.location("c").left_by) == ("c", None, ())
+    assert (task.node_id, task.volume_ids, cluster.binding().replaced_id) == ("c", (first,), "")
+    assert trash(cluster, "a") == ["data"]
     assert cluster.use("c") == ([], [])
     assert cluster.running(id) == [task]
     cluster.use("a")
@@ -42,18 +55,15 @@ def test_a_slot_goes_back_and_forth_and_its_tasks_never_overlap() -> None:
     assert cluster.where(id) == ["a"]
 
 
-@pytest.mark.parametrize("nodes", ["bc", "abc"])
-def test_of_several_replicas_only_the_one_that_left_returns(nodes: str) -> None:
+def test_of_several_replicas_only_the_one_that_left_returns() -> None:
     cluster = MovingCluster()
-    cluster.only("b", "c")
-    id = cluster.deploy("db", f"replicas=2 {SHORT}")
-    cluster.only(*nodes)
+    id = cluster.deploy_separate(SHORT)
     fail_over(cluster)
-    assert cluster.where(id) == ["b", nodes[0]]
+    assert cluster.where(id) == ["b", "a"]
     first = cluster.running(id)[0]
     cluster.use("c")
     assert (cluster.where(id), cluster.running(id)[0]) == (["b", "c"], first)
-    assert not cluster.location("b").superseded
+    assert cluster.location("b").state is VolumeState.READY
 
 
 def test_all_volumes_of_the_slot_return_with_the_services_that_share_them() -> None:
@@ -104,9 +114,7 @@ def test_a_slot_returns_from_a_node_that_is_down() -> None:
 
 def test_for_a_restored_copy_the_slot_is_chosen_by_its_node() -> None:
     cluster = MovingCluster()
-    cluster.only("b", "c")
-    id = cluster.deploy("db", "replicas=2")
-    cluster.only("a", "b", "c")
+    id = cluster.deploy_separate()
     cluster.volume("a", "data", used=True, restored_ns=1)
     with pytest.raises(InvalidArgument, match="on each of b, c; use --from"):
         cluster.use("a")
@@ -120,8 +128,10 @@ def test_a_copy_that_no_slot_has_becomes_the_one_that_later_services_follow() ->
     cluster = MovingCluster()
     for node in "ac":
         cluster.volume(node, "data", used=True)
-    assert [each.node_id for each in cluster.use("c").left] == ["a"]
-    assert cluster.where(cluster.deploy()) == ["c"]
+    id = cluster.deploy()
+    assert cluster.where(id) == []
+    assert cluster.use("c").left == []
+    assert (cluster.where(id), cluster.where(cluster.deploy("later"))) == (["c"], ["c"])
 
 
 def test_what_cannot_work_is_refused_and_the_task_goes_on() -> None:
@@ -154,11 +164,12 @@ def test_what_cannot_work_is_refused_and_the_task_goes_on() -> None:
 def test_a_slot_is_not_sent_back_against_its_constraints() -> None:
     cluster = MovingCluster()
     id = cluster.deploy_on_c()
+    cluster.move("a")
     cluster.change(id, "constraint=node.hostname==a")
     cluster.run(8)
-    assert cluster.where(id) == ["a"]
     with pytest.raises(FailedPrecondition, match=r"node c cannot run db\.1 \(constraint.*--constraint-rm"):
         cluster.use("c")
+    assert (cluster.where(id), trash(cluster, "c")) == (["a"], ["data"]), "nothing is half done"
 
 
 def test_a_slot_that_has_dropped_a_volume_does_not_follow_it_with_its_other_data() -> None:
@@ -171,7 +182,7 @@ def test_a_slot_that_has_dropped_a_volume_does_not_follow_it_with_its_other_data
     done = cluster.use("c", "old")
     assert (done.service_ids, [each.name for each in done.left]) == ([], ["old"])
     assert cluster.running(id) == [task]
-    assert not cluster.location("a").superseded
+    assert cluster.location("a").state is VolumeState.READY
 
 
 def test_replicas_that_share_a_volume_return_together_also_those_that_came_later() -> None:
@@ -185,4 +196,126 @@ def test_replicas_that_share_a_volume_return_together_also_those_that_came_later
     cluster.use("c")
     cluster.wait(20)
     assert (cluster.where(id), cluster.where(other)) == (["c", "c"], ["c"])
-    assert cluster.location("a").superseded
+    assert trash(cluster, "a") == ["data"]
+
+
+def test_the_old_copy_of_a_move_is_another_volume_and_rewinds_its_service() -> None:
+    cluster = StandbyCluster()
+    id = cluster.deploy_on_c()
+    moved = cluster.move("a").marks[0].id
+    cluster.holds = lambda task, state: state is TaskState.RUNNING
+    cluster.use("c")
+    assert cluster.binding().volume_id != moved
+    assert cluster.tables.get(Service, id).rewind.slots == (1,)
+    cluster.use("a")
+    assert cluster.binding().volume_id == moved
+
+
+def test_files_that_are_on_their_way_to_the_trash_are_awaited() -> None:
+    cluster = MovingCluster()
+    cluster.deploy_on_c()
+    move = cluster.begin("a")
+    cluster.copy(move)
+    cluster.end(move)
+    with pytest.raises(InTrash, match="restore them first: covey trash restore --node c data"):
+        cluster.write(lambda draft: use_files(draft, "data", "c", 0))
+    cluster.set_node("c", NodeState.DOWN)
+    with pytest.raises(FailedPrecondition, match="node c is down; start it"):
+        cluster.use("c")
+
+
+@pytest.mark.parametrize("has_id", [True, False])
+def test_older_or_copied_files_are_accepted_in_place_as_another_volume(has_id: bool) -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy_on_c()
+    lost = cluster.location("c")
+    cluster.volume("c", "data", mark=VolumeMark(lost.id if has_id else ""), created_ns=1)
+    cluster.crash(id)
+    cluster.run(6)
+    assert cluster.location("c").fault is (VolumeFault.GONE_BACK if has_id else VolumeFault.REPLACED)
+    assert (cluster.where(id), cluster.use("c").left) == ([], [])
+    cluster.run(6)
+    (task,) = cluster.running(id)
+    assert (task.volume_ids, trash(cluster, "c")) == ((cluster.disks["c"]["data"].mark.id,), [])
+    assert (lost.id in task.volume_ids, [e.service for e in cluster.binding().users]) == (False, ["db"])
+
+
+def test_a_directory_that_has_vanished_cannot_be_chosen() -> None:
+    cluster = MovingCluster()
+    cluster.deploy_on_c()
+    cluster.lose_volume("c", "data")
+    with pytest.raises(FailedPrecondition, match="have vanished from node c"):
+        cluster.use("c")
+    with pytest.raises(FailedPrecondition, match="If you have copied them back, upgrade this command"):
+        cluster.write(lambda draft: use_files(draft, "data", "c", 0))
+
+
+@pytest.mark.parametrize("home", ["down", "removed", "up"])
+@pytest.mark.parametrize("is_older", [False, True])
+def test_a_host_that_has_joined_again_keeps_the_volume_if_it_has_all_of_it(home: str, is_older: bool) -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy_on_c()
+    volume, directory = cluster.location("c"), cluster.disks["c"]["data"]
+    if home != "up":
+        cluster.set_node("c", NodeState.DOWN)
+    if home == "removed":
+        cluster.remove_node("c")
+    cluster.disks["a"]["data"] = replace(
+        directory, mark=replace(directory.mark, stamp=volume.stamp - is_older)
+    )
+    cluster.run(2)
+    assert (cluster.location("a").state, cluster.homes()) == (VolumeState.OLD, {"": "c"})
+    cluster.use("a")
+    cluster.run(6)
+    assert cluster.where(id) == ["a"]
+    assert (cluster.binding().volume_id == volume.id) == (home != "up" and not is_older)
+
+
+@pytest.mark.parametrize("chosen", ["a", "b"])
+def test_a_choice_ends_the_doubt_after_a_restore_and_retires_the_rivals(chosen: str) -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy_on_c()
+    backup, volume = backup_of(cluster), cluster.location("c")
+    cluster.move("a")
+    cluster.volume("b", "data", used=True)
+    restore(cluster, backup)
+    assert {cluster.location(node).state for node in "abc"} == {VolumeState.IN_DOUBT}
+    cluster.use(chosen)
+    cluster.run(6)
+    assert (cluster.where(id), cluster.binding().volume_id == volume.id) == ([chosen], chosen == "a")
+    assert [node for node in "abc" if "data" in cluster.disks[node]] == [chosen]
+
+
+def test_the_volume_of_a_global_task_on_another_node_stays() -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy("agent", "mode=global")
+    tasks, homes = cluster.running(id), cluster.homes()
+    assert cluster.use("c") == ([], [])
+    assert (cluster.running(id), cluster.homes()) == (tasks, homes)
+
+
+def test_a_task_goes_on_waiting_for_another_volume_that_is_lost() -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy_on_c("db", "", mount("data"), mount("wal"))
+    cluster.volume("a", "data", used=True)
+    with pytest.raises(FailedPrecondition, match="also needs volume wal"):
+        cluster.use("a", alone=True)
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.volume("a", "wal", used=True)
+    cluster.use("a", alone=True)
+    assert (cluster.where(id), cluster.homes("wal")) == ([], {"": "c"})
+    cluster.use("a", "wal", alone=True)
+    assert cluster.where(id) == ["a"]
+
+
+def test_a_written_folder_follows_if_the_node_had_it_and_is_a_risk_otherwise() -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy_on_c("db", SHORT, mount("data"), Mount(MountKind.BIND, "/srv/files", "/files"))
+    fail_over(cluster)
+    assert cluster.risks_of(lambda: cluster.use("c")) == []
+    assert (cluster.where(id), cluster.homes("/srv/files")) == (["c"], {"db/1": "c"})
+    cluster.volume("b", "data", used=True)
+    with pytest.raises(FailedPrecondition, match="/srv/files"):
+        cluster.risks_of(lambda: cluster.use("b"))
+    cluster.risks_of(lambda: cluster.use("b"), accepted=True)
+    assert cluster.where(id) == ["b"]
