@@ -6,12 +6,12 @@ from functools import cached_property
 from typing import Any
 
 from covey.model.binding_owners import services_of
-from covey.model.objects import Binding, Node, Object, Revision, Service, Task, Volume
+from covey.model.objects import Binding, Node, Revision, Service, Task, Volume
 from covey.model.states import TaskState
 from covey.model.stored_objects import StoredObjects, T
 from covey.model.updates.stable_revision import stable_revision
 
-_KEYS: Mapping[tuple[type[Object], str], Callable[[Any], Iterable[Hashable]]] = {
+_KEYS: Mapping[tuple[type, str], Callable[[Any], Iterable[Hashable]]] = {
     (Volume, "volume"): lambda volume: (volume.name,),
     (Volume, "place"): lambda volume: ((volume.home, volume.name),),
     (Binding, "volume"): lambda binding: (binding.name,),
@@ -32,7 +32,7 @@ class Related:
 
     def __init__(self, view: StoredObjects) -> None:
         self._view = view
-        self._indexes = dict[tuple[type[Object], str], Mapping[Hashable, Sequence[Any]]]()
+        self._indexes = dict[tuple[type, str], Mapping[Hashable, Sequence[Any]]]()
         self._slots = dict[str, frozenset[int]]()
         self._owned = dict[str, Mapping[str, Sequence[Binding]]]()
 

@@ -245,7 +245,9 @@ def why_waiting(view: StoredObjects, task: Task) -> Wait | None:
         return None
     is_lost = wait.volume.id and (wait.volume.fault or _is_down(view, wait.volume))
     back = ways_back(view, wait.volume) if is_lost and not is_folder(wait.volume.name) else ()
-    return wait._replace(advice=(*keeping_advice(waits, wait), *back, *empty_advice(waits, wait)))
+    return wait._replace(
+        advice=(*keeping_advice(waits, wait), *back, *older_advice(waits, wait), *empty_advice(waits, wait))
+    )
 
 
 def keeping_advice(waits: Waits, wait: Wait) -> Iterator[Advice]:
@@ -265,7 +267,7 @@ def keeping_advice(waits: Waits, wait: Wait) -> Iterator[Advice]:
             for id in waits.cluster.unheard_nodes[:1]
             if id != volume.home
         )
-    if wait.cause not in (WaitCause.HOME, WaitCause.APART, *ENDS_BY_ITSELF):
+    if wait.cause not in (WaitCause.HOME, WaitCause.APART, WaitCause.MISSING, *ENDS_BY_ITSELF):
         yield from (Advice(AdviceKind.USE, volume=e.name, node_id=e.home) for e in choices(waits, wait))
 
 
@@ -286,6 +288,12 @@ def choices(waits: Waits, wait: Wait) -> list[Volume]:
         return [e for e in waits.view.volumes_named(wait.volume.name) if e.state is OLD and e.home in ids]
     found = wait.others or ([wait.volume] if wait.volume.id else [])
     return [each for each in found if has_directory(each) and not _is_down(waits.view, each)]
+
+
+def older_advice(waits: Waits, wait: Wait) -> list[Advice]:
+    """Return the advice to accept the files of a volume that has gone back. Any other copy may be newer."""
+    found = choices(waits, wait) if wait.cause is WaitCause.MISSING else ()
+    return [Advice(AdviceKind.USE, volume=each.name, node_id=each.home) for each in found]
 
 
 def empty_advice(waits: Waits, wait: Wait) -> list[Advice]:

@@ -196,7 +196,7 @@ class WantedVolumes:
     def _of_slot(self, want: Want, task: Task) -> Want:
         spec, mount = self.spec, want.mounts[0]
         binding = binding_of_mount(self.view, spec, task, mount)
-        volume = binding and self.view.get(Volume, binding.volume_id)
+        volume = None if binding is None else self.view.get(Volume, binding.volume_id)
         binds, own = want.writes and not starts_once(spec), slot_owner(spec.name, task.slot)
         if volume is not None and volume.is_remote:
             binding = volume = None

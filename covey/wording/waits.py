@@ -2,7 +2,7 @@
 
 from covey.derived.bindings import home_of
 from covey.derived.known_copies import KnownCopies
-from covey.derived.waits import Wait, Waits, empty_advice, keeping_advice
+from covey.derived.waits import Wait, Waits, empty_advice, keeping_advice, older_advice
 from covey.derived.wanted_volumes import WaitCause
 from covey.model.names import listed, node_name
 from covey.model.objects import Advice, MissingData, Node, Task, Volume
@@ -130,7 +130,8 @@ class WaitTexts:
             return ", or ".join(filter(None, (*ways, self._folder_start(wait))))
         if volume.fault or (volume.id and home_of(self._waits.view, volume).status.state is NodeState.DOWN):
             ways.append(ways_text(self._known, volume) or self._restore(task, volume))
-        return ", or ".join(filter(None, (*ways, hint_text(empty_advice(self._waits, wait), names))))
+        last = (*older_advice(self._waits, wait), *empty_advice(self._waits, wait))
+        return ", or ".join(filter(None, (*ways, hint_text(last, names))))
 
     def _if_lost(self, node_id: str) -> str:
         names = self._known.node_names

@@ -85,7 +85,8 @@ def _free_numbers(ctx: ServiceContext) -> Iterator[int]:
     """
     with_data = slots_with_data(Indexed(ctx.plan.draft), ctx.service) if ctx.volumes else []
     stopping = {task.slot for task in ctx.removing if not task.status.state.terminal}
-    stopping -= {*with_data, *(key.number for key in ctx.predecessors)}
+    writers = (*ctx.predecessors, *(ctx.silent_predecessors if ctx.volumes else ()))
+    stopping -= {*with_data, *(key.number for key in writers)}
     taken = stopping | {key.number for key in ctx.slots}
     passed = {*taken, *with_data}
     others = (number for number in count(1) if number not in passed)

@@ -3,7 +3,7 @@
 If the home cannot take it and some bindings are free, it goes where it keeps the most of them. For new volumes, it
 prefers nodes that suit the connected services, then those that have a directory of the name.
 
-Replicas that share a volume start one after the other, until the first serves.
+Replicas that share a volume start one after the other, until the first serves. Members do not: they need their peers.
 """
 
 from collections import Counter, defaultdict
@@ -18,9 +18,10 @@ from covey.model.binding_owners import CLUSTER
 from covey.model.names import listed
 from covey.model.objects import Task, Volume
 from covey.model.reasons import TaskReason
+from covey.model.services.timeline import may_have_run
 from covey.model.states import Availability, UpdateOrder
 from covey.model.volume_states import OLD, USABLE
-from covey.model.volumes import depends_on_node, is_common, is_folder
+from covey.model.volumes import claimed_folders, depends_on_node, has_members, is_common, is_folder
 from covey.wording.waits import WaitTexts, missing_data, wait_reason
 from manager.store.draft import Draft
 from manager.volumes.binder import Binder
@@ -82,6 +83,9 @@ class VolumePlacer:
         homes = frozenset([task.node_id]) if task.node_id else common_homes(wants) or frozenset()
         homes = frozenset(id for id in homes if all(e.usable_on(id) for e in wants if e.volumes))
         homes = frozenset(id for id in homes if self._is_open(task, wants, id))
+        if self._has_only_failed_on(task, homes) and not self._volumes.held(wants):
+            self._spread_new([(task, wants)])
+            return
         if self._try(task, wants, homes) or self._return_to_paused_node(task, wants, homes):
             return
         infos = (
@@ -105,6 +109,13 @@ class VolumePlacer:
             self._wait(task, wants)
         else:
             self._spread_new([(task, wants)])
+
+    def _has_only_failed_on(self, task: Task, homes: frozenset[str]) -> bool:
+        """Tell whether the tasks of a slot have been rejected by these nodes, and none has ever started there."""
+        if task.node_id or not homes or not homes <= self._group.last_failure_ms.keys():
+            return False
+        there = (each for each in self._volumes.view.tasks_of(task.service_id) if each.node_id in homes)
+        return not any(each.slot == task.slot and may_have_run(each) for each in there)
 
     def _has_room_soon(self, task: Task, wants: Sequence[Want], info: NodeInfo) -> bool:
         """Tell whether only tasks that stop are in the way. A predecessor stops first for data that holds its slot."""
@@ -160,7 +171,7 @@ class VolumePlacer:
         """Keep a slot that is new to a shared volume pending while the first replica may still be filling it."""
         shared = (e for e in wants if e.writes and self._is_for_all_slots(e) and not is_folder(e.name))
         volume = next(filter(None, (each.usable_on(node_id) for each in shared)), None)
-        if volume is None or self._volumes.spec.mode.kind.job:
+        if volume is None or self._volumes.spec.mode.kind.job or has_members(self._volumes.spec):
             return False
         if self._had is None:
             tasks = [each for each in self._volumes.view.tasks_of(task.service_id) if each.node_id]
@@ -218,7 +229,15 @@ class VolumePlacer:
         yield from [DataNodes(filled, one_each=True, why="its files are there")] if filled else ()
         self._placer.prepare(self._group)
         if not (any(self._preferred(wants)) or AwayFromServices().prepare(self._group)):
-            empty = frozenset(each.home for each in spare if not is_folder(each.name)) - closed - filled
+            shared = {
+                each.source for each in claimed_folders(volumes.spec)
+            }  # the project may write to it later
+            empty = (
+                frozenset(e.home for e in spare if not is_folder(e.name) or e.name in shared)
+                - closed
+                - filled
+            )
+            empty = empty.difference(self._group.last_failure_ms)
             yield from [DataNodes(empty, one_each=True, why="its volume is there")] if empty else ()
         is_exclusive = volumes.is_database and any(e.writes and is_common(e.mounts[0]) for e in wants)
         old = frozenset(each.home for _, each in found if each.state is OLD and is_folder(each.name))

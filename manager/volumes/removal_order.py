@@ -26,19 +26,20 @@ def removal_order(
 ) -> list[SlotKey]:
     """Sort slots, given with their live tasks, in the order in which they are removed.
 
-    Slots with volumes go by their numbers alone. So fewer replicas always mean the same slots, with the same data. Only
-    if they are declared as separate, and are not those of databases or members, slots that do not serve go first.
+    Slots with data go by their numbers. So fewer replicas always mean the same slots, with the same data. Slots that do
+    not serve go first if they have no data, or it is declared as separate and is not that of a database or a member.
 
     Others go `_by_spread`, but promoted canaries stay longer than the tasks that an update replaces (`is_stale`).
     """
     spec, indexed = stable_revision(view, service).spec, Indexed(view)
     writes = any(not each.read_only for each in local_mounts(spec))
     has_data = writes and indexed.bindings_of(service.name)
-    if has_data or (spec.task.container.mounts and slots_with_data(indexed, service)):
-        are_alike = is_separate(spec) and not (
-            has_members(spec) or is_database(spec, indexed.tasks_of(service.id))
-        )
-        idle = {key for key in live if are_alike and not any(serves(view, each) for each in live[key])}
+    with_data = set(slots_with_data(indexed, service) if spec.task.container.mounts else ())
+    if has_data or with_data:
+        tasks = indexed.tasks_of(service.id)
+        are_alike = is_separate(spec) and not (has_members(spec) or is_database(spec, tasks))
+        spare = (key for key in live if are_alike or not (has_data or key.number in with_data))
+        idle = {key for key in spare if not any(serves(view, each) for each in live[key])}
         return sorted(live, key=lambda key: (key in idle, key), reverse=True)
     ranked = _by_spread(live, drained)
     if spec.canary is not None:

@@ -127,6 +127,10 @@ class DataCluster(PlannerCluster):
         found = (each for each in self.tables.all(Binding) if each.name == name)
         return {each.owner: self.tables.get(Volume, each.volume_id).home for each in found}
 
+    def nodes_with(self, name: str = "data") -> list[str]:
+        """List the nodes that have a directory of this name."""
+        return sorted(id for id, disk in self.disks.items() if name in disk)
+
     def start_empty(self, service_id: str, slot: int | None = None) -> list[Task]:
         released = list[Task]()
         self.write(lambda draft: released.extend(start_empty(draft, service_id, slot, self.now_ns())))

@@ -379,6 +379,8 @@ def spec_with(spec: ServiceSpec, words: list[str]) -> ServiceSpec:
             case "volume":
                 mounts = (Mount(MountKind.VOLUME, value, "/data"),)
                 task = replace(task, container=replace(task.container, mounts=mounts))
+            case "sharing":
+                task = replace(task, placement=replace(task.placement, volume_sharing=value))
             case "data-wait":
                 wait_ns = FOREVER_NS if value == "forever" else duration_ns(value)
                 task = replace(task, placement=replace(task.placement, data_wait_ns=wait_ns))

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import Refused
-from covey.model.missing_data import left_data
+from covey.model.data_reports import left_data
 from covey.model.objects import Node
 from covey.model.specs import DnsConfig
 from covey.model.states import Availability, NodeState, TaskState

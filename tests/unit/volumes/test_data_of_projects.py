@@ -5,13 +5,11 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
-from covey.errors import FailedPrecondition
 from covey.model.project_data import with_label
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import Availability, MountKind, NodeState, TaskState
 from covey.model.volumes import FOLDERS_LABEL
-from manager.control.volumes.move_plan import plan_drain, plan_moves
 from manager.volumes.data_notes import left_notes
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
 from tests.support.planners.scenario import FRESH, spec_with
@@ -24,20 +22,11 @@ def member(name: str, words: str, *mounts: Mount) -> ServiceSpec:
     return with_mounts(spec, *mounts)
 
 
-def tie(cluster: DataCluster, id: str, targets: str = "/data") -> None:
-    cluster.update(id, lambda spec: with_label(spec, FOLDERS_LABEL, targets))
-    cluster.run(1)
-
-
-@pytest.mark.parametrize(
-    ("targets", "stays"), [("/data", True), ("/x:/data", True), ("/dat", False), ("", False)]
-)
-def test_a_running_task_is_tied_to_its_folder_without_being_replaced(targets: str, stays: bool) -> None:
+@pytest.mark.parametrize("is_written", [True, False])
+def test_a_slot_stays_with_its_folder_if_it_has_written_to_it(is_written: bool) -> None:
     cluster = DataCluster()
+    cluster.writes = lambda _task, _mount: is_written
     id = cluster.deploy_on_c("db", "", FOLDER)
-    before = [each.id for each in cluster.running(id)]
-    tie(cluster, id, targets)
-    assert [each.id for each in cluster.running(id)] == before
     cluster.report_volumes("c")
     cluster.stop(id)
     cluster.run(1)
@@ -47,22 +36,24 @@ def test_a_running_task_is_tied_to_its_folder_without_being_replaced(targets: st
     cluster.run(2)
     cluster.only("a", "b", "c")
     cluster.run(2)
-    assert (cluster.where(id) == ["c"]) is stays
+    assert cluster.where(id) == ["c" if is_written else "a"]
 
 
-def test_a_stopped_service_is_tied_to_where_it_last_ran() -> None:
+def test_a_running_task_is_bound_to_its_folder_without_being_replaced() -> None:
     cluster = DataCluster()
-    id = cluster.deploy_on_c("db", "", FOLDER)
-    cluster.stop(id)
+    id = cluster.deploy_on_c("db", "sharing=separate", FOLDER)
+    before = [each.id for each in cluster.running(id)]
+    assert cluster.homes(FOLDER.source) == {}
+    cluster.change(id, "sharing=")
     cluster.run(1)
-    tie(cluster, id)
-    cluster.stop(id, stopped=False)
+    assert [each.id for each in cluster.running(id)] == before
+    cluster.set_node("c", NodeState.DOWN)
     cluster.run(2)
-    assert cluster.where(id) == ["c"]
+    assert (cluster.homes(FOLDER.source), len(cluster.waiting(id))) == ({"db/1": "c"}, 1)
 
 
 def test_a_folder_of_a_removed_service_is_not_given_up_with_a_task_that_never_starts() -> None:
-    cluster, spec = DataCluster(), with_label(member("db", "", FOLDER), FOLDERS_LABEL, "/data")
+    cluster, spec = DataCluster(), member("db", "", FOLDER)
     id = cluster.create(spec)
     cluster.run(3)
     assert cluster.where(id) == ["a"]
@@ -80,7 +71,6 @@ def test_a_folder_of_a_removed_service_is_not_given_up_with_a_task_that_never_st
 def test_a_task_waits_for_its_folder_until_its_data_wait_is_over() -> None:
     cluster = DataCluster()
     id = cluster.deploy_on_c("db", "", FOLDER)
-    tie(cluster, id)
     cluster.set_node("c", NodeState.DOWN)
     cluster.wait(300)
     (task,) = cluster.waiting(id)
@@ -95,28 +85,14 @@ def test_a_task_waits_for_its_folder_until_its_data_wait_is_over() -> None:
     cluster.wait(10)
     assert cluster.where(id) in (["a"], ["b"])
     (note,) = left_notes(cluster.tables, cluster.service(id), cluster.tasks(id))
-    assert "its earlier data is on node c; to switch back, give it the constraint node.hostname==c" in note
-
-
-def test_no_move_leaves_a_folder_behind_unasked() -> None:
-    cluster = DataCluster()
-    id = cluster.deploy_on_c("db", "", FOLDER, mount("data"))
-    tie(cluster, id)
-    with pytest.raises(FailedPrecondition, match=f"a move does not copy.*--label-rm {FOLDERS_LABEL} db"):
-        plan_moves(cluster.tables, ["data"], "a")
-    with pytest.raises(FailedPrecondition, match="a move does not copy"):
-        plan_drain(cluster.tables, "c", {})
-    tie(cluster, id, "")
-    assert [each.volumes for each in plan_moves(cluster.tables, ["data"], "a")] == [("data",)]
+    assert "its earlier data was on node c; to switch back, give it the constraint node.hostname==c" in note
 
 
 def test_the_folder_of_another_service_does_not_part_a_task_from_its_volume() -> None:
     cluster = DataCluster()
     db = cluster.deploy_on_c("db")
-    tie(cluster, cluster.deploy("web", "constraint=node.hostname==a", FOLDER))
-    cluster.update(
-        db, lambda spec: with_label(with_mounts(spec, mount("data"), FOLDER), FOLDERS_LABEL, "/data")
-    )
+    cluster.deploy("web", "constraint=node.hostname==a", FOLDER)
+    cluster.update(db, lambda spec: with_mounts(spec, mount("data"), FOLDER))
     cluster.wait(10)
     assert cluster.where(db) == ["c"]
 
@@ -139,6 +115,11 @@ def test_services_that_share_new_volumes_begin_on_one_node(reads: bool, constrai
         places = list(start(DataCluster(), *order).values())
         assert places == [["b"] if constraint else places[0]] * 3
         assert places[0]
+
+
+def test_the_services_of_a_project_that_share_a_folder_begin_on_one_node() -> None:
+    specs = (with_label(member(name, "", FOLDER), FOLDERS_LABEL, "/data") for name in ("app", "worker"))
+    assert start(DataCluster(), *specs) == {"app": ["a"], "worker": ["a"]}
 
 
 def test_a_new_volume_begins_where_its_partners_have_data() -> None:

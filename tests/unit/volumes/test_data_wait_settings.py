@@ -17,10 +17,8 @@ from covey.docker_json.services import service_spec
 from covey.docker_json.swarm import DockerSwarmSpec
 from covey.errors import InvalidArgument
 from covey.model.difference import FieldChange, changes
-from covey.model.objects import Cluster
 from covey.model.specs import FOREVER_NS, ClusterSpec, ContainerSpec, DataWait, ServiceSpec, TaskSpec
 from covey.parse.data_wait import cluster_wait, service_wait_ns
-from manager.api.status.advice import notes_on
 from tests.support.stacks.stack_files import load, problems, reader, refusals
 
 DB = ServiceSpec(name="db", task=TaskSpec(container=ContainerSpec(image="db:1")))
@@ -112,10 +110,3 @@ def test_the_setting_of_the_cluster_survives_dockers_updates() -> None:
     assert cluster_wait("auto") == DataWait()
     present = ClusterSpec(data_wait=cluster_wait("1m"))
     assert cluster_spec(DockerSwarmSpec(), present).data_wait == DataWait(MINUTE_NS, MINUTE_NS)
-
-
-def test_only_clusters_of_earlier_releases_get_a_note() -> None:
-    assert not notes_on(Cluster(spec=ClusterSpec(data_wait=DataWait(0, 0))))
-    (upgraded,) = notes_on(Cluster())
-    assert "empty volume" in upgraded
-    assert "`covey cluster update --data-wait auto`" in upgraded

@@ -42,6 +42,7 @@ def test_the_old_task_stops_first_if_either_is_a_server(
     before: ServiceSpec, after: ServiceSpec, most: int
 ) -> None:
     cluster = DataCluster()
+    cluster.inspections["svc-db"] = MountInspection(unreadable_targets=(FOLDER.target,))
     id = cluster.create(before)
     cluster.run(1)
     cluster.update(id, lambda _: after)

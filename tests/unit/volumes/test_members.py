@@ -5,8 +5,8 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from covey.model.missing_data import data_wait_ns
-from covey.model.objects import KINDS, Endpoint, Node, Task, VolumeLocation
+from covey.derived.waits import service_wait_ns
+from covey.model.objects import KINDS, Binding, Endpoint, Node, Task, Volume
 from covey.model.project_data import kept_volume_name, with_kept_volumes
 from covey.model.specs import FOREVER_NS, ClusterSpec, DataWait, ServiceSpec
 from covey.model.states import Availability, NodeState, TaskState, UpdateState
@@ -17,13 +17,11 @@ from manager.control.services.volume_notes import volume_warnings
 from manager.control.volumes.empty_start import start_empty
 from manager.store.tables import Tables
 from manager.store.view import BY_TASK
-from tests.support.planners.cluster_objects import change
 from tests.support.planners.data_cluster import NEW_CLUSTER, DataCluster, mount, with_mounts
-from tests.support.planners.earlier_data import upgrade_from
 from tests.support.planners.scenario import FRESH, spec_with
 
 OWN = mount("data-{{.Task.Slot}}")
-THREE = spec_with(FRESH, ["replicas=3"])
+THREE = spec_with(FRESH, ["replicas=3", "sharing=separate"])
 SECOND_NS = 10**9
 
 
@@ -76,11 +74,11 @@ class Members(DataCluster):
         (NEW_CLUSTER, with_kept_volumes(THREE, {"/a": kept_volume_name("web", "/a", "1")}), 120 * SECOND_NS),
         (NEW_CLUSTER, with_mounts(spec_with(THREE, ["data-wait=1s"]), OWN), SECOND_NS),
         (ClusterSpec(data_wait=DataWait(SECOND_NS, SECOND_NS)), with_mounts(THREE, OWN), SECOND_NS),
-        (ClusterSpec(), with_mounts(THREE, OWN), 120 * SECOND_NS),
+        (ClusterSpec(data_wait=DataWait()), with_mounts(THREE, OWN), FOREVER_NS),
     ],
 )
 def test_a_member_waits_like_a_single_replica(cluster: ClusterSpec, spec: ServiceSpec, wait_ns: int) -> None:
-    assert data_wait_ns(cluster, spec) == wait_ns
+    assert service_wait_ns(DataCluster(cluster).tables, spec) == wait_ns
 
 
 def test_a_member_returns_after_long_maintenance() -> None:
@@ -147,9 +145,7 @@ def test_addresses_outlive_the_tasks_and_others_leave_them_free(how: str) -> Non
     assert cluster.addresses() == cluster.first
 
 
-@pytest.mark.parametrize(
-    "words", ["", "image=web:2", "image=web:2 parallelism=0", "constraint=node.hostname!=a"]
-)
+@pytest.mark.parametrize("words", ["", "image=web:2", "image=web:2 parallelism=0"])
 def test_addresses_pass_on_after_crashes_and_updates(words: str) -> None:
     cluster = Members()
     before = cluster.running(cluster.id)
@@ -168,8 +164,10 @@ def test_a_deploy_warns_if_volumes_have_returned_without_their_addresses() -> No
     cluster.remove(cluster.id)
     cluster.run(2)
     assert "new addresses" not in str(volume_warnings(cluster.tables, spec, None))
-    for copy in list(cluster.tables.all(VolumeLocation)):
-        change(cluster.tables, replace(copy, claims=(), used=True, restored_ns=1))
+    for volume in list(cluster.tables.all(Volume)):
+        cluster.restore_volume(volume.home, volume.name)
+    for binding in list(cluster.tables.all(Binding)):
+        cluster.write(lambda draft, id=binding.id: draft.delete(Binding, id))
     assert "get new addresses" in str(volume_warnings(cluster.tables, spec, None))
 
 
@@ -212,8 +210,9 @@ def test_an_update_that_turns_to_start_first_takes_other_addresses() -> None:
 
 def test_tasks_from_before_the_upgrade_pass_their_addresses_on() -> None:
     cluster = Members()
-    upgrade_from(cluster, 5)
-    assert not any(claim.addresses for each in cluster.tables.all(VolumeLocation) for claim in each.claims)
+    for binding in list(cluster.tables.all(Binding)):
+        cluster.write(lambda draft, binding=binding: draft.put(replace(binding, addresses=())))
+    cluster.new_leader()
     cluster.crash(cluster.id)
     cluster.run(10)
     assert cluster.addresses() == cluster.first

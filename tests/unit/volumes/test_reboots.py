@@ -74,7 +74,7 @@ def test_a_task_with_a_folder_stops_before_the_deadline() -> None:
     cluster, service = on_c("", FOLDER)
     update_c(cluster, Availability.DRAIN, REBOOT)
     assert cluster.running(service) == []
-    assert "folder /srv/data is on node c (being rebooted)" in cluster.waiting(service)[0].status.err
+    assert "folder /srv/data is on node c (drained)" in cluster.waiting(service)[0].status.err
 
 
 @pytest.mark.parametrize(

@@ -3,17 +3,16 @@
 import pytest
 from msgspec.structs import replace
 
+from covey.derived.bindings import is_split
 from covey.errors import InvalidArgument
-from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Task
+from covey.model.objects import MountInspection, Task
 from covey.model.reasons import TaskReason, with_error
 from covey.model.specs import Mount, ServiceMode, ServiceSpec, SpreadPreference
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState, UpdateState
 from covey.parse.labelled_options import VOLUME_SHARING, follow_labels
 from covey.validation.backups import backup_risks
-from manager.control.services.volume_notes import sharing_notes, volume_warnings
+from manager.control.services.volume_notes import volume_warnings
 from manager.control.volumes.empty_start import start_empty
-from manager.volumes.claims import forget_node
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
 from tests.support.planners.scenario import FRESH, spec_with
 
@@ -83,23 +82,32 @@ def one_per_node(app: ServiceSpec) -> ServiceSpec:
 
 
 @pytest.mark.parametrize(
-    ("app", "found", "is_noted"),
+    ("app", "nodes", "reason"),
     [
-        (spec("app", "replicas=3", sharing="separate"), "", False),
-        (spec("app", "replicas=3", database="postgres"), "", True),
-        (spec("app", "replicas=3"), "etcd", True),
-        (spec("app", "replicas=3", sharing="shared"), "etcd", True),
-        (one_per_node(spec("app", "replicas=3")), "", True),
+        (spec("app", "replicas=3"), "aaa", ""),
+        (spec("app", "replicas=3", sharing="separate"), "abc", ""),
+        (spec("app", "replicas=3", database="postgres"), "a", TaskReason.AWAITS_DATABASE),
+        (spec("app", "replicas=3 image=rabbitmq:4"), "a", TaskReason.AWAITS_DATABASE),
+        (spec("app", "replicas=3", sharing="exclusive"), "a", TaskReason.AWAITS_DATABASE),
+        (spec("app", "replicas=3", sharing="separate", database="postgres"), "abc", ""),
+        (one_per_node(spec("app", "replicas=3")), "a", TaskReason.AWAITS_DATA_FOREVER),
     ],
 )
-def test_which_replicas_are_not_gathered(app: ServiceSpec, found: str, is_noted: bool) -> None:
+def test_replicas_that_cannot_share_the_home_stay_pending(app: ServiceSpec, nodes: str, reason: str) -> None:
     cluster = DataCluster()
-    cluster.databases["svc-app"] = found
     _, id = site(cluster, app)
-    assert sorted(cluster.where(id)) == ["a", "b", "c"]
-    assert (
-        "separate copies on nodes a, b" in "".join(sharing_notes(cluster.tables, cluster.service(id)))
-    ) is is_noted
+    cluster.wait(200)
+    assert "".join(sorted(cluster.where(id))) == nodes
+    assert cluster.live(id)[-1].status.reason == reason
+    assert cluster.nodes_with() == sorted(set(nodes))
+
+
+def test_a_server_that_its_node_finds_in_the_first_replica_gets_no_second_one() -> None:
+    cluster = DataCluster()
+    cluster.databases["svc-app"] = "etcd"
+    cluster.inspections["svc-app"] = MountInspection((DATA.target,), runs_server=True)
+    _, id = site(cluster, spec("app", "replicas=3"))
+    assert [each.status.reason for each in cluster.live(id)] == ["", *[TaskReason.AWAITS_DATABASE] * 2]
 
 
 def test_an_uploaded_database_file_does_not_split_a_shared_volume() -> None:
@@ -113,20 +121,23 @@ def test_an_uploaded_database_file_does_not_split_a_shared_volume() -> None:
     assert cluster.where(app) == ["a"] * 3
 
 
-def test_an_upgrade_moves_no_task_and_replicas_keep_their_copies() -> None:
-    cluster = DataCluster(agents=5)
-    proxy = cluster.create(spec("proxy", "constraint=node.hostname==b", READ))
-    app = cluster.deploy("app", "replicas=3")
-    before = cluster.live(app) + cluster.live(proxy)
-    for name in "abc":
-        cluster.describe(name, feature_level=FEATURE_LEVEL)
+def test_a_split_service_keeps_its_volumes_and_its_new_slots_get_their_own() -> None:
+    cluster = DataCluster()
+    app = cluster.create(spec("app", "replicas=2", sharing="separate"))
+    cluster.run(1)
+    before = cluster.live(app)
+    cluster.change(app, "sharing=")
     cluster.new_leader()
     cluster.run(2)
-    assert cluster.live(app) + cluster.live(proxy) == before
+    assert cluster.live(app) == before
+    assert is_split(cluster.tables, cluster.revision(app).spec)
     cluster.crash(app)
-    cluster.scale(app, 5)
+    cluster.scale(app, 3)
     cluster.run(10)
-    assert cluster.where(app) == ["a", "b", "c", "b", "b"]
+    assert cluster.where(app) == ["a", "b", "c"]
+    cluster.set_node("b", NodeState.DOWN)
+    cluster.wait(400)
+    assert [each.slot for each in cluster.waiting(app)] == [2]
 
 
 @pytest.mark.parametrize("volume", [DATA, NFS])
@@ -185,28 +196,9 @@ FIRST = "order=start-first"
         (spec("app"), spec("app", FIRST, READ), False, ""),
         (spec("app"), spec("app", FIRST, sharing="shared"), False, ""),
         (spec("app", FIRST), spec("app", f"{FIRST} image=next", database="redis"), False, "using stop-first"),
-        (spec("app"), spec("app", "replicas=2"), False, "get separate copies of volume data"),
-        (spec("app", "replicas=3"), spec("app", "replicas=2"), False, "scaling down leaves"),
+        (spec("app"), spec("app", "replicas=2"), False, ""),
         (spec("app"), spec("app", "replicas=2", sharing="separate"), True, ""),
         (spec("app", "", NFS), spec("app", "replicas=2", NFS), True, ""),
-        (spec("app", "", NFS), spec("app", "replicas=2", NFS, database="redis"), False, "on all nodes share"),
-        (
-            spec("app"),
-            spec("app", "replicas=2", mount("data-{{.Task.Slot}}")),
-            False,
-            "the empty volume data-1",
-        ),
-        (spec("app"), spec("app", "replicas=2"), True, "depend on that one node"),
-        (spec("app"), spec("app", "replicas=2", sharing="shared"), True, ""),
-        (spec("app"), one_per_node(spec("app", "replicas=2")), True, "--replicas-max-per-node"),
-        (
-            spec("app"),
-            spec("app", "constraint=node.hostname==c"),
-            False,
-            "leave its data in volume data on node a",
-        ),
-        (spec("app"), spec("app", "replicas=2", database="redis"), True, "replicas of a database"),
-        (spec("app"), spec("app", "replicas=4", DATA, "separate", "redis"), True, "only one of them can run"),
     ],
 )
 def test_warnings(before: ServiceSpec, after: ServiceSpec, has_proxy: bool, expected: str) -> None:
@@ -246,7 +238,6 @@ BY_ZONE = replace(APP.task.placement, preferences=(SpreadPreference("node.labels
     [
         (with_mounts(APP, OWN, DATA), []),
         (with_mounts(APP, PRIVATE, DATA), []),
-        (spec("app", "replicas=3 image=rabbitmq:4"), []),
         (replace(APP, task=replace(APP.task, placement=BY_ZONE)), []),
         (APP, [one_per_node(READERS)]),
         (APP, [with_mounts(READERS, OWN, READ)]),
@@ -255,18 +246,20 @@ BY_ZONE = replace(APP.task.placement, preferences=(SpreadPreference("node.labels
         (APP, [with_mounts(READERS, READ, PRIVATE), one_per_node(spec("far", "replicas=3", PRIVATE))]),
     ],
 )
-def test_replicas_that_belong_apart_start_together_on_different_nodes(
-    app: ServiceSpec, others: list[ServiceSpec]
-) -> None:
+def test_nothing_but_a_declaration_splits_a_volume(app: ServiceSpec, others: list[ServiceSpec]) -> None:
     cluster = DataCluster()
-    cluster.holds = lambda task, state: state is TaskState.RUNNING  # each needs its peers to become healthy
-    specs, ids = (app, spec("uploader", "", READ), *others), list[str]()
-    risks = cluster.risks_of(lambda: ids.extend(map(cluster.create, specs)))
-    warnings = [*volume_warnings(cluster.tables, app, None), *(each.text for each in risks)]
-    assert "separate copies of volume data" in "".join(warnings)
+    ids = [cluster.create(each) for each in (app, spec("uploader", "", READ), *others)]
+    cluster.run(5)
+    home = cluster.homes()[""]
+    assert (cluster.where(ids[0]), cluster.where(ids[1])) == ([home] * 3, [home])
+
+
+def test_members_that_share_a_volume_start_together_since_each_needs_its_peers() -> None:
+    cluster = DataCluster()
+    cluster.holds = lambda task, state: state is TaskState.RUNNING
+    id = cluster.create(with_mounts(APP, OWN, DATA))
     cluster.run(3)
-    assert sorted(task.node_id for task in cluster.live(ids[0])) == ["a", "b", "c"]
-    assert not any(map(cluster.waiting, ids))
+    assert [task.node_id for task in cluster.live(id)] == ["a"] * 3
 
 
 def test_a_reader_with_a_cache_does_not_split_the_uploads() -> None:
@@ -277,39 +270,29 @@ def test_a_reader_with_a_cache_does_not_split_the_uploads() -> None:
 
 
 @pytest.mark.parametrize("archive", [READ, DATA])
-@pytest.mark.parametrize("replicas", [1, 3])
-@pytest.mark.parametrize("image", ["postgres", "custom"])
-def test_an_archive_does_not_draw_standbys_onto_one_data_directory(
-    archive: Mount, replicas: int, image: str
-) -> None:
+@pytest.mark.parametrize("sharing", ["auto", "separate"])
+def test_an_archive_does_not_draw_standbys_onto_one_data_directory(archive: Mount, sharing: str) -> None:
     cluster = DataCluster()
     cluster.deploy("primary")
-    cluster.databases["svc-standby"] = "PostgreSQL"
-    id = cluster.create(with_mounts(spec("standby", f"replicas={replicas} image={image}"), PRIVATE, archive))
+    id = cluster.create(
+        with_mounts(spec("standby", "replicas=3 image=postgres", sharing=sharing), PRIVATE, archive)
+    )
     cluster.run(3)
-    cluster.scale(id, 3)
-    cluster.run(3)
-    assert cluster.where(id) == ["a", "b", "c"]
+    nodes = ["a", "b", "c"] if (archive, sharing) == (DATA, "separate") else ["a"]
+    assert sorted(cluster.where(id)) == nodes
     cluster.update(id, lambda same: same, force=True)
     cluster.wait(40)
-    assert cluster.where(id) == ["a", "b", "c"]
+    assert sorted(cluster.where(id)) == nodes
 
 
-def test_members_wait_forever_only_for_their_own_data() -> None:
+def test_members_that_read_a_volume_of_another_service_run_on_its_node() -> None:
     cluster = DataCluster()
     cluster.deploy("certificates")
     members = with_mounts(APP, OWN, READ)
-    assert "all may run on one node" in "".join(volume_warnings(cluster.tables, members, None))
+    assert "all run on one node" in "".join(volume_warnings(cluster.tables, members, None))
     id = cluster.create(one_per_node(members))
     cluster.wait(200)
-    assert cluster.where(id) == ["a", "b", "c"]
-    assert "merge" not in "".join(sharing_notes(cluster.tables, cluster.service(id)))
-    cluster.update(id, lambda _: members, force=True)
-    cluster.wait(40)
-    assert cluster.where(id) == ["a", "b", "c"]
-    cluster.set_node("b", NodeState.DOWN)
-    cluster.wait(200)
-    assert cluster.where(id) == ["a", "c"]
+    assert (cluster.where(id), len(cluster.waiting(id))) == (["a"], 2)
 
 
 def test_declaring_a_database_is_not_called_useless_without_backups() -> None:
@@ -329,40 +312,33 @@ def test_peers_start_when_the_first_replica_cannot_become_healthy_alone(sharing:
     assert [each.node_id for each in cluster.live(app)].count("a") == started
 
 
-@pytest.mark.parametrize(
-    ("app", "other"), [(with_mounts(APP, OWN, DATA), READERS), (APP, one_per_node(READERS))]
-)
-def test_sharing_is_not_advised_where_it_would_break_the_stack(app: ServiceSpec, other: ServiceSpec) -> None:
-    cluster = DataCluster()
-    cluster.create(other)
-    (warning,) = volume_warnings(cluster.tables, app, None)
-    assert "--volume-sharing shared" not in warning
-
-
 @pytest.mark.parametrize("loss", ["down", "drained", "removed"])
 def test_a_database_that_loses_its_node_does_not_start_on_the_files_of_another_replica(loss: str) -> None:
     cluster = DataCluster()
-    id = cluster.deploy("db", "replicas=3 image=postgres")
+    id = cluster.deploy("db", "replicas=3 image=postgres sharing=separate data-wait=120s")
     if loss == "drained":
         cluster.set_node("a", availability=Availability.DRAIN)
     else:
         cluster.set_node("a", NodeState.DOWN)
     cluster.wait(200)
     if loss == "removed":
-        cluster.write(lambda draft: forget_node(draft, "a", "a"))
+        cluster.remove_node("a")
         cluster.wait(10)
     assert cluster.where(id) == ["b", "c"]
     (pending,) = (each for each in cluster.live(id) if not each.node_id)
-    assert "another replica's database" in pending.status.err
+    assert "data has other files there" in pending.status.err
     cluster.update(id, lambda same: same, force=True)
     cluster.wait(200)
     assert cluster.where(id) == ["b", "c"]
-    cluster.set_node("a", NodeState.READY, availability=Availability.ACTIVE)
+    if loss == "removed":
+        cluster.node("d")
+    else:
+        cluster.set_node("a", NodeState.READY, availability=Availability.ACTIVE)
     cluster.wait(60)
-    assert cluster.where(id) == ["a", "b", "c"]
+    assert cluster.where(id) == ["d" if loss == "removed" else "a", "b", "c"]
 
 
-def test_old_tasks_stay_gathered_while_an_update_takes_their_volume_away() -> None:
+def test_old_tasks_stay_at_their_home_while_an_update_takes_their_volume_away() -> None:
     cluster = DataCluster()
     proxy, app = site(cluster, spec("app"))
     cluster.set_node("a", NodeState.DOWN)
@@ -376,10 +352,3 @@ def test_old_tasks_stay_gathered_while_an_update_takes_their_volume_away() -> No
     cluster.wait(200)
     assert [each for each in "abc" if cluster.location(each)] == ["a"]
     assert cluster.where(proxy) == []
-
-
-def test_constraints_that_no_node_meets_yet_exclude_the_node_of_a_volume_too() -> None:
-    cluster = DataCluster()
-    cluster.volume("b", "data", used=True)
-    (warning,) = volume_warnings(cluster.tables, spec("app", "constraint=node.labels.disk==ssd"), None)
-    assert "its constraints exclude node b, which has volume data" in warning

@@ -1,20 +1,16 @@
 """A slot returns to the node of its volume, whatever is done to its service."""
 
 from collections.abc import Callable
-from contextlib import AbstractContextManager
-from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.missing_data import left_data
 from covey.model.objects import Task
 from covey.model.specs import Mount
-from covey.model.states import MountKind, NodeState, TaskState
-from manager.volumes.inventory import write_inventory
+from covey.model.states import MountKind, NodeState, TaskState, VolumeState
+from manager.volumes.binder import FORMER_USERS_MAX
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
-from tests.support.planners.earlier_data import upgrade_from
 from tests.support.planners.scenario import FRESH, spec_with
 
 NFS = {"type": "nfs", "device": ":/export"}
@@ -81,7 +77,7 @@ def test_the_task_gets_the_node_of_its_volume_again(event: str, agents: int) -> 
     (after,) = cluster.running(id)
     assert (after.node_id, after.slot, after.missing_data) == ("c", 1, None)
     assert after.id != before.id
-    assert set(cluster.disks) == {"c"}
+    assert cluster.nodes_with("data") == ["c"]
 
 
 @pytest.mark.parametrize("source", ["data", "data-{{.Task.Slot}}", "data-{{.Node.Hostname}}"])
@@ -89,7 +85,7 @@ def test_the_task_gets_the_node_of_its_volume_again(event: str, agents: int) -> 
 def test_each_of_several_slots_keeps_its_node(event: str, source: str) -> None:
     cluster = DataCluster()
     cluster.only("c")
-    id = cluster.deploy("db", "parallelism=0", mount(source))
+    id = cluster.deploy("db", "parallelism=0 sharing=separate", mount(source))
     for replicas, name in ((2, "a"), (3, "b")):
         cluster.only(name)
         cluster.scale(id, replicas)
@@ -100,19 +96,22 @@ def test_each_of_several_slots_keeps_its_node(event: str, source: str) -> None:
     assert cluster.where(id) == ["c", "a", "b"]
 
 
-def test_new_slots_spread() -> None:
+@pytest.mark.parametrize(
+    ("words", "spread"), [("", {"a": 6}), ("sharing=separate", {"a": 2, "b": 2, "c": 2})]
+)
+def test_new_slots_spread_only_if_they_are_separate(words: str, spread: dict[str, int]) -> None:
     cluster = DataCluster()
-    id = cluster.deploy()
+    id = cluster.deploy("db", words)
     cluster.scale(id, 6)
     cluster.run(1)
-    assert cluster.spread(id) == {"a": 2, "b": 2, "c": 2}
+    assert cluster.spread(id) == spread
     assert not any(task.missing_data for task in cluster.tasks(id))
 
 
 def test_fewer_replicas_are_always_the_lowest_slots() -> None:
     """Else slot 2 could be the last to run, and slot 1 would come back in its place with older data."""
     cluster = DataCluster()
-    id = cluster.deploy("db", "replicas=3")
+    id = cluster.deploy("db", "replicas=3", mount("data-{{.Task.Slot}}"))
     cluster.report(cluster.running(id)[0], TaskState.FAILED)
     cluster.plan()
     cluster.scale(id, 1)
@@ -168,14 +167,14 @@ def test_services_that_are_created_together_share_one_copy(first: str) -> None:
     assert len({task.node_id for task in cluster.tables.all(Task)}) == 1
 
 
-def test_a_renamed_service_finds_the_data_and_old_claims_do_not_pile_up() -> None:
+def test_a_renamed_service_finds_the_data_and_former_users_do_not_pile_up() -> None:
     cluster = DataCluster()
     id = cluster.deploy_on_c()
-    for name in ("one", "two", "three"):
+    for name in (f"db{each}" for each in range(FORMER_USERS_MAX + 3)):
         cluster.remove(id)
         id = cluster.deploy(name)
         assert cluster.where(id) == ["c"]
-    assert [claim.service for claim in cluster.location("c").claims] == ["three"]
+    assert len(cluster.binding().users) == FORMER_USERS_MAX + 1
 
 
 def test_services_that_are_pinned_apart_have_a_copy_each() -> None:
@@ -183,7 +182,7 @@ def test_services_that_are_pinned_apart_have_a_copy_each() -> None:
     cluster.deploy("one", "constraint=node.hostname==a")
     two = cluster.deploy("two", "constraint=node.hostname==b")
     assert cluster.where(two) == ["b"]
-    assert not cluster.location("a").superseded
+    assert cluster.homes() == {"": "a", "two": "b"}
 
 
 @pytest.mark.parametrize("fields", [{"used": True, "restored_ns": 1}, {}], ids=["restored", "created"])
@@ -209,7 +208,7 @@ def test_data_counts_before_empty_volumes_on_all_nodes() -> None:
         mount("data-{{.Task.ID}}"),
         mount("data", read_only=True),
         mount(""),
-        Mount(MountKind.BIND, "/srv", "/srv"),
+        Mount(MountKind.BIND, "/srv", "/srv", read_only=True),
         Mount(MountKind.TMPFS, "", "/tmp"),
     ],
 )
@@ -221,8 +220,7 @@ def test_mounts_without_data_of_their_own_bind_nobody(unbound: Mount) -> None:
     cluster.set_node("c", NodeState.DOWN)
     cluster.run(1)
     (task,) = cluster.running(id)
-    left = task.missing_data and task.missing_data.volume
-    assert (task.node_id, left) == ("a", "/srv" if unbound.kind is MountKind.BIND else None)
+    assert (task.node_id, task.missing_data) == ("a", None)
 
 
 def test_a_slot_whose_first_task_never_started_is_free() -> None:
@@ -256,72 +254,32 @@ def test_a_removed_volume_binds_no_more() -> None:
     assert (cluster.where(id), cluster.location("c")) == (["a"], None)
 
 
-def test_a_report_from_before_the_first_task_does_not_drop_its_claim() -> None:
+def test_a_report_from_before_the_first_task_keeps_its_volume() -> None:
     cluster = DataCluster()
     cluster.holds = lambda _task, state: state >= TaskState.READY
     cluster.deploy()
     cluster.report_volumes("a")
-    assert cluster.location("a").claims
+    assert (cluster.homes(), cluster.location("a").state) == ({"": "a"}, VolumeState.NEW)
 
 
-def test_the_claim_returns_to_the_old_task_when_an_update_is_rolled_back() -> None:
+@pytest.mark.parametrize(
+    "data", [mount("data"), Mount(MountKind.BIND, "/srv", "/srv")], ids=["volume", "folder"]
+)
+def test_the_slot_keeps_its_files_when_an_update_to_another_node_is_rolled_back(data: Mount) -> None:
+    """The folder is not written yet, so the new task gets that of its node. The old task writes afterwards."""
     cluster = DataCluster()
-    id = cluster.deploy_on_c("db", "order=start-first action=rollback")
+    cluster.writes = lambda _task, each: each.kind is MountKind.VOLUME
+    id = cluster.deploy_on_c("db", "order=start-first action=rollback start-deadline=5s", data)
     cluster.fails = lambda task: (
         TaskState.FAILED if task.node_id == "a" and task.status.state is TaskState.STARTING else None
     )
     cluster.change(id, "image=web:2 constraint=node.hostname==a")
     cluster.run(10)
-    assert cluster.location("a").superseded
+    assert cluster.where(id) == list(cluster.homes(data.source).values()) == ["c"]
     cluster.fails = lambda _task: None
     cluster.crash(id)
     cluster.run(6)
     assert cluster.where(id) == ["c"]
-
-
-def volumes_bind_nothing() -> AbstractContextManager[object]:
-    """Place tasks as releases up to 0.2.0 did."""
-    return patch("manager.volumes.service_volumes._binding_mounts", return_value=())
-
-
-@pytest.mark.parametrize("agents", [2, FEATURE_LEVEL])
-@pytest.mark.parametrize("stopped", [False, True])
-def test_tasks_of_an_earlier_release_keep_the_copy_that_they_had_last(stopped: bool, agents: int) -> None:
-    cluster = DataCluster(agents=2)
-    with volumes_bind_nothing():
-        id = cluster.deploy()
-        cluster.only("c")
-        cluster.crash(id)
-        cluster.run(6)
-        cluster.only("a", "b", "c")
-        cluster.stop(id, stopped)
-        cluster.run(1)
-    assert set(cluster.disks) == {"a", "c"}
-    upgrade_from(cluster, 2)
-    for name in "abc":
-        cluster.describe(name, feature_level=agents)
-    cluster.run(1)
-    for name in "abc":
-        cluster.report_volumes(name)
-    cluster.run(1)
-    id = remove_and_create(cluster, id)
-    cluster.run(1)
-    assert cluster.where(id) == ["c"]
-    assert left_data(cluster.running(id)[0]) is None
-
-
-def test_a_slot_of_an_earlier_release_comes_back_with_its_number() -> None:
-    cluster = DataCluster()
-    with volumes_bind_nothing():
-        id = cluster.deploy("db", "replicas=2", mount("data-{{.Task.Slot}}"))
-        cluster.report(cluster.running(id)[0], TaskState.FAILED)
-        cluster.scale(id, 1)
-        cluster.run(1)
-    upgrade_from(cluster, 2)
-    cluster.run(1)
-    scale_to_zero_and_back(cluster, id)
-    cluster.run(1)
-    assert [(task.slot, task.node_id) for task in cluster.running(id)] == [(2, "b")]
 
 
 @pytest.mark.parametrize(
@@ -349,10 +307,10 @@ def test_a_new_task_waits_for_the_removed_one_of_its_slot(how: str, shared: Moun
     assert [task.slot for task in cluster.running(id)] == [1]
 
 
-def test_a_report_that_is_older_than_the_start_of_a_task_does_not_drop_its_claim() -> None:
-    cluster = DataCluster(agents=2)  # so that only the statuses say that the volume is used
+def test_a_report_that_lacks_a_written_volume_does_not_free_its_slot() -> None:
+    cluster = DataCluster(agents=5)
     id = cluster.deploy_on_c()
     cluster.remove(id)
     cluster.run(1)
-    cluster.write(lambda draft: write_inventory(draft, "c", ()))
-    assert cluster.where(cluster.deploy()) == ["c"]
+    cluster.lose_volume("c", "data")
+    assert len(cluster.waiting(cluster.deploy())) == 1

@@ -3,10 +3,10 @@
 import pytest
 
 from covey.errors import FailedPrecondition
-from covey.model.missing_data import left_data
+from covey.model.data_reports import left_data
 from covey.model.objects import MissingData
 from covey.model.specs import Mount
-from covey.model.states import Availability, DataState, MountKind, NodeState
+from covey.model.states import Availability, DataState, MountKind, NodeState, VolumeState
 from manager.control.services.changes import stop_service
 from manager.control.volumes.empty_start import start_empty
 from tests.support.planners.data_cluster import DataCluster, with_mounts
@@ -36,13 +36,14 @@ def test_a_task_whose_node_cannot_take_it_starts_empty(obstacle: str, stopped: s
     cluster.run(2)
     (task,) = cluster.running(id)
     assert left_data(task) == MissingData("data", "c", "c", DataState.EMPTY)
-    assert cluster.location("c").superseded
+    left = cluster.location("c")
+    assert (left.state, cluster.binding().replaced_id) == (VolumeState.OLD, left.id)
 
 
 def test_one_slot_can_be_chosen() -> None:
     cluster = DataCluster()
     cluster.only("a", "b")
-    id = cluster.deploy("db", "replicas=2 data-wait=forever")
+    id = cluster.deploy("db", "replicas=2 sharing=separate data-wait=forever")
     cluster.only("c")
     cluster.crash(id)
     cluster.run(6)

@@ -5,16 +5,27 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from covey.model.missing_data import left_data, left_text
-from covey.model.objects import Endpoint, MissingData, NodeCondition, VolumeMove
+from covey.model.data_reports import left_data
+from covey.model.objects import Endpoint, MissingData, VolumeOperation
 from covey.model.specs import ClusterSpec, DataWait
-from covey.model.states import Availability, DataState, EndpointState, NodeState, TaskState, UpdateState
+from covey.model.states import (
+    Availability,
+    DataState,
+    EndpointState,
+    NodeState,
+    TaskState,
+    UpdateState,
+    VolumeState,
+)
 from manager.control.clusters import update_cluster
 from manager.control.nodes import remove_node
 from manager.scheduler.feasibility import check_feasibility
+from manager.volumes import records
+from manager.volumes.data_notes import left_notes
 from tests.support.planners.data_cluster import DataCluster, mount, with_constraints, with_mounts
+from tests.support.planners.moving_cluster import MovingCluster
 
-EARLIER_RELEASE = ClusterSpec()
+AT_ONCE = ClusterSpec(data_wait=DataWait(0, 0))
 PINNED = "cpus=1 constraint=node.labels.db!=no"
 LEFT_ON_C = MissingData("data", "c", "c", DataState.EMPTY)
 
@@ -47,7 +58,7 @@ def test_a_single_task_waits_for_ever_and_names_the_ways_out(obstacle: str) -> N
     (task,) = cluster.live(id)
     assert task.missing_data == MissingData("data", "c", "c")
     assert task.status.err.startswith(f"waits for its data: volume data is on node c ({obstacle}")
-    for way in ("covey volume move data", "covey volume restore", "covey service start --empty db"):
+    for way in ("covey volume move data", "covey service start --empty db"):
         assert way in task.status.err
     ruled_out = check_feasibility(cluster.tables, cluster.service(id), task).ruled_out
     assert {each.name: len(nodes) for each, nodes in ruled_out.items()}["volume"] == 2
@@ -56,7 +67,7 @@ def test_a_single_task_waits_for_ever_and_names_the_ways_out(obstacle: str) -> N
     cluster.run(6)
     (task,) = cluster.running(id)
     assert (task.node_id, task.missing_data, task.status.err) == ("c", None, "")
-    assert set(cluster.disks) == {"c"}
+    assert cluster.nodes_with() == ["c"]
 
 
 @pytest.mark.parametrize("obstacle", OBSTACLES)
@@ -69,8 +80,9 @@ def test_after_its_wait_a_task_starts_empty_and_keeps_the_new_volume(obstacle: s
     cluster.run(3)
     (task,) = cluster.running(id)
     assert (task.node_id, left_data(task)) == ("a", LEFT_ON_C)
-    assert "is on node c; to switch back: covey volume use data --node c" in left_text(LEFT_ON_C)
-    assert cluster.location("c").superseded
+    (note,) = left_notes(cluster.tables, cluster.service(id), cluster.tasks(id))
+    assert "started with an empty volume data: its earlier data was on node c" in note
+    assert cluster.location("c").state is VolumeState.OLD
 
     OBSTACLES[obstacle](cluster, False)
     cluster.crash(id)
@@ -94,27 +106,28 @@ def test_a_task_that_runs_on_a_silent_node_gets_no_traffic_and_goes_on_untouched
     assert replace(after, meta=before.meta) == before
 
 
-@pytest.mark.parametrize(("spec", "replicas"), [(ClusterSpec(data_wait=DataWait()), 2), (EARLIER_RELEASE, 1)])
-def test_other_services_and_clusters_of_earlier_releases_wait_two_minutes(
-    spec: ClusterSpec, replicas: int
-) -> None:
+@pytest.mark.parametrize("spec", [ClusterSpec(data_wait=DataWait()), ClusterSpec()])
+def test_separate_replicas_wait_two_minutes(spec: ClusterSpec) -> None:
     cluster = DataCluster(spec)
-    id = cluster.deploy("db", f"replicas={replicas}")
+    id = cluster.deploy("db", "replicas=2 sharing=separate")
     cluster.set_node("a", NodeState.DOWN)
     cluster.wait(116)
     assert len(cluster.waiting(id)) == 1
     cluster.wait(8)
-    assert len(cluster.where(id)) == replicas
-    assert left_data(cluster.running(id)[0]).state is DataState.EMPTY, "it avoids the copy of the other slot"
+    assert cluster.where(id) == ["c", "b"], "it avoids the volume of the other slot"
+    assert left_data(cluster.running(id)[0]).state is DataState.EMPTY
 
 
-def test_in_clusters_of_earlier_releases_a_drain_moves_at_once_and_without_a_gap() -> None:
-    cluster = DataCluster(EARLIER_RELEASE)
-    id = cluster.deploy_on_c()
-    cluster.set_node("c", availability=Availability.DRAIN)
-    cluster.plan()
-    old, new = sorted(cluster.live(id), key=lambda task: task.node_id, reverse=True)
-    assert (old.desired_state, new.node_id, left_data(new)) == (TaskState.RUNNING, "a", LEFT_ON_C)
+@pytest.mark.parametrize("replicas", [1, 2])
+@pytest.mark.parametrize("obstacle", ["down", "drained"])
+def test_a_cluster_that_stores_no_wait_lets_nothing_start_empty(obstacle: str, replicas: int) -> None:
+    cluster = DataCluster(ClusterSpec())
+    cluster.only("c")
+    id = cluster.deploy("db", f"replicas={replicas}")
+    cluster.only("a", "b", "c")
+    OBSTACLES[obstacle](cluster, True)
+    cluster.wait(400)
+    assert (len(cluster.waiting(id)), cluster.nodes_with()) == (replicas, ["c"])
 
 
 def test_a_drain_completes_although_its_task_waits() -> None:
@@ -126,14 +139,14 @@ def test_a_drain_completes_although_its_task_waits() -> None:
     assert len(cluster.waiting(id)) == 1
 
 
-def test_a_drained_task_runs_on_while_its_replacement_waits_for_another_node() -> None:
-    cluster = DataCluster(EARLIER_RELEASE)
+def test_no_wait_runs_while_the_old_task_of_a_drain_does() -> None:
+    cluster = DataCluster(AT_ONCE)
     id = cluster.deploy_on_c()
-    cluster.set_node("c", availability=Availability.DRAIN)
-    cluster.plan()
-    cluster.describe("a", conditions=(NodeCondition("disk-full", "cause", "remedy", effect="exclude"),))
-    cluster.plan()
-    assert [task.desired_state for task in cluster.tasks(id) if task.node_id == "c"] == [TaskState.RUNNING]
+    cluster.set_node("c", availability=Availability.DRAIN, deadline_s=30)
+    cluster.run(20)
+    assert (cluster.where(id), cluster.homes()) == (["c"], {"": "c"})
+    cluster.run(13)
+    assert cluster.where(id) == ["a"]
 
 
 @pytest.mark.parametrize("level", ["service", "cluster"])
@@ -167,11 +180,11 @@ def test_a_released_task_that_finds_no_other_node_returns_to_its_data() -> None:
     cluster.set_node("c", NodeState.READY)
     cluster.run(2)
     (task,) = cluster.running(id)
-    assert (task.missing_data, cluster.location("c").superseded) == (None, False)
+    assert (task.missing_data, cluster.binding().may_start_empty, cluster.homes()) == (None, False, {"": "c"})
 
 
 @pytest.mark.parametrize("obstacle", ["none", "down", "drained"])
-def test_a_change_of_its_own_constraints_sends_it_away(obstacle: str) -> None:
+def test_a_change_of_its_own_constraints_sends_it_away_only_if_it_is_started_empty(obstacle: str) -> None:
     cluster = DataCluster()
     id = cluster.deploy_on_c()
     if obstacle in OBSTACLES:
@@ -179,12 +192,16 @@ def test_a_change_of_its_own_constraints_sends_it_away(obstacle: str) -> None:
     cluster.run(1)
     cluster.change(id, "constraint=node.hostname==b")
     cluster.run(2)
+    assert cluster.waiting(id)
+    assert cluster.nodes_with() == ["c"]
+    cluster.start_empty(id)
+    cluster.run(8)
     (task,) = cluster.running(id)
     assert (task.node_id, left_data(task)) == ("b", LEFT_ON_C)
 
 
 @pytest.mark.parametrize("replicas", [0, 1])
-def test_a_constraint_that_the_node_satisfied_at_first_does_not(replicas: int) -> None:
+def test_a_constraint_that_the_node_satisfied_at_first_keeps_it_waiting(replicas: int) -> None:
     cluster = DataCluster()
     id = cluster.deploy_on_c()
     cluster.scale(id, replicas)
@@ -193,11 +210,11 @@ def test_a_constraint_that_the_node_satisfied_at_first_does_not(replicas: int) -
     cluster.set_node("c", db="no")
     cluster.scale(id, 1)
     cluster.run(5)
-    assert (set(cluster.disks), len(cluster.waiting(id))) == ({"c"}, 1)
+    assert (cluster.nodes_with(), len(cluster.waiting(id))) == (["c"], 1)
 
 
 @pytest.mark.parametrize("before", ["up", "down", "drained", "stopped"])
-def test_the_removal_of_the_node_lets_the_task_start_empty(before: str) -> None:
+def test_after_the_removal_of_the_node_the_task_waits_until_it_is_started_empty(before: str) -> None:
     cluster = DataCluster()
     id = cluster.deploy_on_c()
     if before in OBSTACLES:
@@ -207,24 +224,29 @@ def test_the_removal_of_the_node_lets_the_task_start_empty(before: str) -> None:
     cluster.write(lambda draft: remove_node(draft, "c", force=True))
     cluster.stop(id, stopped=False)
     cluster.run(2)
+    assert "volume data was on node c, which was removed" in cluster.waiting(id)[0].status.err
+    cluster.start_empty(id)
+    cluster.run(2)
     (task,) = cluster.running(id)
-    assert (left_data(task), cluster.location("c")) == (LEFT_ON_C, None)
+    assert left_data(task) == LEFT_ON_C
 
 
 @pytest.mark.parametrize("obstacle", ["down", "drained"])
-def test_a_backup_that_is_restored_elsewhere_ends_the_wait(obstacle: str) -> None:
-    cluster = DataCluster()
+def test_files_that_are_restored_elsewhere_end_the_wait_once_they_are_chosen(obstacle: str) -> None:
+    cluster = MovingCluster()
     id = cluster.deploy_on_c()
     OBSTACLES[obstacle](cluster, True)
     cluster.run(2)
     cluster.volume("b", "data", used=True, restored_ns=1)
     cluster.run(2)
-    (task,) = cluster.running(id)
-    assert (task.node_id, left_data(task).state) == ("b", DataState.OTHER_COPY)
+    assert len(cluster.waiting(id)) == 1
+    cluster.use("b")
+    cluster.run(2)
+    assert cluster.where(id) == ["b"]
 
 
 @pytest.mark.parametrize("stopped", [False, True])
-def test_a_backup_that_is_older_than_the_last_run_does_not(stopped: bool) -> None:
+def test_files_that_nobody_has_chosen_never_stand_in(stopped: bool) -> None:
     cluster = DataCluster()
     id = cluster.deploy_on_c()
     cluster.stop(id, stopped)
@@ -239,8 +261,8 @@ def test_a_backup_that_is_older_than_the_last_run_does_not(stopped: bool) -> Non
     assert (cluster.where(id), len(cluster.waiting(id))) == ([], 1)
 
 
-def test_stopping_copying_and_moving_the_label_works_as_in_earlier_releases() -> None:
-    cluster = DataCluster()
+def test_stopping_copying_and_moving_the_label_needs_the_choice_of_the_copy() -> None:
+    cluster = MovingCluster()
     cluster.set_node("c", data="db")
     id = cluster.deploy("db", "constraint=node.labels.data==db")
     cluster.stop(id)
@@ -250,15 +272,17 @@ def test_stopping_copying_and_moving_the_label_works_as_in_earlier_releases() ->
     cluster.set_node("b", data="db")
     cluster.stop(id, stopped=False)
     cluster.run(1)
+    assert len(cluster.waiting(id)) == 1
+    cluster.use("b")
     assert cluster.where(id) == ["b"]
 
 
 def test_services_that_share_a_volume_leave_it_for_the_same_node() -> None:
-    cluster = DataCluster(EARLIER_RELEASE)
+    cluster = DataCluster(AT_ONCE)
     one, two = cluster.deploy_on_c(), cluster.deploy("app")
     cluster.set_node("c", availability=Availability.DRAIN)
     cluster.run(2)
-    assert cluster.where(one) == cluster.where(two) != ["c"]
+    assert cluster.where(one) == cluster.where(two) == ["a"]
 
 
 def test_an_update_whose_volumes_are_on_two_nodes_leaves_the_old_task_running() -> None:
@@ -269,7 +293,8 @@ def test_an_update_whose_volumes_are_on_two_nodes_leaves_the_old_task_running() 
     cluster.run(7)
     status = cluster.service(id).update_status
     assert (cluster.where(id), status.state) == (["c"], UpdateState.PAUSED)
-    assert "volume logs is on node b (but data is on c)" in status.message
+    assert "volume data is on node c (but logs is on b)" in status.message
+    assert "covey volume move data --to b --from c" in status.message
 
 
 @pytest.mark.parametrize("wait", ["forever", "20s"])
@@ -290,11 +315,13 @@ def test_an_update_while_the_node_is_silent_fails_only_if_the_wait_has_no_end(wa
 def test_a_volume_that_is_moved_has_no_task_and_no_wait_runs_out() -> None:
     cluster = DataCluster()
     id = cluster.deploy_on_c("db", "data-wait=0s")
-    cluster.write(lambda draft: draft.put(replace(cluster.location("c"), move=VolumeMove("m", "b"))))
+    cluster.write(
+        lambda draft: records.begin(draft, cluster.location("c"), VolumeOperation("m", to_node_id="b"))
+    )
     cluster.run(10)
     (task,) = cluster.live(id)
     assert (task.node_id, task.status.err) == ("", "waits while volume data is moved to node b")
-    cluster.write(lambda draft: draft.put(replace(cluster.location("c"), move=None)))
+    cluster.write(lambda draft: records.cancel(draft, cluster.location("c")))
     cluster.run(1)
     assert cluster.where(id) == ["c"]
 
@@ -310,27 +337,31 @@ def test_starting_empty_is_said_again_if_the_first_attempt_never_started() -> No
     for name in "ab":
         cluster.report_volumes(name)
     cluster.holds = lambda _task, _state: False
-    (task,) = cluster.running(cluster.deploy())
-    assert left_data(task) == LEFT_ON_C
+    id = cluster.deploy()
+    assert cluster.running(id)
+    assert "its earlier data was on node c" in left_notes(cluster.tables, cluster.service(id), [])[0]
 
 
-def test_a_slot_that_lands_on_an_even_older_copy_says_so() -> None:
+def test_a_slot_never_lands_on_an_old_copy() -> None:
     cluster = DataCluster()
     for name in "ac":
         cluster.volume(name, "data", used=True)
-        cluster.write(lambda draft, name=name: draft.put(replace(cluster.location(name), superseded=True)))
+        cluster.write(lambda draft, name=name: records.supersede(draft, cluster.location(name), None))
     cluster.only("a")
-    (task,) = cluster.running(cluster.deploy())
-    assert left_data(task) == replace(LEFT_ON_C, state=DataState.OTHER_COPY)
+    id = cluster.deploy()
+    assert "data has other files there" in cluster.live(id)[0].status.err
+    cluster.only("a", "b", "c")
+    cluster.run(1)
+    assert cluster.where(id) == ["b"]
 
 
 def test_a_slot_that_is_sent_away_does_not_take_the_copy_of_one_that_was_scaled_away() -> None:
     cluster = DataCluster()
-    id = cluster.deploy("db", "replicas=2")
+    id = cluster.deploy("db", "replicas=2 sharing=separate data-wait=0s")
     cluster.scale(id, 1)
     cluster.run(1)
-    cluster.change(id, "constraint=node.hostname!=a")
-    cluster.run(2)
+    cluster.set_node("a", availability=Availability.DRAIN)
+    cluster.run(3)
     cluster.scale(id, 2)
     cluster.run(1)
     assert cluster.where(id) == ["c", "b"]
