@@ -8,7 +8,7 @@ from covey.model.objects import Advice, Service, Volume
 from covey.model.states import VolumeState
 from covey.model.stored_objects import StoredObjects
 
-from .known_copies import BACKUP_KINDS, KnownCopies, KnownCopy
+from .known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
 from .lost_data import is_lost_node, left_by, recover_advice, services_needing
 
 _WAYS_MAX = 3
@@ -17,7 +17,9 @@ _WAYS_MAX = 3
 def survivors(known: KnownCopies, volume: Volume) -> list[KnownCopy]:
     """List the copies that can bring back the data of a volume which is lost or left behind, the best first."""
     if volume.state is VolumeState.OLD:
-        found = [each for each in known.of_volume(volume.name) if volume.id in (each.id, each.owner_id)]
+        found = [
+            e for e in known.of_volume(volume.name) if volume.id in (e.id, e.owner_id) or _is_stray(known, e)
+        ]
     else:  # what is on a node that is down returns only together with the volume
         found = [
             e
@@ -27,6 +29,12 @@ def survivors(known: KnownCopies, volume: Volume) -> list[KnownCopy]:
     own = [e for e in found if e.kind in BACKUP_KINDS and e.owner_id == volume.id and not e.obstacle]
     recovery = _recovery(known, volume) if own else None
     return [replace(each, advice=recovery) if recovery and each in own else each for each in found]
+
+
+def _is_stray(known: KnownCopies, copy: KnownCopy) -> bool:
+    """Tell whether a copy is a directory that has turned up, as by a restore, and that nobody has chosen."""
+    volume = known.view.get(Volume, copy.id) if copy.kind == CopyKind.OLD else None
+    return volume is not None and volume.state is not VolumeState.OLD
 
 
 def _recovery(known: KnownCopies, volume: Volume) -> Advice | None:

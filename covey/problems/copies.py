@@ -36,8 +36,12 @@ def left_pins(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     for name in sorted({each.name for each in pinned.values()}):
         for volume in facts.copies.current(name):
             services = services_needing(facts.view, volume)
-            for other in facts.copies.beside(volume) if services else ():
-                if (spare := pinned.get(other.id)) is not None and spare.pinned_for != volume.id:
+            others = facts.copies.beside(volume) if services else []
+            for other in others:
+                # The files that an empty start has left are named by its own problem.
+                left = (e for e in others if other.owner_id == e.owner_id != volume.id and e.is_pinned)
+                spare = None if any(each.stands_for(other) for each in left) else pinned.get(other.id)
+                if spare is not None and spare.pinned_for != volume.id:
                     yield ClusterProblem(
                         f"pinned:{spare.id}",
                         ProblemKind.DATA_LEFT,

@@ -60,6 +60,11 @@ class LostNode(NamedTuple):
         """When the node was marked as down; 0 if it is up or removed."""
         return down_at_ns(self.node)
 
+    @property
+    def is_gone(self) -> bool:
+        """Whether it is down or removed."""
+        return self.node is None or self.node.status.state is NodeState.DOWN
+
 
 def find_lost_node(view: View, text: str) -> LostNode:
     """Find the node that people mean, or refuse one that is up. Its replacement may have the same name."""
@@ -106,7 +111,7 @@ def find_lost_service(view: View, text: str) -> LostNode:
     lacking = [each for each in volumes if each.fault or is_lost_node(view, each.home)]
     if not lacking:
         left = (each for _, each in left_by(view, service) if is_lost_node(view, each.home))
-        lacking = [*left, *(each for slot, each in _unloaded(view) if slot[0].id == service.id)]
+        lacking = [*left, *(each for its, _, _, each in _unloaded(view) if its.id == service.id)]
     ids = sorted({each.home for each in lacking})
     if len(ids) > 1:
         raise FailedPrecondition(
@@ -140,13 +145,18 @@ def _volumes_of(view: View, service: Service) -> list[Volume]:
     return [each for slot in slots for each in volumes_of_slot(view, service, slot)]
 
 
-def _unloaded(view: View) -> Iterator[tuple[tuple[Service, int], Volume]]:
-    """Yield the slots whose recovery has not loaded its dump, each with what its volume has left on the lost node."""
+def recovered_slots(view: View) -> Iterator[tuple[Service, int, Volume, Volume]]:
+    """Yield the slots whose volume has left a lost node, each with that volume and with what it has left there."""
     for left in view.find(Volume, BY_STATE, VolumeState.OLD):
-        volume = view.get(Volume, left.origin)
-        if volume is not None and volume.awaits_dump and is_lost_node(view, left.home):
-            slots = (each for each in writing_slots(view, volume) if str(each[1]) in each[0].unloaded)
-            yield from ((each, left) for each in slots)
+        if is_lost_node(view, left.home) and (volume := view.get(Volume, left.origin)) is not None:
+            yield from ((*each, volume, left) for each in writing_slots(view, volume))
+
+
+def _unloaded(view: View) -> list[tuple[Service, int, Volume, Volume]]:
+    """Select the `recovered_slots` whose dump is not loaded yet."""
+    return [
+        each for each in recovered_slots(view) if each[2].awaits_dump and str(each[1]) in each[0].unloaded
+    ]
 
 
 def lost_slots(view: View, lost: LostNode) -> list[LostSlot]:
@@ -164,8 +174,8 @@ def lost_slots(view: View, lost: LostNode) -> list[LostSlot]:
     for id in sorted(lost.ids):
         for service, number, volumes in data_on(view, id):
             add(service, number, volumes, waits=True)
-    for (service, number), left in _unloaded(view):
-        if left.home in lost.ids and (volume := view.get(Volume, left.origin)) is not None:
+    for service, number, volume, left in _unloaded(view):
+        if left.home in lost.ids:
             add(service, number, [volume], waits=False)
     for service in (each for each in view.all(Service) if not each.pending_delete):
         for number, left in left_by(view, service):

@@ -36,7 +36,7 @@ from manager.volumes.mounts import mounted_volumes
 from manager.volumes.restores import is_restoring
 from manager.volumes.upgrade import require_migrated
 
-from .lost_nodes import LostNode, LostSlot, lost_slots, start_empty_advice
+from .lost_nodes import LostNode, LostSlot, lost_slots, recovered_slots, start_empty_advice
 from .recovery_choice import (
     PlannedRestore,
     newest_series,
@@ -104,13 +104,18 @@ def plan_recovery(
         replace(each, warnings=(*each.warnings, *switch_warnings(view, known, each))) for each in switches
     ]
     for slot, restore in restores:
-        step = replace(restore.step, warnings=tuple(restore_warnings(known, restore)))
+        step = replace(
+            restore.step, warnings=tuple(restore_warnings(known, restore, lost.ids if lost.is_gone else ()))
+        )
         if unreadable and slot.backups.series:
             step = replace(step, skipped=f"cannot read its backups: {unreadable}", is_note=False, warnings=())
         steps.append(step)
     named = {*(each.slot for each in steps), *(slot for each in switches for slot in each.slots)}
     providers = {volume.id: e.step.slot for _, e in restores if not e.step.skipped for volume in e.volumes}
-    notes = {e.slot: e for e in (*_readers(view, lost, providers), *_global_backups(view, lost))}
+    notes = {
+        e.slot: e
+        for e in (*_unplaced(view, lost), *_readers(view, lost, providers), *_global_backups(view, lost))
+    }
     steps += (e for e in notes.values() if e.slot not in named and lost.service in ("", e.service))
     is_manager = lost.node is not None and NodeRole.MANAGER in (lost.node.role, lost.node.spec.role)
     return RecoveryPlan(
@@ -151,6 +156,15 @@ def _plan_restores(
         (each, PlannedRestore(steps[each.name], planner.volumes.get(each.name, ())))
         for each in sorted(slots, key=lambda each: order.index(each.spec.name))
     ]
+
+
+def _unplaced(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
+    """Name the slots that still wait, although their volumes have left the node. The new one may not take them."""
+    for service, slot, _, left in recovered_slots(view):
+        tasks = view.find(Task, BY_SERVICE, service.id) if left.home in lost.ids else ()
+        if any(each.slot == slot and awaits_data(each) for each in tasks):
+            text = f"there is nothing to restore, but it still waits; `covey service why {service.name}` shows why"
+            yield RecoveryStep(service.name, str(slot), skipped=text)
 
 
 def _readers(view: View, lost: LostNode, providers: Mapping[str, str]) -> Iterator[RecoveryStep]:
@@ -291,7 +305,8 @@ class _Planner:
         if ways:
             text = f"it has no standby or backup that this command can take; {ways}; else: {self._start_empty(slot)}"
             return replace(step, skipped=text, is_note=self._is_idle(slot))
-        text = f"volume {listed(names)} has no backup{parent_advice(slot.spec, names, slot.backups.volumes)}"
+        saved = backups_of(self._draft.base, volumes_of_slot(self._draft.base, slot.service, slot.number))
+        text = f"volume {listed(names)} has no backup{parent_advice(slot.spec, names, saved.volumes)}"
         archive = self._command(Advice(AdviceKind.RESTORE_ARCHIVE, volume=names[0]))
         if self._is_idle(slot):
             text += f", and no task needs it now; if you have an archive of it: {archive}"

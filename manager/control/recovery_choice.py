@@ -135,11 +135,13 @@ def switch_warnings(view: View, known: KnownCopies, switch: RecoverySwitch) -> l
     return found
 
 
-def restore_warnings(known: KnownCopies, restore: PlannedRestore) -> list[str]:
-    """Name the copies that are newer than the backups of a step."""
+def restore_warnings(known: KnownCopies, restore: PlannedRestore, lost_ids: Collection[str]) -> list[str]:
+    """Name the copies that are newer than the backups of a step, except those on nodes that are lost."""
     step, found = restore.step, list[str]()
     taken = {each.partition(":")[0] for each in step.backups}
     for volume in () if step.skipped else restore.volumes:
-        others = [each for each in survivors(known, volume) if each.id not in (*taken, volume.id)]
+        others = [
+            each for each in survivors(known, volume) if each.id not in taken and each.node_id not in lost_ids
+        ]
         found += newer_warnings(known, others, "its backup", step.backup_at_ns)
     return found

@@ -13,6 +13,7 @@ from covey import limits
 from covey.derived.known_copies import (
     BACKUP_KINDS,
     PINNED_FOR_GOOD,
+    CopyKind,
     KnownCopies,
     has_replaced_files,
     is_back,
@@ -29,7 +30,7 @@ from covey.model.volume_states import has_directory
 from covey.model.volumes import is_volume_name
 from covey.trash.entries import UNSENT_CAUSE, entry_id
 from manager.store.draft import Draft
-from manager.store.view import BY_BOUND, BY_NODE, BY_REPLACED, BY_STATE, BY_VOLUME, View
+from manager.store.view import BY_BOUND, BY_NODE, BY_PLACE, BY_REPLACED, BY_STATE, BY_VOLUME, View
 
 from . import records
 from .upgrade import is_migrated
@@ -123,8 +124,11 @@ def pin_survivors(draft: Draft, volume: Volume, *, is_final: bool = False) -> No
     if not leaving and all(each.is_removed for each in draft.find(SpareCopy, BY_VOLUME, volume.name)):
         return  # the list reads all volumes
     known = KnownCopies(draft).beside(volume)
+    # The files that a user has just chosen in its place count with the moment that they had before.
+    before = (each for each in KnownCopies(draft.base).beside(volume) if each.kind == CopyKind.OLD)
+    better = [*known, *(each for each in before if draft.find(Binding, BY_BOUND, each.id))]
     for each in known:
-        is_needed = not each.is_removed and not any(other.stands_for(each) for other in known)
+        is_needed = not each.is_removed and not any(other.stands_for(each) for other in better)
         pin = (PINNED_FOR_GOOD if is_final else volume.id) if is_needed else ""
         if (spare := draft.get(SpareCopy, each.id)) is not None and spare.pinned_for in ("", volume.id):
             draft.put(replace(spare, pinned_for=pin))
@@ -202,17 +206,26 @@ def _first_seen(
 
 
 def note_ended_entries(draft: Draft, node_id: str) -> None:
-    """Stop missing the files that an empty start has left, once a user has removed them from a node's trash.
-
-    An entry also goes with its disk, so then the files count as removed only if there is no other copy.
-    """
-    for was in (each for each in draft.base.find(SpareCopy, BY_NODE, node_id) if each.is_permanent):
-        now, left = draft.get(SpareCopy, was.id), draft.get(Volume, was.volume_id)
-        if left is None or left.home != node_id or has_directory(left) or not is_migrated(draft):
+    """Follow up the pinned entries that a report has shown to be restored or removed. Its volumes are written already."""
+    for was in draft.base.find(SpareCopy, BY_NODE, node_id):
+        now = draft.get(SpareCopy, was.id)
+        if now is None and was.pinned_for:
+            _date_restored(draft, was)
+        left = draft.get(Volume, was.volume_id) if was.is_permanent else None
+        if left is None or left.home != node_id or has_directory(left):
             continue
+        # An entry also goes with its disk, so then its files count as removed only if there is no other copy.
         if not (is_named(draft, left) if now is None else now.is_permanent):
             for binding in draft.find(Binding, BY_REPLACED, left.id):
                 draft.put(replace(binding, replaced_id=""))
+
+
+def _date_restored(draft: Draft, entry: SpareCopy) -> None:
+    """Give the moment of an entry to the directory that it has become, until somebody chooses that."""
+    for each in draft.find(Volume, BY_PLACE, (entry.node_id, entry.name)):
+        is_later = not 0 < each.meta.created_at_ns < entry.removed_ns
+        if is_later and has_directory(each) and not (each.left_ns or draft.find(Binding, BY_BOUND, each.id)):
+            records.amend(draft, replace(each, left_ns=entry.files_ns))
 
 
 def note_removed(draft: Draft, volume: Volume) -> None:
@@ -243,10 +256,12 @@ def note_new_files(draft: Draft, volume: Volume, now_ns: int) -> Volume:
         now = records.amend(draft, replace(now, standby=replace(now.standby, replaced_ns=now_ns)))
     for spare in (e for e in draft.find(SpareCopy, BY_VOLUME, volume.name) if e.pinned_for == volume.id):
         draft.put(replace(spare, pinned_for=PINNED_FOR_GOOD))
-    for series in series_with(draft.all(BackupSeries), volume.id):
-        draft.put(replace(series, chosen_at_ns=0, chosen_id=""))
-    for binding in draft.find(Binding, BY_BOUND, volume.id) if now.operation is None else ():
+    emptied = [e for e in draft.find(Binding, BY_BOUND, volume.id) if e.replaced_id and now.operation is None]
+    for binding in emptied:
         draft.put(replace(binding, replaced_id=""))
+    # The backups since an empty start are later than the files that now take its place, but not better.
+    for series in series_with(draft.all(BackupSeries), volume.id):
+        draft.put(replace(series, chosen_at_ns=1 if emptied else 0, chosen_id=""))
     return now
 
 

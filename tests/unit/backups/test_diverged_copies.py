@@ -7,9 +7,8 @@ from covey.derived.known_copies import KnownCopies
 from covey.model.specs import ClusterSpec, DataWait
 from covey.model.states import NodeState
 from manager.backups.sources import was_replaced
-from manager.control.volumes.empty_start import start_empty
-from manager.volumes import copies
 from tests.support.planners.data_cluster import mount
+from tests.support.planners.old_directories import put_back_old_directory
 from tests.support.planners.switching_cluster import RenamingCluster
 
 
@@ -23,7 +22,7 @@ def go_on_empty(cluster: RenamingCluster) -> str:
     id = cluster.add("data")
     cluster.save()
     cluster.lose()
-    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.start_empty(id)
     cluster.run(8)
     cluster.save()
     (node,) = cluster.where(id)
@@ -54,13 +53,13 @@ def test_a_slot_that_has_got_another_copy_by_hand_is_not_told_to_restore_its_bac
     node = go_on_empty(cluster)
     assert "--replace" in cluster.problem("data-left:data")
     target = node if on_its_node else {"a": "b", "b": "a"}[node]
-    cluster.volume(target, "data", used=True, restored_ns=cluster.now_ns())
+    cluster.restore_volume(target, "data")
     if not on_its_node:
         cluster.use(target)
     assert "--replace" not in cluster.problem("data-left:data")
 
 
-def test_a_service_with_a_data_wait_is_told_too_that_it_begins_beside_a_backup(
+def test_a_service_with_a_data_wait_is_told_too_that_it_has_begun_beside_a_backup(
     cluster: RenamingCluster,
 ) -> None:
     id = cluster.add("data")
@@ -69,8 +68,9 @@ def test_a_service_with_a_data_wait_is_told_too_that_it_begins_beside_a_backup(
     cluster.lose()
     cluster.remove_c()
     cluster.set_cluster(spec=ClusterSpec(data_wait=DataWait(single_ns=5 * 10**9)))
-    (risk,) = cluster.risks_of(lambda: cluster.deploy("data", "", mount("data")))
-    assert f"(covey backup restore {cluster.listed[0].name})" in risk.text
+    cluster.deploy("data", "", mount("data"))
+    cluster.run(10)
+    assert "(covey node recover --replace data c)" in cluster.problem("data-left:data")
 
 
 def test_a_first_backup_is_listed_even_if_its_schedule_ends_meanwhile(cluster: RenamingCluster) -> None:
@@ -85,30 +85,26 @@ def test_a_first_backup_is_listed_even_if_its_schedule_ends_meanwhile(cluster: R
     assert cluster.kinds("data") == ["current", "backup"]
 
 
-@pytest.mark.parametrize("is_found", [True, False])
-def test_a_backup_that_began_before_the_leader_heard_of_a_boot_protects_the_one_before(
-    cluster: RenamingCluster, is_found: bool
+def test_a_backup_that_began_before_the_leader_heard_of_an_old_disk_protects_the_one_before(
+    cluster: RenamingCluster,
 ) -> None:
     cluster.covered("data", saved=True)
     cluster.save()
     (attempt,) = cluster.begun(60)
-    assert not was_replaced(cluster.tables, attempt.item, attempt.generation)
-    if is_found:
-        cluster.write(lambda draft: draft.put(copies.found_gone_back(cluster.location("c"))))
-    else:
-        cluster.send(sent_ns=1)
-    assert was_replaced(cluster.tables, attempt.item, attempt.generation)
+    assert not was_replaced(cluster.tables, attempt.item)
+    put_back_old_directory(cluster, "c", "data")
+    assert was_replaced(cluster.tables, attempt.item)
 
 
 def test_the_files_of_an_old_disk_do_not_hide_a_backup(cluster: RenamingCluster) -> None:
     id = cluster.add("data")
     cluster.save()
     cluster.now_ms += 60_000
-    cluster.write(lambda draft: draft.put(copies.found_gone_back(cluster.location("c"))))
-    cluster.volume("b", "data", used=True, restored_ns=cluster.now_ns())
+    put_back_old_directory(cluster, "c", "data")
+    cluster.restore_volume("b", "data")
     cluster.use("b")
     cluster.run(8)
     cluster.set_node("b", NodeState.DOWN)
     cluster.run(2)
-    assert cluster.kinds("data") == ["current", "backup", "old"]
+    assert cluster.kinds("data")[:2] == ["current", "backup"]
     assert "restore the backup of " in cluster.waiting(id)[0].status.err

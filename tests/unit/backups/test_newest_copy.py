@@ -4,25 +4,21 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.client.folder_copies import _next_step, _Writer
 from covey.derived.known_copies import KnownCopies
+from covey.derived.lost_data import choice_after_restore
 from covey.derived.recovery_plan import RecoveryStep
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.backups import Backup, SeriesEntry, series_by_copy
-from covey.model.missing_data import awaited_data
 from covey.model.objects import BackupSeries, Node, SpareCopy
 from covey.model.states import NodeState
-from covey.parse.backup import backup_policy
 from covey.wording.backups import earlier_backup_notes, first_backup_notes, omission_warnings
+from covey.wording.known_copies import with_command
 from covey.wording.node_recovery import switch_warnings
 from manager.backups.known_series import as_listed, naming_other_copies
-from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.users import Room
-from manager.volumes import copies
-from manager.volumes.claims import release_outdated
-from manager.volumes.standby_records import standby_of
 from tests.support.planners.backup_clusters import POSTGRES
 from tests.support.planners.data_cluster import mount, with_mounts
+from tests.support.planners.old_directories import put_back_old_directory
 from tests.support.planners.problems import problems_of
 from tests.support.planners.switching_cluster import RenamingCluster
 
@@ -30,6 +26,20 @@ from tests.support.planners.switching_cluster import RenamingCluster
 @pytest.fixture
 def cluster() -> RenamingCluster:
     return RenamingCluster()
+
+
+def restore_archive(cluster: RenamingCluster, node_id: str, name: str) -> None:
+    """Do as `covey volume restore --node` does for a volume that is lost."""
+    cluster.restore_volume(node_id, name)
+    assert choice_after_restore(cluster.tables, name, node_id)
+    cluster.use(node_id, name, alone=True)
+    cluster.run(8)
+
+
+def command_of(cluster: RenamingCluster, name: str, kind: str, node_id: str = "") -> str:
+    known = KnownCopies(cluster.tables)
+    (copy,) = (each for each in known.of_volume(name) if (each.kind, each.node_id) == (kind, node_id))
+    return with_command(known, copy).command
 
 
 # --- standby or backup ---
@@ -62,11 +72,12 @@ def test_an_old_copy_is_advised_to_join_the_volumes_that_have_switched(cluster: 
     cluster.run(3)
     command = "(covey volume backup --node a scratch | covey volume restore --node b scratch)"
     assert command in cluster.waiting(work)[0].status.err
-    cluster.volume("b", "scratch", used=True, restored_ns=1)
-    cluster.run(3)
+    restore_archive(cluster, "b", "scratch")
     assert cluster.where(work) == ["b"]
-    (old,) = (each for each in KnownCopies(cluster.tables).of_volume("scratch") if each.node_id == "a")
-    assert old.command == f"covey service stop work && {command[1:-1]} && covey service start work"
+    assert (
+        command_of(cluster, "scratch", "old", "a")
+        == f"covey service stop work && {command[1:-1]} && covey service start work"
+    )
 
 
 def test_the_standby_of_a_shared_volume_is_not_pinned_after_its_newer_backup_was_restored(
@@ -76,7 +87,7 @@ def test_the_standby_of_a_shared_volume_is_not_pinned_after_its_newer_backup_was
     cluster.covered("worker", mount("data"))
     cluster.save()
     cluster.lose()
-    cluster.carry_out()
+    cluster.recover_all()
     cluster.run(3)
     assert [each.pinned_for for each in cluster.tables.all(SpareCopy)] == [""]
 
@@ -143,23 +154,13 @@ def test_a_recovery_takes_the_backup_that_the_user_has_gone_back_to(
     plan = cluster.recover()
     assert (plan.switches, plan.steps[0].backup_at_ns, plan.steps[0].warnings) == ((), earlier.at_ns, ())
     _, backup, *rest = KnownCopies(cluster.tables).of_volume("data")
-    assert (backup.at_ns, backup.command.endswith(f":{earlier.id}")) == (earlier.at_ns, True)
+    assert (backup.at_ns, backup.advice.source.endswith(f":{earlier.id}")) == (earlier.at_ns, True)
     assert [(each.kind, each.is_removed) for each in rest] == [("standby", True)] * has_standby
 
 
 def test_a_standby_of_the_restored_files_counts_again(cluster: RenamingCluster) -> None:
     _go_back(cluster, has_standby=True)
     cluster.send()
-    cluster.lose()
-    assert ([each.warnings for each in cluster.recover().switches], cluster.recover().steps) == ([()], ())
-
-
-def test_so_does_one_that_was_sent_before_the_restore_was_reported(cluster: RenamingCluster) -> None:
-    _go_back(cluster, has_standby=True)
-    source = cluster.location("c", "data")
-    row = standby_of(cluster.tables, source)
-    sent = replace(row.standby, sent_ns=source.restored_ns + 1)
-    cluster.write(lambda draft: draft.put(copies.with_standby(row, sent)))
     cluster.lose()
     assert ([each.warnings for each in cluster.recover().switches], cluster.recover().steps) == ([()], ())
 
@@ -174,18 +175,15 @@ def test_a_standby_of_replaced_files_is_taken_with_a_warning_if_no_backup_can_be
 
 
 def test_a_standby_of_replaced_files_is_listed_with_what_brings_those_back(cluster: RenamingCluster) -> None:
-    def command() -> str:
-        return next(e.command for e in KnownCopies(cluster.tables).of_volume("data") if e.kind == "standby")
-
     _go_back(cluster, has_standby=True)
-    assert "covey volume revert data" in command()
+    assert "covey volume revert --node c data" in command_of(cluster, "data", "standby", "b")
     cluster.lose()
-    assert command() == "covey node recover c && covey trash restore --node b data"
+    assert command_of(cluster, "data", "standby", "b") == "covey trash restore --node b data"
 
 
 def test_a_task_that_waits_for_an_old_disk_is_not_advised_to_move_it(cluster: RenamingCluster) -> None:
     id = cluster.covered("db", mount("data"))
-    cluster.write(lambda draft: draft.put(copies.found_gone_back(copies.get_or_new(draft, "c", "data"))))
+    put_back_old_directory(cluster, "c", "data")
     cluster.only("a", "b")
     for stopped in (True, False):
         cluster.stop(id, stopped)
@@ -196,7 +194,7 @@ def test_a_task_that_waits_for_an_old_disk_is_not_advised_to_move_it(cluster: Re
 
 def test_after_a_revert_the_newest_backup_counts_again(cluster: RenamingCluster) -> None:
     earlier = _go_back(cluster, has_standby=False)
-    cluster.volume("c", "data", used=True, restored_ns=cluster.now_ns())
+    cluster.restore_volume("c", "data")
     cluster.lose()
     assert cluster.recover().steps[0].backup_at_ns > earlier.at_ns
 
@@ -206,7 +204,7 @@ def test_a_recovery_restores_no_backup_of_a_volume_that_is_intact(cluster: Renam
     cluster.save()
     cluster.send()
     cluster.make_incomplete("data")
-    cluster.write(lambda draft: draft.put(copies.found_gone_back(copies.get_or_new(draft, "c", "scratch"))))
+    put_back_old_directory(cluster, "c", "scratch")
     plan = cluster.recover("work")
     assert [each.move.volumes for each in plan.switches] == [("scratch",)]
     (step,) = plan.steps
@@ -214,31 +212,32 @@ def test_a_recovery_restores_no_backup_of_a_volume_that_is_intact(cluster: Renam
     assert "bring its volumes together: covey volume move data --to b --from " in step.skipped
 
 
-def test_a_switch_beside_a_restored_shared_volume_is_followed_by_the_move_to_it(
+def test_a_restored_shared_volume_does_not_part_the_volumes_of_a_task(
     cluster: RenamingCluster,
 ) -> None:
     cluster.covered("web", mount("data"))
     work = cluster.covered("work", mount("data"), mount("scratch"))
     cluster.lose()
-    cluster.volume("a", "data", used=True, restored_ns=1)
     cluster.switch(cluster.recover().switches[0].move)
-    cluster.run(3)
-    assert "(covey volume move scratch --to a --from b)" in cluster.waiting(work)[0].status.err
+    cluster.restore_volume("a", "data")
+    with pytest.raises(FailedPrecondition, match="also needs volume scratch"):
+        cluster.use("a", alone=True)
+    assert cluster.where(work) == ["b"]
 
 
-def test_the_volumes_of_an_old_disk_switch_together_and_a_newer_backup_is_named(
+def test_the_volumes_of_an_old_disk_get_their_newest_copies_on_one_node(
     cluster: RenamingCluster,
 ) -> None:
     cluster.covered("db", mount("data"), saved=True)
-    cluster.covered("work", mount("data"), mount("scratch"))
+    work = cluster.covered("work", mount("data"), mount("scratch"))
     cluster.save()
     for name in ("data", "scratch"):
-        cluster.write(
-            lambda draft, name=name: draft.put(copies.found_gone_back(copies.get_or_new(draft, "c", name)))
-        )
+        put_back_old_directory(cluster, "c", name)
     plan = cluster.recover("work")
-    assert ([each.move.volumes for each in plan.switches], plan.steps) == ([("data", "scratch")], ())
-    assert "volume data has a copy that is newer than its standby" in plan.switches[0].warnings[0]
+    assert [each.move.volumes for each in plan.switches] == [("scratch",)]
+    assert [(each.slot, each.node_id) for each in plan.steps if not each.skipped] == [("db.1", "b")]
+    cluster.recover_all("work")
+    assert cluster.where(work) == ["b"]
 
 
 def test_a_volume_that_was_split_off_is_said_to_lack_a_backup_and_is_found_in_its_parent(
@@ -252,14 +251,10 @@ def test_a_volume_that_was_split_off_is_said_to_lack_a_backup_and_is_found_in_it
     (note,) = first_backup_notes(cluster.revision(wiki).spec, before)
     assert "lack volume media so far" in note
     cluster.lose()
-    cluster.carry_out()
+    cluster.recover_all()
     assert (
         "covey volume copy-folder --node NODE storage:/data/media media" in cluster.recover().steps[0].skipped
     )
-    awaited = list(filter(None, map(awaited_data, cluster.waiting(wiki))))
-    note = _next_step(_Writer("wiki", media.target, (), "media", awaited), "media")
-    assert note.startswith("wiki still waits for its data on node c;")
-    assert note.endswith("covey service start --empty wiki")
 
 
 def test_the_recovery_of_a_later_copy_does_not_settle_one_that_the_slot_has_left(
@@ -268,13 +263,12 @@ def test_the_recovery_of_a_later_copy_does_not_settle_one_that_the_slot_has_left
     db = cluster.add("db", mount("data"), saved=False)
     cluster.only("b")
     cluster.lose()
-    cluster.write(lambda draft: start_empty(draft, db))
+    cluster.start_empty(db)
     cluster.run(8)
     cluster.only("a", "b")
     cluster.set_node("b", NodeState.DOWN)
     cluster.run(2)
-    cluster.volume("a", "data", used=True, restored_ns=1)
-    cluster.run(8)
+    restore_archive(cluster, "a", "data")
     assert (cluster.where(db), "volume data on node c" in cluster.problem("data-left:db")) == (["a"], True)
 
 
@@ -296,16 +290,13 @@ def test_a_standby_that_a_restore_holds_back_is_only_advice(cluster: RenamingClu
 def test_a_second_loss_does_not_take_the_mark_from_unsent_writes(cluster: RenamingCluster) -> None:
     cluster.covered("data")
     cluster.lose()
-    cluster.carry_out()
+    cluster.recover_all()
     cluster.set_node("c", NodeState.READY)
     cluster.send()
     cluster.set_node("b", NodeState.DOWN)
     cluster.run(2)
-    (back,) = cluster.recover("data").switches
-    assert "node c still has the old copy of data" in back.skipped
-    with pytest.raises(FailedPrecondition, match="still has the old copy"):
-        cluster.begin_planned(back.move)
-    assert cluster.retirement("data").unsent_since_ns
+    assert cluster.retirements["data"].is_permanent
+    assert [each.mark.id for each in cluster.node_disks.trash["c"]] == [cluster.location("b").id]
 
 
 # --- series that have ended ---
@@ -395,7 +386,7 @@ def test_the_number_of_ended_series_has_a_bound(
 
 
 @pytest.mark.parametrize("is_removed", [False, True])
-def test_a_deploy_that_begins_empty_names_the_backup_unless_the_user_has_removed_the_data(
+def test_the_next_service_waits_for_the_backup_unless_the_user_has_removed_the_data(
     cluster: RenamingCluster, is_removed: bool
 ) -> None:
     id = cluster.add("data")
@@ -406,29 +397,20 @@ def test_a_deploy_that_begins_empty_names_the_backup_unless_the_user_has_removed
     else:
         cluster.lose()
         cluster.remove_c()
-    assert cluster.kinds("data") == ["backup"]
-    risks = cluster.risks_of(lambda: cluster.deploy("data", "", mount("data")))
-    assert [f"(covey backup restore {cluster.listed[0].name})" in each.text for each in risks] == [True] * (
-        not is_removed
-    )
+    assert not cluster.risks_of(lambda: cluster.deploy("data", "", mount("data")))
+    waits = ["restore the backup of " in each.status.err for each in cluster.waiting(id)]
+    assert waits == [True] * (not is_removed)
 
 
 # --- old disks ---
 
 
-def test_backups_wait_for_the_check_after_a_boot_and_pause_on_an_old_disk(cluster: RenamingCluster) -> None:
-    id = cluster.covered("data")
-    cluster.update(id, lambda spec: replace(spec, backup=backup_policy("* * * * * keep-last=1")))
-    cluster.run(1)
+def test_backups_pause_on_an_old_disk(cluster: RenamingCluster) -> None:
+    cluster.covered("data", saved=True)
     cluster.save()
-    cluster.send(sent_ns=1)
-    assert cluster.begun(60) == []
-    (late,) = cluster.begun(30)
-    assert "has not been compared with its standby" in late.obstacle
-    cluster.finish(late, late.obstacle)
-    cluster.write(lambda draft: draft.put(copies.found_gone_back(cluster.location("c"))))
+    put_back_old_directory(cluster, "c", "data")
     assert ["has older files than before" in each.obstacle for each in cluster.begun(600)] == [True]
-    assert standby_of(cluster.tables, cluster.location("c"))
+    assert cluster.location("c").standby
 
 
 def test_a_backup_that_is_newer_than_the_standby_replaces_the_files_of_an_old_disk(
@@ -436,16 +418,17 @@ def test_a_backup_that_is_newer_than_the_standby_replaces_the_files_of_an_old_di
 ) -> None:
     id = cluster.covered("data", saved=True)
     cluster.save()
-    (command,) = (e.command for e in KnownCopies(cluster.tables).of_volume("data") if e.kind == "backup")
+    command = command_of(cluster, "data", "backup")
     restore = f"covey backup restore --force {cluster.listed[0].name}"
     assert command == f"covey service stop data && {restore} && covey service start data"
-    cluster.write(lambda draft: draft.put(copies.found_gone_back(cluster.location("c"))))
-    assert "UTC (covey service recover data), or keep" in cluster.problem("gone-back:c.data")
-    cluster.carry_out("data")
-    assert (cluster.where(id), cluster.problem("gone-back:c.data")) == (["c"], "")
+    put_back_old_directory(cluster, "c", "data")
+    key = f"gone-back:{cluster.location('c').id}"
+    assert "UTC (covey service recover data), or keep" in cluster.problem(key)
+    cluster.recover_all("data")
+    assert (cluster.where(id), cluster.problem(key)) == (["c"], "")
 
 
-# --- idle claims ---
+# --- services that return ---
 
 
 @pytest.mark.parametrize("when", ["before", "after"])
@@ -457,12 +440,10 @@ def test_a_service_that_is_added_again_follows_the_current_copy(cluster: Renamin
     if when == "before":
         cluster.drop(runner)
     cluster.lose()
-    cluster.carry_out()
+    cluster.recover_all()
     if when == "after":
         cluster.drop(runner)
-        cluster.write(release_outdated)
     cluster.set_node("c", NodeState.READY)
-    assert cluster.kinds("data") == ["current", "old", "backup"]
     assert not cluster.risks_of(lambda: cluster.deploy("runner", "", mount("data"), id="again"))
     cluster.run(2)
     assert cluster.where("again") == cluster.where(wiki) != ["c"]
@@ -476,8 +457,8 @@ def test_a_slot_that_was_scaled_away_raises_no_alarm_about_its_outdated_copy(
     cluster.run(2)
     cluster.save()
     cluster.lose()
-    cluster.carry_out()
-    assert (cluster.location("c").superseded, cluster.remove_c()) == (True, [])
+    cluster.recover_all()
+    assert cluster.remove_c() == []
     assert not problems_of(cluster)
 
 
@@ -521,6 +502,6 @@ def test_a_lost_node_says_that_it_has_the_data_that_a_service_went_on_without(
     web = cluster.add("web", mount("data"), saved=False)
     cluster.lose_c()
     assert "started without" not in cluster.problem("node-down:c")
-    cluster.write(lambda draft: start_empty(draft, web, None))
+    cluster.start_empty(web)
     cluster.run(8)
     assert "the data that web started without, which its removal gives up" in cluster.problem("node-down:c")

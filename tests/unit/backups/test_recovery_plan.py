@@ -6,21 +6,16 @@ import pytest
 from msgspec.structs import replace
 
 from covey.backups.selection import choose_backups
+from covey.derived.known_copies import KnownCopies
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import Backup
-from covey.model.missing_data import left_data, left_text
-from covey.model.objects import UnfinishedRestore
 from covey.model.states import NodeState
 from covey.wording.node_recovery import plan_text, to_do_text
 from manager.backups.restore_plan import plan_restore
-from manager.backups.restore_progress import note_written
 from manager.control.nodes import remove_node
-from manager.control.volumes.empty_start import start_empty
 from manager.data_check.check import check_change
-from manager.store.lookup import find_service
 from manager.volumes.data_notes import left_notes
-from manager.volumes.unfinished_restores import mark_unfinished
 from tests.support.planners.backup_clusters import HOUR_MS, POSTGRES, LosingCluster
 from tests.support.planners.data_cluster import mount, with_constraints
 from tests.support.planners.problems import problems_of
@@ -29,6 +24,14 @@ from tests.support.planners.problems import problems_of
 @pytest.fixture
 def cluster() -> LosingCluster:
     return LosingCluster()
+
+
+def is_recovered(cluster: LosingCluster) -> bool:
+    """A removed node is forgotten once nothing is missing from it."""
+    try:
+        return cluster.recovery().steps == ()
+    except NotFound as error:
+        return "no data is missing from a removed node" in str(error)
 
 
 def in_order(text: str, parts: Sequence[str]) -> bool:
@@ -92,6 +95,8 @@ def test_each_slot_that_is_skipped_gets_its_next_step(cluster: LosingCluster) ->
     cluster.add("mongo", backup_command="mongodump")
     cluster.add("pinned", words="constraint=node.hostname==c")
     cluster.add("logs", words="mode=global")
+    cluster.only("a", "b", "c")
+    cluster.run(2)
     cluster.lose_c()
     plan = cluster.recovery()
     why = {each.slot: each.skipped for each in plan.steps}
@@ -111,12 +116,12 @@ def test_what_a_service_has_written_since_is_replaced_only_if_asked(cluster: Los
     cluster.lose_c()
     if how == "removed":
         cluster.remove_c()
-    else:
-        for each in (id, other):
-            cluster.write(lambda draft, each=each: start_empty(draft, each, None))
-        cluster.run(8)
+        assert [each.skipped for each in cluster.recovery().steps] == ["", ""], "the tasks wait"
+    for each in (id, other):
+        cluster.start_empty(each)
+    cluster.run(8)
     cluster.saved()  # of the empty data, in new series
-    assert "from 3 hours ago" in cluster.problem("data-left:db")
+    assert "the backup of 1970-01-01 00:08" in cluster.problem("data-left:db")
     assert "covey node recover --replace db c" in cluster.problem("data-left:db")
     assert "--replace db c" in left_notes(cluster.tables, cluster.service(id), cluster.tasks(id))[-1]
     assert all("may have written data there" in each.skipped for each in cluster.recovery().steps)
@@ -132,18 +137,16 @@ def test_what_a_service_has_written_since_is_replaced_only_if_asked(cluster: Los
     assert [each.slot for each in cluster.recovery("db").steps] == ["files.1"], "db is not restored twice"
     assert "backup" not in cluster.problem("data-left:db")
     cluster.write(lambda draft: check_change(draft, accepted=True, named=["files"]))
-    assert [each.is_note for each in cluster.recovery().steps] == [True]
-    assert "backup" not in cluster.problem("data-left:files")
-    if how == "removed":  # nothing is left to do
-        assert not cluster.problem("data-left:files")
-        assert not left_notes(cluster.tables, cluster.service(other), cluster.tasks(other))
-    cluster.take(*cluster.recovery("files").steps)
-    assert cluster.recovery().steps == ()
+    assert (cluster.recovery().steps, cluster.problem("data-left:files")) == ((), "")
+    assert not left_notes(cluster.tables, cluster.service(other), cluster.tasks(other))
+    (lost,) = (each.name for each in cluster.listed if each.source.service == "files")
+    assert lost in [each.id for each in KnownCopies(cluster.tables).of_volume("files")], (
+        "it can still be restored"
+    )
 
 
-@pytest.mark.parametrize("accepted", [False, True])
 @pytest.mark.parametrize("removes", [False, True])
-def test_a_loss_is_accepted_once(cluster: LosingCluster, removes: bool, accepted: bool) -> None:
+def test_accepting_the_risk_of_a_change_gives_up_no_data(cluster: LosingCluster, removes: bool) -> None:
     id = cluster.add("files")
     cluster.lose_c()
 
@@ -153,11 +156,11 @@ def test_a_loss_is_accepted_once(cluster: LosingCluster, removes: bool, accepted
         else:
             cluster.update(id, lambda spec: with_constraints(spec, "node.id!=c"))
 
-    assert cluster.risks_of(leave, accepted=accepted)
+    assert cluster.risks_of(leave, accepted=True)
     cluster.run(8)
-    assert cluster.where(id) in (["a"], ["b"])
-    assert ("--accept-risk" in "".join(each.remedy for each in problems_of(cluster))) is not accepted
-    assert [each.skipped for each in cluster.recovery("files").steps] == [""], "it can still be restored"
+    assert cluster.where(id) == []
+    cluster.take(*cluster.recovery().steps)
+    assert cluster.where(id) == ["a"]
 
 
 def test_a_stopped_service_of_a_removed_node_has_written_nothing(cluster: LosingCluster) -> None:
@@ -172,7 +175,7 @@ def test_a_stopped_service_of_a_removed_node_has_written_nothing(cluster: Losing
     cluster.stop(id, False)
     cluster.run(2)
     assert cluster.where(id) == [step.node_id]
-    assert all(each.is_note for each in cluster.recovery().steps)
+    assert is_recovered(cluster)
 
 
 @pytest.mark.parametrize("is_removed", [False, True])
@@ -186,18 +189,18 @@ def test_a_load_that_has_failed_is_repeated_without_asking(cluster: LosingCluste
     (second,) = cluster.recovery().steps
     assert second == replace(first, force=True, stop=("db",))
     cluster.take(second)
-    assert cluster.recovery().steps == ()
+    assert is_recovered(cluster)
 
 
 def test_a_restore_of_several_volumes_is_finished_on_its_node(cluster: LosingCluster) -> None:
-    cluster.add("files", mount("one"), mount("two"))
+    id = cluster.add("files", mount("one"), mount("two"))
     cluster.lose_c()
-    cluster.write(
-        lambda draft: mark_unfinished(draft, node_id="b", name="one", mark=UnfinishedRestore("again"))
-    )
-    cluster.volume("b", "one", used=True, restored_ns=1)
+    plan = plan_restore(cluster.tables, choose_backups(cluster.listed, ["files"]), "b", "", force=False)
+    cluster.write_restored(plan, plan.volumes[0], cluster.begin_restore(plan)[0])
     (step,) = cluster.recovery().steps
-    assert (step.skipped, step.node_id, step.force, len(step.backups)) == ("", "b", True, 2)
+    assert (step.skipped, step.node_id, len(step.backups)) == ("", "b", 2)
+    cluster.take(step)
+    assert (cluster.where(id), cluster.recovery().steps) == (["b"], ())
 
 
 def test_a_volume_that_services_share_is_restored_once(cluster: LosingCluster) -> None:
@@ -244,9 +247,11 @@ def test_a_backup_that_the_destination_has_lost_is_not_replaced_by_an_older_one(
 
 
 def test_backups_that_are_gone_since_the_removal_are_not_taken_for_none(cluster: LosingCluster) -> None:
-    cluster.add("files")
+    id = cluster.add("files")
     cluster.lose_c()
     cluster.remove_c()
+    cluster.start_empty(id)
+    cluster.run(8)
     cluster.listed = []
     (step,) = cluster.recovery().steps
     assert (step.skipped.startswith("the destination lacks its backup of"), step.is_note) == (True, False)
@@ -284,13 +289,15 @@ def test_a_constraint_that_is_removed_no_longer_keeps_the_restore_off_a_node(
 def test_a_node_that_returns_has_newer_data_than_the_backup(cluster: LosingCluster) -> None:
     id = cluster.add("files")
     cluster.lose_c()
-    cluster.write(lambda draft: start_empty(draft, id, None))
+    cluster.start_empty(id)
     cluster.run(8)
-    assert cluster.service(id).lost_data
     cluster.set_node("c", NodeState.READY)
-    cluster.report_volumes("c")
-    assert "volume use files --node c" in cluster.problem("data-left:files")
-    assert cluster.service(id).lost_data == ()
+    cluster.run(2)
+    cluster.report_trash("c")
+    assert in_order(
+        cluster.problem("data-left:files"), ["in the trash of node c", "volume use files --node c"]
+    )
+    assert "node recover" not in cluster.problem("data-left:files")
 
 
 def test_a_reinstalled_host_with_the_same_name_is_not_taken_for_the_lost_one(cluster: LosingCluster) -> None:
@@ -353,10 +360,8 @@ def test_no_warning_is_left_after_a_recovery_and_the_removal(cluster: LosingClus
     id = cluster.add("files")
     cluster.lose_c()
     cluster.take(*cluster.recovery().steps)
-    (note,) = left_notes(cluster.tables, find_service(cluster.tables, id), cluster.running(id))
-    assert ("started with restored files" in note, "switch back" in note) == (True, False)
-    cluster.remove_c()
-    assert left_notes(cluster.tables, find_service(cluster.tables, id), cluster.running(id)) == []
+    assert cluster.remove_c() == left_notes(cluster.tables, cluster.service(id), cluster.running(id)) == []
+    assert not problems_of(cluster)
 
 
 def lose_member(cluster: LosingCluster) -> str:
@@ -372,7 +377,7 @@ def lose_member(cluster: LosingCluster) -> str:
 @pytest.mark.parametrize("then", ["stays down", "returns", "is removed"])
 def test_a_replaced_member_is_not_told_to_go_back(cluster: LosingCluster, then: str) -> None:
     id = lose_member(cluster)
-    cluster.write(lambda draft: start_empty(draft, id, 1))
+    cluster.start_empty(id, 1)
     cluster.run(8)
     assert cluster.recovery().steps == ()
     if then == "returns":
@@ -381,8 +386,6 @@ def test_a_replaced_member_is_not_told_to_go_back(cluster: LosingCluster, then: 
         cluster.run(2)
     elif then == "is removed":
         assert cluster.remove_c() == []
-    (left,) = filter(None, map(left_data, cluster.running(id)))
-    assert left_text(left).endswith("as a new member: its old copy stays on node c")
     assert left_notes(cluster.tables, cluster.service(id), cluster.tasks(id)) == []
     assert cluster.problem("data-left:etcd") == ""
 
@@ -400,15 +403,16 @@ def test_a_shard_is_led_to_its_backup_before_an_empty_start(cluster: LosingClust
 def test_members_that_have_nobody_to_copy_from_are_told_the_way_back(cluster: LosingCluster) -> None:
     id = cluster.add("etcd", mount("etcd-{{.Task.Slot}}"), words="replicas=2", saved=False)
     cluster.lose_c()
-    cluster.write(lambda draft: start_empty(draft, id, None))
+    cluster.start_empty(id)
     cluster.run(8)
-    assert "to switch back" in cluster.problem("data-left:etcd")
+    assert "covey volume use etcd-1 --node c" in cluster.problem("data-left:etcd")
 
 
-def test_a_member_that_a_removal_has_emptied_is_a_problem(cluster: LosingCluster) -> None:
-    lose_member(cluster)
+def test_a_member_of_a_removed_node_waits_until_it_is_replaced(cluster: LosingCluster) -> None:
+    id = lose_member(cluster)
     cluster.remove_c()
-    assert "empty volume etcd-1" in cluster.problem("data-left:etcd")
+    assert [each.slot for each in cluster.waiting(id)] == [1]
+    assert "replace the member" in cluster.recovery().steps[0].skipped
 
 
 def test_a_stopped_service_is_restored_again_if_its_new_node_is_lost_too(cluster: LosingCluster) -> None:
@@ -418,8 +422,7 @@ def test_a_stopped_service_is_restored_again_if_its_new_node_is_lost_too(cluster
     cluster.run(1)
     cluster.take(*cluster.recovery().steps)
     cluster.set_node("a", NodeState.DOWN)
-    (step,) = cluster.recovery().steps
-    cluster.take(step)
+    cluster.take(*cluster.recovery(node="a").steps)
     cluster.stop(id, False)
     cluster.run(2)
     assert (cluster.where(id), cluster.recovery().steps) == (["b"], ())
@@ -459,17 +462,18 @@ def test_a_stopped_service_that_was_recovered_starts_without_an_alarm(cluster: L
     assert not [each.text for each in problems_of(cluster) if each.kind == "data-left"]
 
 
-def test_the_backup_stays_known_if_the_task_starts_before_the_restore_has_ended(
+def test_no_task_starts_before_the_restore_has_ended_and_the_backup_stays_known(
     cluster: LosingCluster,
 ) -> None:
     id = cluster.add("files")
     cluster.lose_c()
     plan = plan_restore(cluster.tables, choose_backups(cluster.listed, ["files"]), "a", "", force=False)
-    cluster.volume("a", "files", used=True, restored_ns=cluster.now_ns())
+    (before,) = cluster.begin_restore(plan)
     cluster.run(8)
     cluster.begun()
-    assert (cluster.where(id), [each.good_id for each in cluster.series()]) == (["a"], [""])
-    cluster.write(lambda draft: note_written(draft, plan, plan.volumes[0], is_whole=True))
+    assert cluster.where(id) == []
+    cluster.write_restored(plan, plan.volumes[0], before)
+    cluster.run(8)
     cluster.begun()
     cluster.set_node("a", NodeState.DOWN)
     assert "files (backup from 3 hours ago)" in cluster.problem("node-down:a")

@@ -3,10 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.model.objects import VolumeLocation, location_id
 from covey.model.states import NodeState
 from covey.parse.labelled_options import PLACE
-from manager.control.volumes.empty_start import start_empty
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
 from tests.support.planners.scenario import FRESH
 
@@ -21,8 +19,7 @@ def create(cluster: DataCluster, name: str, rules: str, *nodes: str) -> str:
 
 
 def copy_on_a(cluster: DataCluster, *, used: bool = False) -> None:
-    copy = VolumeLocation(id=location_id("a", "two"), node_id="a", name="two", used=used)
-    cluster.write(lambda draft: draft.put(copy))
+    cluster.volume("a", "two", used=used)
 
 
 RULES = pytest.mark.parametrize(
@@ -49,6 +46,6 @@ def test_a_member_that_starts_empty(of_one: str, of_two: str, is_apart: bool) ->
     copy_on_a(cluster)
     cluster.set_node("c", NodeState.DOWN)
     cluster.run(1)
-    cluster.write(lambda draft: start_empty(draft, two))
+    cluster.start_empty(two)
     cluster.run(1)
     assert cluster.where(two) == ["b" if is_apart else "a"]

@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.derived.copy_advice import ways_back
 from covey.derived.known_copies import KnownCopies
 from covey.model.objects import SpareCopy
-from covey.model.states import NodeState
-from manager.control.volumes.empty_start import start_empty
+from covey.model.states import NodeState, VolumeFault
+from covey.wording.ways_back import ways_text
+from tests.fakes.fake_volume_disk import TrashEntry
 from tests.support.planners.problems import problems_of
 from tests.support.planners.standby_cluster import TrashCluster
 
@@ -18,7 +18,7 @@ def test_a_second_old_disk_does_not_release_the_pin_of_the_first() -> None:
     cluster.keep(4)
     cluster.use("c")
     cluster.keep(20)
-    cluster.return_old_disk(reboots=False)
+    cluster.return_old_disk()
     cluster.keep(20)
     assert cluster.problem("volume-gone-back")
     assert cluster.entry().is_pinned
@@ -28,12 +28,12 @@ def test_a_standby_that_is_in_the_trash_is_pinned_even_if_its_source_is_removed_
     None
 ):
     cluster = TrashCluster()
-    report_volumes, cluster._report_volumes = cluster._report_volumes, lambda *_: None
+    report, cluster.node_disks.report = cluster.node_disks.report, lambda *_, **__: None
     cluster.remove_service()
     assert not cluster.entry().is_pinned
     cluster.turn("c", NodeState.DOWN)
     cluster.remove_node("c")
-    cluster._report_volumes = report_volumes
+    cluster.node_disks.report = report
     cluster.keep(4)
     assert cluster.entry().is_pinned
 
@@ -43,12 +43,11 @@ def test_an_old_disk_with_the_entry_that_a_volume_was_restored_from_does_not_mea
 ):
     cluster = TrashCluster()
     node = cluster.nodes["c"]
-    node.remove_volume("data")
-    node.removed.clear()
-    cluster.now_ms += 1_000
-    cluster.volume("c", "data", used=True, created_ns=node.created_ns["data"], restored_ns=cluster.now_ns())
-    cluster.remove_volume("c", "data")
-    assert cluster.problem("volume-gone-back")
+    node.put_in_trash(TrashEntry("data", frozenset({"first"}), created_ns=node.volumes["data"].created_ns))
+    cluster.lose_volume("c", "data")
+    cluster.keep(4)
+    assert cluster.location("c").fault is VolumeFault.VANISHED
+    assert cluster.nodes[cluster.keeper].standby_rows("data") == {"first"}
 
 
 def test_a_copy_of_an_unknown_moment_is_not_the_only_one_that_advice_names() -> None:
@@ -60,14 +59,14 @@ def test_a_copy_of_an_unknown_moment_is_not_the_only_one_that_advice_names() -> 
     node.remove_volume("data", "unsent-writes", is_permanent=True)
     cluster.keep(2)
     known = KnownCopies(cluster.tables)
-    text = ways_back(known, cluster.location("c"))
+    text = ways_text(known, cluster.location("c"))
     assert text.index("an unknown moment") < text.index(cluster.entry().id)
 
 
 def test_a_standby_that_is_turned_on_again_is_not_said_to_have_what_is_in_the_trash() -> None:
     cluster = TrashCluster()
     cluster.only("c", cluster.keeper)
-    cluster._report_volumes = lambda *_: None
+    cluster.node_disks.report = lambda *_, **__: None
     cluster.set_standby(cluster.id, 0)
     cluster.keep(4)
     cluster.set_standby(cluster.id, 10**9)
@@ -80,7 +79,7 @@ def test_a_standby_that_was_passed_over_is_pinned_if_it_turns_out_to_be_newer(to
     cluster = TrashCluster()
     cluster.turn("c", NodeState.DOWN)
     cluster.turn(cluster.keeper, NodeState.DOWN)
-    cluster.write(lambda draft: start_empty(draft, cluster.id))
+    cluster.start_empty(cluster.id)
     cluster.keep(8)
     (spare,) = cluster.tables.all(SpareCopy)
     # As if a backup had outranked it, by the last moment that the store had when the leader failed too.

@@ -1,31 +1,46 @@
 """Nothing automatic deletes or overwrites a copy that may be the newest, and an old disk is noticed."""
 
-from copy import deepcopy
-
 import pytest
 from msgspec.structs import replace
 
 from covey import limits
 from covey.derived.known_copies import KnownCopies
+from covey.derived.lost_data import choice_after_restore
 from covey.errors import FailedPrecondition, Unavailable
-from covey.model.assignments import ReportedTrash, TrashReport
+from covey.model.assignments import ReportedTrash, TrashReport, VolumeReport
 from covey.model.nodes.conditions import DISK_LOW
-from covey.model.objects import BackupSeries, BackupSource, Meta, NodeCondition, SpareCopy
+from covey.model.objects import BackupSeries, BackupSource, NodeCondition, SpareCopy
 from covey.model.states import NodeState
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.standbys_pb2 import PromoteStandbys
-from manager.control.volumes.empty_start import start_empty
-from manager.store.draft import Draft
-from manager.volumes.copies import with_lineage
+from manager.control import nodes
 from manager.volumes.data_notes import left_notes
-from manager.volumes.inventory import write_inventory
-from manager.volumes.spares import update_pins
+from manager.volumes.reports import write_report
 from tests.support.planners.data_cluster import mount
 from tests.support.planners.problems import problems_of
 from tests.support.planners.standby_cluster import StandbyCluster, TrashCluster
 
 OBSTACLE_S = limits.standby_obstacle_ms // 1000
+
+
+def remove_node(cluster: TrashCluster, node_id: str) -> list[str]:
+    """Remove a node despite the risks, and return those."""
+    risks = cluster.risks_of(
+        lambda: cluster.write(lambda d: nodes.remove_node(d, node_id, force=False)), accepted=True
+    )
+    cluster.keep(4)
+    return [each.text for each in risks]
+
+
+def restore_entry(cluster: TrashCluster, node_id: str, entry_id: str = "") -> None:
+    """Restore an entry on a node that lacks its volume. As in the client, that ends by choosing it if the own is lost."""
+    entry = next(each for each in cluster.nodes[node_id].trash if entry_id in ("", each.id))
+    cluster.take_from_trash(node_id, entry.id)
+    cluster.report_volumes(node_id)
+    if choice_after_restore(cluster.tables, entry.name, node_id):
+        cluster.use(node_id, entry.name, alone=True)
+    cluster.keep(8)
 
 
 @pytest.fixture
@@ -80,7 +95,7 @@ def test_a_standby_that_went_to_the_trash_unreported_does_not_return(
     assert (("trash", cluster.keeper) in cluster.listed(), cluster.entry().is_pinned) == (True, True)
 
 
-def test_what_a_cancelled_switch_has_made_from_a_former_standby_is_removed(cluster: TrashCluster) -> None:
+def test_what_a_cancelled_switch_has_made_from_a_former_standby_is_no_obstacle(cluster: TrashCluster) -> None:
     """It would keep the only other node from getting the standby."""
     node = cluster.nodes[cluster.keeper]
     node.answer(NodeCallRequest(promote_standbys=PromoteStandbys(names=["data"])))
@@ -90,11 +105,7 @@ def test_what_a_cancelled_switch_has_made_from_a_former_standby_is_removed(clust
         cluster.set_standby(cluster.id, interval_ns)
         cluster.keep(4)
     cluster.set_node(cluster.keeper, NodeState.READY)
-    cluster.volume(cluster.keeper, "data", used=True)
-    cluster.keep(4)
-    assert not node.volumes
-    cluster.remove_volume(cluster.keeper, "data")
-    cluster.keep(12)
+    cluster.keep(16)
     assert (cluster.status().node_id, node.standby_rows("data")) == (cluster.keeper, {"first"})
 
 
@@ -160,12 +171,13 @@ def test_the_removal_of_a_node_offers_no_copy_that_its_standby_supersedes(cluste
     cluster.keep(12)
     cluster.turn("c", NodeState.DOWN)
     cluster.remove_service()
-    text = " ".join(cluster.remove_node("c"))
-    assert text.count("covey trash restore") == 1
+    remove_node(cluster, "c")
+    text = cluster.waiting(cluster.deploy("again"))[0].status.err
+    assert f"switch to the standby on {cluster.third} (covey node recover c)" in text
     assert (cluster.entry().id in text, cluster.entry().is_pinned) == (False, False)
 
 
-def test_advice_restores_the_volumes_of_a_task_together_and_a_restored_one_keeps_its_moment(
+def test_advice_restores_the_volumes_of_a_task_together_or_one_after_the_other(
     cluster: TrashCluster,
 ) -> None:
     id = cluster.add("pair", "", mount("one"), mount("two"))
@@ -178,13 +190,10 @@ def test_advice_restores_the_volumes_of_a_task_together_and_a_restored_one_keeps
     assert command in cluster.waiting(id)[0].status.err
     assert " ".join(each.skipped for each in cluster.recovery().steps).count(command) == 1
 
-    trash = cluster.nodes[one.node_id].trash
-    trash.remove(next(each for each in trash if each.id == one.entry_id))
-    cluster.volume(one.node_id, "one", used=True, restored_ns=cluster.now_ns())
-    cluster.keep(8)
+    restore_entry(cluster, one.node_id, one.entry_id)
     assert f"(covey trash restore {two.entry_id})" in cluster.waiting(id)[0].status.err
-    restored = KnownCopies(cluster.tables).of_volume("one")[1]
-    assert (restored.node_id, restored.at_ns, restored.is_doubtful) == (one.node_id, one.files_ns, False)
+    restore_entry(cluster, two.node_id, two.entry_id)
+    assert cluster.where(id) == [two.node_id]
 
 
 def test_all_advice_names_a_copy_in_the_trash(cluster: TrashCluster) -> None:
@@ -193,7 +202,7 @@ def test_all_advice_names_a_copy_in_the_trash(cluster: TrashCluster) -> None:
     cluster.turn("c", NodeState.DOWN)
     (step,) = cluster.recovery().steps
     texts = [step.skipped, cluster.waiting(cluster.id)[0].status.err, cluster.problem("node-down")]
-    for text in (*texts, *cluster.remove_node("c")):
+    for text in (*texts, *remove_node(cluster, "c")):
         assert f"(covey trash restore {cluster.entry().id})" in text
         assert not any(each in text for each in ("no scheduled backup", "no known backup", "has no backup"))
 
@@ -215,27 +224,29 @@ def test_the_advice_of_a_waiting_task_follows_the_list(cluster: TrashCluster, is
     assert "covey trash restore" not in cluster.waiting(cluster.id)[0].status.err
 
 
-def test_the_note_of_an_empty_start_names_a_copy_that_is_newer_than_the_old_one(
+def test_an_empty_start_names_the_standby_before_the_older_copy_that_a_move_has_left(
     cluster: TrashCluster,
 ) -> None:
     cluster.move(cluster.third)
-    cluster.nodes[cluster.third].volumes["data"] = deepcopy(cluster.nodes["c"].volumes["data"])
     cluster.keep(30)
+    cluster.add_row("second", cluster.third)
+    cluster.keep(12)
+    keeper = cluster.status().node_id
     cluster.turn(cluster.third, NodeState.DOWN)
-    cluster.remove_service()
-    cluster.remove_node(cluster.third)
-    cluster.only(cluster.keeper)
-    id = cluster.deploy("again")
-    (note,) = left_notes(cluster.tables, cluster.service(id), cluster.tasks(id))
-    for text in (note, *(each.text for each in problems_of(cluster) if each.key == "data-left:again")):
-        assert "on node c" in text
-        assert "but another copy may be newer: restore the copy of " in text
+    cluster.start_empty(cluster.id)
+    cluster.keep(8)
+    remove_node(cluster, cluster.third)
+    (newest,) = (each for each in cluster.nodes[keeper].trash if "second" in each.rows)
+    (moved,) = (each for each in cluster.nodes["c"].trash if each.is_permanent)
+    (note,) = left_notes(cluster.tables, cluster.service(cluster.id), cluster.tasks(cluster.id))
+    for text in (note, *(each.text for each in problems_of(cluster) if each.key == "data-left:db")):
+        assert text.index(newest.id) < text.index(moved.id)
 
 
 def test_the_standby_of_data_that_was_given_up_stays_until_the_user_deletes_it(cluster: TrashCluster) -> None:
     cluster.turn("c", NodeState.DOWN)
     cluster.only(cluster.third)
-    cluster.write(lambda draft: start_empty(draft, cluster.id))
+    cluster.start_empty(cluster.id)
     cluster.keep(8)
     assert (cluster.entry().rows, cluster.entry().is_pinned) == ({"first"}, True)
     assert f"covey trash rm {cluster.entry().id}" in cluster.problem("data-left")
@@ -249,7 +260,7 @@ def test_the_standby_of_data_that_was_given_up_stays_until_the_user_deletes_it(c
 def test_a_pin_outlasts_the_return_of_data_that_the_service_has_left(cluster: TrashCluster) -> None:
     cluster.turn("c", NodeState.DOWN)
     cluster.only(cluster.third)
-    cluster.write(lambda draft: start_empty(draft, cluster.id))
+    cluster.start_empty(cluster.id)
     cluster.keep(8)
     cluster.turn("c", NodeState.READY)
     assert (cluster.entry().is_pinned, "trash rm" in cluster.problem("data-left")) == (True, False)
@@ -257,87 +268,100 @@ def test_a_pin_outlasts_the_return_of_data_that_the_service_has_left(cluster: Tr
     assert f"covey trash rm {cluster.entry().id}" in cluster.problem("data-left")
 
 
-def test_a_restore_that_the_service_does_not_use_ends_no_problem(cluster: TrashCluster) -> None:
+def test_a_restore_that_the_service_does_not_use_ends_no_problem_and_keeps_its_moment(
+    cluster: TrashCluster,
+) -> None:
     cluster.turn("c", NodeState.DOWN)
     cluster.only(cluster.third)
-    cluster.write(lambda draft: start_empty(draft, cluster.id))
+    cluster.start_empty(cluster.id)
     cluster.keep(8)
-    cluster.nodes[cluster.keeper].trash.clear()
-    cluster.volume(cluster.keeper, "data", used=True, restored_ns=cluster.now_ns())
-    cluster.keep(2)
+    cluster.only("a", "b", "c")
+    files_ns = cluster.entry().files_ns
+    restore_entry(cluster, cluster.keeper)
     assert f"(covey volume use data --node {cluster.keeper})" in cluster.problem("data-left")
+    (restored,) = (e for e in KnownCopies(cluster.tables).of_volume("data") if e.node_id == cluster.keeper)
+    assert (restored.at_ns, restored.is_doubtful) == (files_ns, False)
+    cluster.use(cluster.keeper)
+    cluster.keep(8)
+    assert (cluster.where(cluster.id), cluster.problem("data-left")) == ([cluster.keeper], "")
 
 
-def test_a_backup_of_restored_files_counts_although_their_entry_goes_later(cluster: TrashCluster) -> None:
+@pytest.mark.parametrize("how", ["volume rm", "trash rm"])
+def test_files_that_an_empty_start_has_left_are_missed_until_they_are_removed(
+    cluster: TrashCluster, how: str
+) -> None:
     cluster.set_standby(cluster.id, 0)
     cluster.keep(4)
-    cluster.turn("c", NodeState.DOWN)
-    cluster.volume(cluster.keeper, "data", used=True, restored_ns=cluster.now_ns())
-    cluster.keep(4)
-    source = BackupSource("db", "1", "data", "new")
-    series = BackupSeries("db.1.data", source=source, good_id="a", good_at_ns=cluster.now_ns())
-    cluster.write(lambda draft: draft.put(with_lineage(cluster.location(cluster.keeper, "data"), "new")))
-    cluster.write(lambda draft: draft.put(series))
     cluster.nodes[cluster.keeper].trash.clear()
-    cluster.report_volumes(cluster.keeper)
-    assert cluster.location(cluster.keeper, "data").lineage == "new"
-    assert not cluster.tables.get(BackupSeries, series.id).is_removed
+    cluster.turn("c", NodeState.DOWN)
+    cluster.start_empty(cluster.id)
+    cluster.keep(8)
+    cluster.turn("c", NodeState.READY)
+    (entry,) = cluster.nodes["c"].trash
+    assert entry.id in cluster.problem("data-left")
+    if how == "volume rm":
+        entry.is_permanent = False
+    else:
+        cluster.nodes["c"].trash.clear()
+    cluster.keep(2)
+    assert not cluster.problem("data-left")
 
 
 def test_the_copy_that_a_switch_has_left_is_named_if_its_successor_is_lost_too(cluster: TrashCluster) -> None:
     cluster.only("c", cluster.keeper)
     cluster.turn("c", NodeState.DOWN)
     (switch,) = cluster.recovery().switches
-    move = cluster.begin_planned(switch.move)
-    cluster.run(1)
-    cluster.volume(cluster.keeper, "data", used=True)
-    assert cluster.end(move)
+    cluster.complete(cluster.begin_planned(switch.move))
     cluster.turn(cluster.keeper, NodeState.DOWN)
-    cluster.remove_service()
-    cluster.remove_node(cluster.keeper)
+    remove_node(cluster, cluster.keeper)
     cluster.only(cluster.third)
-    cluster.deploy("again")
-    cluster.volume(cluster.third, "data", used=True)
+    cluster.start_empty(cluster.id)
     cluster.turn("c", NodeState.READY)
-    cluster.remove_volume("c", "data")
-    cluster.keep(2)
+    cluster.keep(4)
     (entry,) = cluster.nodes["c"].trash
-    assert f"or give it up: `covey trash rm {entry.id}`" in cluster.problem("data-left")
+    assert (entry.is_permanent, f"covey trash restore {entry.id}" in cluster.problem("data-left")) == (
+        True,
+        True,
+    )
 
 
 # --- removed services and nodes ---
 
 
-def test_the_removal_of_a_node_names_the_standby_of_a_removed_service_and_so_does_the_next_deploy(
+def test_the_standby_of_a_removed_service_outlasts_its_node_and_the_next_service_waits_for_it(
     cluster: TrashCluster,
 ) -> None:
     cluster.turn("c", NodeState.DOWN)
     cluster.remove_service()
     assert [(each.slots, each.skipped) for each in cluster.recovery().switches] == [(("db.1",), "")]
-    (warning,) = cluster.remove_node("c")
-    command = f"(covey trash restore {cluster.entry().id})"
-    assert (warning.endswith(command), cluster.entry().is_pinned) == (True, True)
-    (risk,) = cluster.deploy_again("renamed")
-    assert "will have the empty volume data" in risk
-    assert command in risk
+    remove_node(cluster, "c")
+    id = cluster.deploy("renamed")
+    cluster.keep(4)
+    assert f"the standby on {cluster.keeper} (covey node recover c)" in cluster.waiting(id)[0].status.err
+    (switch,) = cluster.recovery().switches
+    cluster.complete(cluster.begin_planned(switch.move))
+    cluster.keep(4)
+    assert (cluster.where(id), cluster.nodes[cluster.keeper].rows_of("data")) == ([cluster.keeper], {"first"})
 
 
 def test_the_removal_of_the_node_with_the_last_copy_is_reported(cluster: TrashCluster) -> None:
     cluster.remove_service()
     cluster.turn("c", NodeState.DOWN)
     cluster.turn(cluster.keeper, NodeState.DOWN)
-    (warning,) = cluster.remove_node(cluster.keeper)
+    (warning,) = remove_node(cluster, cluster.keeper)
     assert "may have the newest data of volume data" in warning
     assert not list(cluster.tables.all(SpareCopy))
 
 
-def test_the_removal_of_a_node_names_its_volume_rather_than_an_older_entry(cluster: TrashCluster) -> None:
+def test_the_next_service_does_not_start_empty_after_the_removal_of_the_node_with_all_copies(
+    cluster: TrashCluster,
+) -> None:
     cluster.remove_service()
     cluster.nodes["c"].trash.append(cluster.nodes[cluster.keeper].trash.pop())
     cluster.keep(8)
     cluster.turn("c", NodeState.DOWN)
-    (warning,) = cluster.remove_node("c")
-    assert ("start the node again" in warning, "trash" in warning) == (True, False)
+    remove_node(cluster, "c")
+    assert "trash" not in cluster.waiting(cluster.deploy("again"))[0].status.err
 
 
 @pytest.mark.parametrize("waits", [True, False])
@@ -347,7 +371,6 @@ def test_data_that_the_user_has_removed_stays_listed_but_is_not_better(
     cluster.remove(cluster.id)
     cluster.run(2)
     cluster.keep(4 if waits else 0)
-    cluster.nodes["c"].remove_volume("data")
     cluster.remove_volume("c", "data")
     cluster.keep(4)
     assert sorted(cluster.listed()) == sorted([("trash", "c"), ("trash", cluster.keeper)])
@@ -357,9 +380,8 @@ def test_data_that_the_user_has_removed_stays_listed_but_is_not_better(
 # --- old disks ---
 
 
-@pytest.mark.parametrize("reboots", [True, False])
-def test_an_old_disk_does_not_overwrite_the_standby(cluster: TrashCluster, reboots: bool) -> None:
-    cluster.return_old_disk(reboots=reboots)
+def test_an_old_disk_does_not_overwrite_the_standby(cluster: TrashCluster) -> None:
+    cluster.return_old_disk()
     cluster.add_row("diverged")
     cluster.keep(30)
     assert cluster.nodes[cluster.keeper].standby_rows("data") == {"first", "newer"}
@@ -373,7 +395,7 @@ def test_an_old_disk_does_not_overwrite_the_standby(cluster: TrashCluster, reboo
         cluster.begin(cluster.third)
 
 
-def test_a_deploy_onto_an_old_disk_is_reported_and_the_advice_works_without_the_service(
+def test_a_service_waits_for_an_old_disk_and_the_advice_works_without_the_service(
     cluster: TrashCluster,
 ) -> None:
     cluster.return_old_disk()
@@ -381,9 +403,7 @@ def test_a_deploy_onto_an_old_disk_is_reported_and_the_advice_works_without_the_
     cluster.remove_service()
     assert "(covey service recover db)" in cluster.problem("volume-gone-back")
     assert [each.skipped for each in cluster.recovery("db").switches] == [""]
-    (risk,) = cluster.deploy_again()
-    assert "will have older files at" in risk
-    assert not cluster.risks_of(lambda: cluster.change(cluster.id, "image=other:2"))
+    assert "has older files than before" in cluster.waiting(cluster.deploy("again"))[0].status.err
 
 
 def test_the_recovery_of_a_node_that_is_up_names_the_services_that_lack_data(cluster: TrashCluster) -> None:
@@ -394,22 +414,12 @@ def test_the_recovery_of_a_node_that_is_up_names_the_services_that_lack_data(clu
 
 
 def test_it_is_noticed_while_the_standby_is_down(cluster: TrashCluster) -> None:
-    cluster.return_old_disk(reboots=False)
+    cluster.return_old_disk()
     cluster.set_node("c", NodeState.DOWN)
     cluster.turn(cluster.keeper, NodeState.DOWN)
     cluster.new_leader()
     cluster.turn("c", NodeState.READY)
     assert cluster.problem("volume-gone-back")
-
-
-def test_a_move_waits_for_the_check_after_a_boot(cluster: TrashCluster) -> None:
-    cluster.return_old_disk()
-    move = cluster.begin(cluster.third)
-    cluster.run(1)
-    assert cluster.renew(move) == "node c to compare volume data with its standby"
-    cluster.keep(2)
-    with pytest.raises(FailedPrecondition, match="has older files than before"):
-        cluster.renew(move)
 
 
 def test_whoever_goes_on_with_the_older_files_keeps_the_newer_ones_in_the_trash(
@@ -424,38 +434,33 @@ def test_whoever_goes_on_with_the_older_files_keeps_the_newer_ones_in_the_trash(
     assert not cluster.problem("volume-gone-back")
 
 
-def test_a_pin_ends_once_a_newer_copy_of_the_same_files_is_pinned_and_can_be_reached(
-    cluster: TrashCluster,
-) -> None:
+def test_a_restore_of_other_files_ends_no_pin_although_the_volume_keeps_its_id(cluster: TrashCluster) -> None:
+    id = cluster.location("c").id
     cluster.return_old_disk()
     cluster.keep(4)
-    cluster.use("c")
+    cluster.restore_volume("c", "data", ["archive"])
     cluster.keep(20)
-    (newer,) = cluster.tables.all(SpareCopy)
-    older = replace(newer, meta=Meta(), node_id="c", files_ns=newer.files_ns - 3600 * 10**9)
-    diverged = replace(older, id="c.diverged", pinned_for="c.data other files")
-
-    def pins(draft: Draft) -> None:
-        draft.put(replace(older, id="c.older"))
-        draft.put(diverged)
-        update_pins(draft)
-
-    cluster.write(pins)
-    assert {each.id for each in cluster.tables.all(SpareCopy) if each.pinned_for} == {newer.id, diverged.id}
+    assert (cluster.location("c").id, cluster.where(cluster.id)) == (id, ["c"])
+    assert (cluster.entry().rows, cluster.entry().is_pinned) == ({"first", "newer"}, True)
+    assert f"covey trash rm {cluster.entry().id}" in cluster.problem("data-left")
 
 
-def test_a_pinned_entry_that_replaces_other_data_ends_the_lineage_of_that(cluster: TrashCluster) -> None:
+def test_the_backups_of_an_empty_start_count_as_replaced_once_files_are_restored(
+    cluster: TrashCluster,
+) -> None:
     cluster.turn("c", NodeState.DOWN)
     cluster.only(cluster.keeper)
-    cluster.write(lambda draft: start_empty(draft, cluster.id, None))
+    cluster.start_empty(cluster.id)
     cluster.keep(8)
-    cluster.write(lambda draft: draft.put(replace(cluster.location(cluster.keeper), lineage="empty")))
-    assert cluster.nodes[cluster.keeper].trash.pop().is_pinned
-    cluster.disks[cluster.keeper]["data"] = replace(
-        cluster.disks[cluster.keeper]["data"], restored_ns=cluster.now_ns()
+    source = BackupSource("db", "1", "data", cluster.location(cluster.keeper).id)
+    cluster.write(
+        lambda draft: draft.put(BackupSeries("s", source=source, good_id="a", good_at_ns=cluster.now_ns()))
     )
-    cluster.keep(2)
-    assert cluster.location(cluster.keeper).lineage == ""
+    cluster.restore_volume(cluster.keeper, "data", cluster.nodes[cluster.keeper].trash.pop().rows)
+    assert [each.is_removed for each in KnownCopies(cluster.tables).of_volume("data") if each.id == "s"] == [
+        True
+    ]
+    assert not cluster.problem("data-left")
 
 
 def test_a_restored_entry_still_stands_for_the_older_ones(cluster: TrashCluster) -> None:
@@ -467,17 +472,17 @@ def test_a_restored_entry_still_stands_for_the_older_ones(cluster: TrashCluster)
     cluster.set_standby(cluster.id, 0)
     cluster.keep(4)
     cluster.turn("c", NodeState.DOWN)
-    assert cluster.nodes[cluster.third].trash.pop().is_pinned
-    cluster.volume(cluster.third, "data", used=True, restored_ns=cluster.now_ns())
-    cluster.keep(8)
+    assert cluster.nodes[cluster.third].trash[0].is_pinned
+    restore_entry(cluster, cluster.third)
+    assert cluster.where(cluster.id) == [cluster.third]
     assert not cluster.entry().is_pinned
 
 
 def test_a_copy_that_the_user_has_turned_down_outranks_nothing(cluster: TrashCluster) -> None:
     cluster.volume(cluster.third, "data", used=True)
     cluster.use(cluster.third)
-    last = KnownCopies(cluster.tables).of_volume("data")[-1]
-    assert (last.id, last.at_ns, last.is_doubtful) == ("c.data", 0, True)
+    (left,) = (each for each in KnownCopies(cluster.tables).of_volume("data") if each.node_id == "c")
+    assert (left.at_ns, left.is_pinned) == (0, True)
 
 
 def test_a_copy_that_turns_up_on_an_old_disk_is_listed_last(cluster: TrashCluster) -> None:
@@ -488,32 +493,21 @@ def test_a_copy_that_turns_up_on_an_old_disk_is_listed_last(cluster: TrashCluste
 
 
 def test_a_disk_from_before_the_volume_existed_is_noticed(cluster: TrashCluster) -> None:
-    del cluster.nodes["c"].volumes["data"]
-    cluster.remove_volume("c", "data")
-    cluster.nodes["c"].mount("data", has_standby=True)
-    cluster.nodes["c"].raise_stamp("data")
+    cluster.lose_volume("c", "data")
     cluster.volume("c", "data", used=True)
     cluster.keep(30)
     assert cluster.nodes[cluster.keeper].standby_rows("data") == {"first"}
-    assert cluster.problem("volume-gone-back")
+    assert [each.skipped for each in cluster.recovery("db").switches] == [""]
 
 
 def test_a_boot_and_a_restore_raise_no_alarm(cluster: TrashCluster) -> None:
     cluster.nodes["c"].snapshots.clear()
     cluster.describe("c", boot_id="second")
     cluster.keep(12)
-    cluster.nodes["c"].volumes["data"] = replace_rows(cluster, {"restored"})
-    cluster.nodes["c"].raise_stamp("data")
-    cluster.volume("c", "data", used=True, restored_ns=cluster.now_ns())
+    cluster.restore_volume("c", "data", ["restored"])
     cluster.keep(12)
     assert cluster.nodes[cluster.keeper].standby_rows("data") == {"restored"}
     assert not problems_of(cluster)
-
-
-def replace_rows(cluster: TrashCluster, rows: set[str]):
-    volume = deepcopy(cluster.nodes["c"].volumes["data"])
-    volume.data_id, volume.rows = "other", frozenset(rows)
-    return volume
 
 
 # --- faulty nodes ---
@@ -541,7 +535,7 @@ def test_entries_whose_id_or_name_could_not_be_typed_are_not_stored(cluster: Tra
     report = replace(
         good, entries=(entry, replace(entry, id="x; reboot"), replace(entry, id="0" * 12, name="a b"))
     )
-    cluster.write(lambda draft: write_inventory(draft, cluster.keeper, [], trash=report))
+    cluster.write(lambda draft: write_report(draft, cluster.keeper, VolumeReport(trash=report)))
     assert [each.entry_id for each in cluster.tables.all(SpareCopy)] == [entry.id]
 
 
