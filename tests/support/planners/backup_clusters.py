@@ -185,7 +185,9 @@ class LosingCluster(BackupCluster):
         self.run(2)
 
     def remove_c(self) -> list[str]:
-        risks = self.risks_of(lambda: self.write(lambda draft: remove_node(draft, "c", force=False)))
+        risks = self.risks_of(
+            lambda: self.write(lambda draft: remove_node(draft, "c", force=False)), accepted=True
+        )
         self.run(8)
         self.begun()
         return [each.text for each in risks]
