@@ -16,16 +16,17 @@ from covey.derived.lost_data import (
     writing_slots,
 )
 from covey.errors import FailedPrecondition, NotFound
-from covey.model.binding_owners import is_of_node, slot_owner
+from covey.model.binding_owners import is_of_node
 from covey.model.names import listed
 from covey.model.node_names import NodeNames
-from covey.model.objects import Advice, Binding, Node, Service, Volume, binding_id
+from covey.model.objects import Advice, Binding, Node, Service, Volume
 from covey.model.specs import ServiceSpec
 from covey.model.states import AdviceKind, NodeState, VolumeFault, VolumeState
 from covey.model.updates.stable_revision import stable_revision
 from covey.wording.advice import advice_command
 from manager.store.lookup import find_node, find_service
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_STATE, View
+from manager.volumes.restores import is_restoring
 
 
 class LostSlot(NamedTuple):
@@ -173,7 +174,9 @@ def lost_slots(view: View, lost: LostNode) -> list[LostSlot]:
 
     for id in sorted(lost.ids):
         for service, number, volumes in data_on(view, id):
-            add(service, number, volumes, waits=True)
+            # An interrupted restore is repeated whole, also for the volumes that have arrived.
+            begun = (e for e in volumes_of_slot(view, service, number) if is_restoring(e) and e.home != id)
+            add(service, number, [*volumes, *begun], waits=True)
     for service, number, volume, left in _unloaded(view):
         if left.home in lost.ids:
             add(service, number, [volume], waits=False)
@@ -188,6 +191,6 @@ def lost_slots(view: View, lost: LostNode) -> list[LostSlot]:
 
 def start_empty_advice(view: View, slot: LostSlot) -> Advice:
     """Return what lets a slot go on without its data. Replicas that share a volume go together."""
-    owner = slot_owner(slot.service.name, slot.number)
-    is_own = all(view.get(Binding, binding_id(owner, each.name)) for each in slot.volumes)
+    sharing = (other for each in slot.volumes for other in writing_slots(view, each))
+    is_own = all(number == slot.number for service, number in sharing if service.id == slot.service.id)
     return Advice(AdviceKind.START_EMPTY, slot.service.name, str(slot.number) if is_own else "")

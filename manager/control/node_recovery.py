@@ -237,7 +237,8 @@ class _Planner:
         step = RecoveryStep(slot.service.name, str(slot.number))
         if slot.waits and (why := self._obstacle(slot)):
             return replace(step, skipped=why, backup_at_ns=slot.backups.at_ns)
-        intact = {e.id for e in slot.volumes if slot.waits and not is_out_of_reach(self._draft.base, e)}
+        near = (each for each in slot.volumes if slot.waits and not is_out_of_reach(self._draft.base, each))
+        intact = {each.id for each in near if not is_restoring(each)}
         if len(intact) == len(slot.volumes):
             return self._intact(slot, step)
         series = self.own_series(slot)

@@ -256,7 +256,11 @@ def note_new_files(draft: Draft, volume: Volume, now_ns: int) -> Volume:
         now = records.amend(draft, replace(now, standby=replace(now.standby, replaced_ns=now_ns)))
     for spare in (e for e in draft.find(SpareCopy, BY_VOLUME, volume.name) if e.pinned_for == volume.id):
         draft.put(replace(spare, pinned_for=PINNED_FOR_GOOD))
-    emptied = [e for e in draft.find(Binding, BY_BOUND, volume.id) if e.replaced_id and now.operation is None]
+    emptied = [
+        e
+        for e in draft.find(Binding, BY_BOUND, volume.id)
+        if e.replaced_id and not (now.operation or volume.fault)
+    ]
     for binding in emptied:
         draft.put(replace(binding, replaced_id=""))
     # The backups since an empty start are later than the files that now take its place, but not better.
