@@ -17,8 +17,18 @@ from covey.derived.bindings import counts_as_written, written_mounts
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.binding_owners import is_of_node
+from covey.model.chosen_backups import series_with
 from covey.model.names import node_name
-from covey.model.objects import Binding, MountInspection, Node, Revision, Task, Volume, VolumeMark
+from covey.model.objects import (
+    BackupSeries,
+    Binding,
+    MountInspection,
+    Node,
+    Revision,
+    Task,
+    Volume,
+    VolumeMark,
+)
 from covey.model.services.timeline import may_have_run
 from covey.model.states import VolumeFault
 from covey.model.volume_marks import fault_of, mark_of, owner_of
@@ -245,7 +255,9 @@ def node_removed(draft: Draft, node: Node) -> None:
     node_silent(draft, node)
     drop_standbys_on(draft, node.id)
     for volume in draft.find(Volume, BY_NODE, node.id):
-        for binding in filter(is_of_node, draft.find(Binding, BY_BOUND, volume.id)):
+        # In a recovered cluster, a global service waits for the backups of the nodes that it had.
+        is_awaited = volume.state is IN_DOUBT and series_with(draft.all(BackupSeries), volume.id)
+        for binding in () if is_awaited else filter(is_of_node, draft.find(Binding, BY_BOUND, volume.id)):
             records.unbind(draft, binding)
         lost = records.amend(draft, replace(volume, fault=VolumeFault.NODE_REMOVED, retirement=None))
         if lost.state not in (OLD, BUSY) and not _is_bound(draft, lost):

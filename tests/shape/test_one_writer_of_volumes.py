@@ -27,7 +27,6 @@ def past_the_table(source: str) -> Iterator[str]:
                 "retirement",
                 "stamp",
                 "is_written",
-                "standby",
                 "fault",
             }:
                 yield ast.unparse(call)

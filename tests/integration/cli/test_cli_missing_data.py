@@ -7,11 +7,11 @@ from tempfile import TemporaryDirectory
 import pytest
 from msgspec.structs import replace
 
-from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Cluster, VolumeLocation
+from covey.model.objects import Volume
 from manager.store.draft import Draft
+from manager.volumes import records
 from tests.support.commands.cli_command import covey
-from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.commands.fake_cluster import FakeCluster, raise_feature_level
 from tests.support.commands.warm_covey import DATA_WAIT_S
 from tests.support.runs.leftovers import prefix
 
@@ -28,21 +28,16 @@ volumes: {data: {name: data}}
 WITH_APP = STACK.replace("services:", "services:\n  app: {image: img, depends_on: [db]}")
 
 
-def _upgrade(draft: Draft) -> None:
-    (cluster,) = draft.all(Cluster)
-    draft.put(replace(cluster, feature_level=FEATURE_LEVEL))
-
-
 def _fill_volume(draft: Draft) -> None:
-    (location,) = draft.all(VolumeLocation)
-    draft.put(replace(location, reported=True, used=True))
+    (volume,) = draft.all(Volume)
+    records.amend(draft, replace(volume, is_written=True))
 
 
 @pytest.fixture
 def fake_cluster() -> Iterator[FakeCluster]:
-    """A cluster of an earlier release, in which shop_db has its volume on w1."""
+    """A cluster in which shop_db has its volume on w1."""
     with TemporaryDirectory(prefix=f"{prefix()}-md-") as folder, FakeCluster(Path(folder)) as made:
-        made.change(_upgrade)
+        made.change(raise_feature_level)
         (made.root / "db.yml").write_text(STACK)
         covey(made, "node", "update", "--availability", "pause", "m1")
         covey(made, "stack", "deploy", "-c", str(made.root / "db.yml"), "shop")
@@ -52,7 +47,6 @@ def fake_cluster() -> Iterator[FakeCluster]:
 
 
 def test_a_drain_succeeds_and_later_commands_fail_while_a_task_waits(fake_cluster: FakeCluster) -> None:
-    covey(fake_cluster, "cluster", "update", "--data-wait", "forever")
     _, drained = covey(fake_cluster, "node", "update", "--availability", "drain", "w1")
     assert "--move-volumes w1" in drained
     assert drained.endswith("w1 is drained.\n")
@@ -72,18 +66,18 @@ def test_a_drain_succeeds_and_later_commands_fail_while_a_task_waits(fake_cluste
 
 
 def test_a_drain_and_later_commands_say_that_a_task_started_empty(fake_cluster: FakeCluster) -> None:
+    covey(fake_cluster, "cluster", "update", "--data-wait", "0s")
     for words in (
         ("node", "update", "--availability", "drain", "w1"),
         ("service", "ps", "shop_db"),
         ("service", "scale", "-q", "shop_db=1"),
     ):
         told = covey(fake_cluster, *words)[1]
-        assert "task shop_db.1 started with an empty volume data" in told
+        assert "shop_db started with an empty volume data" in told
         assert "covey volume use data --node w1" in told
 
 
 def test_a_drain_names_its_remedies_once(fake_cluster: FakeCluster) -> None:
-    covey(fake_cluster, "cluster", "update", "--data-wait", "forever")
     (file := fake_cluster.root / "two.yml").write_text(
         STACK.replace("services:", "services:\n  app: {image: img, volumes: [data:/data]}")
     )

@@ -3,7 +3,6 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.derived.copy_state import CopyState, copy_state
 from covey.model.nodes.conditions import EFFECT_UNREACHABLE
 from covey.model.objects import (
     Node,
@@ -15,8 +14,6 @@ from covey.model.objects import (
     Task,
     TaskStatus,
     Trial,
-    VolumeClaim,
-    VolumeLocation,
 )
 from covey.model.objects_by_id import ObjectsById
 from covey.model.services.serving import is_healthy, serves
@@ -66,24 +63,6 @@ TASK = Task(service_id="web", revision_id="plain", slot=1, node_id="up", status=
 def test_a_task_serves_if_it_is_healthy_and_clients_reach_it(change, healthy, serving) -> None:
     task = replace(TASK, **change)
     assert (is_healthy(task), serves(VIEW, task)) == (healthy, serving)
-
-
-@pytest.mark.parametrize(
-    ("marks", "state"),
-    [
-        ({"reported": True}, CopyState.EMPTY),
-        ({"used": True}, CopyState.CURRENT),
-        ({"claims": (VolumeClaim("db", 1),)}, CopyState.CURRENT),
-        ({"used": True, "borrowed": True}, CopyState.BORROWED),
-        ({"used": True, "borrowed": True, "superseded": True}, CopyState.SUPERSEDED),
-        ({"superseded": True, "leftover": True}, CopyState.LEFTOVER),
-        ({"used": True, "superseded": True, "unconfirmed": True}, CopyState.UNCONFIRMED),
-        ({"unconfirmed": True, "claims": (VolumeClaim("db", 1),)}, CopyState.GONE),
-        ({"used": True, "shared": True}, CopyState.SHARED),
-    ],
-)
-def test_the_marks_of_a_copy_give_one_state(marks, state) -> None:
-    assert copy_state(VolumeLocation(**marks)) is state
 
 
 def test_the_stable_revision_of_a_trial_cannot_be_stored_nor_a_changed_copy_of_it() -> None:

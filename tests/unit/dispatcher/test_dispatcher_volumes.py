@@ -10,7 +10,7 @@ from agent.tasks.kept_volumes import VolumesToKeep
 from covey import limits
 from covey.errors import PeerFault
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.assignments import ReportedVolume, VolumeReport
+from covey.model.assignments import Assignments, ReportedVolume, VolumeReport
 from covey.model.objects import (
     ClusterVersion,
     Meta,
@@ -19,17 +19,18 @@ from covey.model.objects import (
     Object,
     Revision,
     Service,
-    VolumeLocation,
-    VolumeMove,
+    Volume,
+    VolumeOperation,
 )
+from covey.model.states import VolumeState
+from covey.statemachine import Tick
 from covey.v1 import assignments_pb2
 from covey.v1.dispatcher_pb2 import AgentMessage, ManagerMessage
 from covey.wire.codec import to_message
 from manager.dispatcher.encoding import Encoder
-from manager.dispatcher.events import CommitApplied, Effect, Registered, SendKeptVolumes, WriteVolumes
-from manager.dispatcher.node_writes import LOCATIONS_PER_COMMIT_MAX, write_volumes
+from manager.dispatcher.events import CommitApplied, Effect, Registered, SendKeptVolumes, SendUpdate
+from manager.dispatcher.node_writes import VOLUMES_PER_COMMIT_MAX
 from manager.dispatcher.sessions import Sessions
-from manager.store.draft import Draft
 from tests.support.planners.cluster_objects import change
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
 from tests.support.planners.dispatchers import DispatcherHarness, register, until_kind, with_dispatcher
@@ -49,15 +50,15 @@ def says(*reports: VolumeReport) -> "asyncio.Queue[AgentMessage]":
 
 
 def test_a_report_is_stored_in_parts_and_only_for_its_node() -> None:
-    names = [f"v{number}" for number in range(2 * LOCATIONS_PER_COMMIT_MAX + 1)]
+    names = [f"v{number}" for number in range(2 * VOLUMES_PER_COMMIT_MAX + 1)]
 
     async def scenario(harness: DispatcherHarness) -> None:
         store = harness.store
         started = await until_kind(session := harness.session(says(volumes(*names))), "session_started")
         assert started.session_started.takes_volumes
-        await until(lambda: len(list(store.all(VolumeLocation))) == len(names))
-        stored = list(store.all(VolumeLocation))
-        assert {(each.node_id, each.reported, each.used) for each in stored} == {("n1", True, True)}
+        await until(lambda: len(list(store.all(Volume))) == len(names))
+        stored = list(store.all(Volume))
+        assert {(each.home, each.is_written) for each in stored} == {("n1", True)}
         assert len({each.meta.version for each in stored}) == 3, "no log entry has all of them"
         await until_kind(session, "assignments")
 
@@ -83,25 +84,6 @@ def test_a_bad_report_ends_the_session(
             await until_kind(harness.session(says(report)), "alive")
 
     with_dispatcher(scenario)
-
-
-def changes(cluster: DataCluster, report: VolumeReport) -> list[object]:
-    draft = Draft(cluster.tables)
-    assert not write_volumes(draft, [WriteVolumes("c", report)])
-    return [change.after for change in draft.changes()]
-
-
-def test_only_a_volume_that_is_known_to_be_gone_loses_its_claims() -> None:
-    cluster = DataCluster()
-    db = cluster.deploy_on_c()
-    cluster.change(db, "replicas=0")
-    cluster.run(5)
-    cluster.write(lambda draft: write_volumes(draft, [WriteVolumes("c", volumes("data"))]))
-    assert changes(cluster, volumes("data")) == []
-    assert changes(cluster, VolumeReport(unreadable=("data",))) == []
-    assert changes(cluster, VolumeReport(truncated=True)) == []
-    service, copy = changes(cluster, VolumeReport())
-    assert (service.rewind.slots, copy) == ((1,), None)
 
 
 def start(sessions: Sessions, node_id: str) -> list[SendKeptVolumes]:
@@ -164,12 +146,25 @@ def test_a_node_is_told_of_each_change_of_what_it_keeps() -> None:
     assert service is not None
     assert after(replace(service, pending_delete=True)) == {}
     for fields, reason in (
-        ({"superseded": True}, "older data"),
-        ({"move": VolumeMove("m", "a")}, "being moved"),
+        ({"state": VolumeState.OLD}, "older data"),
+        ({"state": VolumeState.BUSY, "operation": VolumeOperation("m", to_node_id="a")}, "being moved"),
     ):
-        location = cluster.location("c")
-        assert location is not None
-        assert reason in after(replace(location, claims=(), **fields))["data"]
+        assert reason in after(replace(cluster.location("c"), **fields))["data"]
+
+
+def test_a_node_is_told_its_volumes_and_each_change_of_them() -> None:
+    cluster = DataCluster()
+    cluster.deploy_on_c()
+    sessions, described = Sessions(cluster.tables), NodeDescription(feature_level=FEATURE_LEVEL)
+
+    def sent(*events: object) -> list[tuple[bool, int]]:
+        updates = [e.message for event in events for e in sessions.step(event) if isinstance(e, SendUpdate)]
+        own = (each for each in updates if isinstance(each, Assignments))
+        return [(each.has_volumes, volume.stamp) for each in own for volume in each.changed.volumes]
+
+    volume = cluster.location("c")
+    assert sent(Registered("c", "c", "", described, ClusterVersion())) == [(True, volume.stamp)]
+    assert sent(CommitApplied(change(cluster.tables, replace(volume, stamp=99))), Tick(100)) == [(True, 99)]
 
 
 def test_the_volumes_of_services_are_encoded_once() -> None:

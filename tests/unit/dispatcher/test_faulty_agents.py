@@ -10,12 +10,12 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.io import call_errors
 from covey.io.waiting import cancel_and_wait
 from covey.model.nodes.conditions import PATH_BLOCKED
-from covey.model.objects import Cluster, Task, VolumeLocation
+from covey.model.objects import Cluster, Task, Volume
 from covey.model.problem import ClusterProblem
 from covey.model.specs import ClusterSpec
 from covey.v1.dispatcher_pb2 import AgentMessage
 from manager.control.files.changes import create_file
-from manager.dispatcher.node_writes import LOCATIONS_PER_COMMIT_MAX, REPORTS_PER_COMMIT_MAX
+from manager.dispatcher.node_writes import REPORTS_PER_COMMIT_MAX, VOLUMES_PER_COMMIT_MAX
 from manager.metrics.tracing import exporter
 from manager.notifications import runner as notifications
 from manager.store import entry
@@ -84,21 +84,25 @@ def test_the_largest_statuses_fit_into_a_log_entry(target: str) -> None:
 
 def test_the_largest_volumes_fit_into_a_log_entry() -> None:
     cluster = FaultyAgents()
-    volume = {"name": "odd", "copied_from": "/" + WIDE * 100_000}
+    volume = {
+        "name": "odd",
+        "copied_from": "/" + WIDE * 100_000,
+        "stack": WIDE * 100_000,
+        "mark": {"id": "x" * 100_000},
+    }
     assert cluster.send("a", AgentMessage(volume_report={"volumes": [volume]}))
-    (copy,) = (each for each in cluster.tables.all(VolumeLocation) if each.name == "odd")
-    assert len(entry.encode_object(copy)[1]) * LOCATIONS_PER_COMMIT_MAX < limits.entry_bytes_max
+    (copy,) = (each for each in cluster.tables.all(Volume) if each.name == "odd")
+    assert len(entry.encode_object(copy)[1]) * VOLUMES_PER_COMMIT_MAX < limits.entry_bytes_max
 
 
 def test_restores_after_one_at_the_end_of_time_can_be_sent_to_clients() -> None:
     cluster = FaultyAgents()
-    for at_ns in (1, LARGEST, 2):
-        assert cluster.send(
-            "a", AgentMessage(volume_report={"volumes": [{"name": "odd", "restored_ns": at_ns}]})
-        )
+    for number in (1, LARGEST, 2):
+        mark = {"id": "odd", "generation": number, "stamp": number}
+        assert cluster.send("a", AgentMessage(volume_report={"volumes": [{"name": "odd", "mark": mark}]}))
         cluster.work(1)
-    (copy,) = (each for each in cluster.tables.all(VolumeLocation) if each.name == "odd")
-    assert 2 < copy.generation <= LARGEST
+    (copy,) = (each for each in cluster.tables.all(Volume) if each.name == "odd")
+    assert 2 < copy.generation == copy.stamp < LARGEST
 
 
 def _with_notifications(draft: Draft) -> None:

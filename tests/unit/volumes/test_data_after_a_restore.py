@@ -4,17 +4,15 @@ from collections.abc import Sequence
 
 import pytest
 
-from covey.client.volume_copies import VolumeCopies, status
-from covey.client.volumes import NodeAnswers
-from covey.errors import FailedPrecondition, InvalidArgument
+from covey.errors import FailedPrecondition
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.data_reports import left_data
 from covey.model.data_waits import waits_for_ever
-from covey.model.missing_data import left_data
-from covey.model.objects import Node, Object, VolumeLocation
+from covey.model.objects import Node, Object
 from covey.model.specs import ClusterSpec
-from covey.model.states import DataState, NodeState, TaskState
+from covey.model.states import NodeState, TaskState, VolumeState
 from covey.problems.stored_data import volumes_in_doubt
 from manager.control.nodes import remove_node
-from manager.control.volumes.empty_start import start_empty
 from manager.volumes.data_notes import left_notes
 from tests.support.planners.backup_clusters import backup_of, restore
 from tests.support.planners.data_cluster import NEW_CLUSTER
@@ -45,65 +43,46 @@ def test_a_restore_without_news_asks_nothing() -> None:
     assert (cluster.where(id), texts_of(volumes_in_doubt, cluster.tables)) == (["c"], [])
 
 
-@pytest.mark.parametrize("level", [3, 4])
-@pytest.mark.parametrize("spec", [NEW_CLUSTER, ClusterSpec()])
+def move_unseen(cluster: MovingCluster, to: str = "a") -> None:
+    """Move the volume, and write to it. Its old node has not put its directory into the trash yet."""
+    source = cluster.homes()[""]
+    left = cluster.disks[source]["data"]
+    cluster.move(to)
+    cluster.disks[source]["data"] = left
+
+
 @pytest.mark.parametrize("chosen", "ac")
-def test_a_slot_that_has_moved_since_waits_and_names_both_copies(
-    level: int, spec: ClusterSpec, chosen: str
-) -> None:
-    cluster, id, backup = with_backup(spec=spec, feature_level=level, agents=level)
-    cluster.move("a")
-    cluster.volume("a", "data", used=True, restored_ns=5)
+def test_a_slot_that_has_moved_since_waits_and_names_both_copies(chosen: str) -> None:
+    cluster, id, backup = with_backup()
+    move_unseen(cluster)
     restore(cluster, backup)
     cluster.new_leader()
     cluster.wait(200)
     assert waits_for_ever(cluster.waiting(id)[0])
     for text in (why(cluster, id), *texts_of(volumes_in_doubt, cluster.tables)):
-        assert "the backup has it on node c, and a copy that may be newer is on node a" in text
-        assert f"{USE_A}, or {USE_C}" in text
-    with pytest.raises(FailedPrecondition, match="would not start empty"):
-        cluster.write(lambda draft: start_empty(draft, id))
-    with pytest.raises(FailedPrecondition, match="may be out of date"):
+        assert "the backup has it on node c, and files that may be newer are on node a" in text
+        assert (USE_A in text, USE_C in text) == (True, True)
+    with pytest.raises(FailedPrecondition, match="may be newer"):
         cluster.begin("b")
     cluster.use(chosen)
     assert (cluster.where(id), texts_of(volumes_in_doubt, cluster.tables)) == ([chosen], [])
-    assert cluster.location("c" if chosen == "a" else "a").superseded
-    for node in "abc":
-        cluster.report_volumes(node)
+    assert [each.name for each in cluster.node_disks.trash["c" if chosen == "a" else "a"]][-1:] == ["data"]
     cluster.crash(id)
     cluster.run(10)
     assert cluster.where(id) == [chosen]
-
-
-def test_the_list_of_volumes_names_the_doubt_and_no_command_picks_a_copy() -> None:
-    cluster, _, backup = with_backup()
-    cluster.move("a")
-    restore(cluster, backup)
-    nodes = list(cluster.tables.all(Node))
-    silent = NodeAnswers((), [(node, FailedPrecondition("")) for node in nodes])
-    copies = VolumeCopies(silent, list(cluster.tables.all(VolumeLocation)), nodes)
-    assert [status(each).partition(";")[0] for each in copies.volumes] == [
-        "may be newer than the backup",
-        "data of db.1",
-    ]
-    assert copies.doubts(["data"]) == texts_of(volumes_in_doubt, cluster.tables)
-    with pytest.raises(InvalidArgument, match="may be out of date"):
-        copies.current("data")
 
 
 @pytest.mark.parametrize("created_again", [False, True])
 def test_a_slot_whose_copy_was_removed_since_does_not_start_empty(created_again: bool) -> None:
     cluster, id, backup = with_backup()
     cluster.move("a")
-    cluster.remove_volume("c", "data")
     if created_again:
         cluster.volume("c", "data")
     restore(cluster, backup, "abcc")
     assert "on node c, where it is gone" in why(cluster, id)
-    with pytest.raises(FailedPrecondition, match="has been removed from node c"):
-        cluster.use("c")
+    assert USE_A in why(cluster, id)
     cluster.use("a")
-    assert (cluster.where(id), cluster.location("c")) == (["a"], None)
+    assert cluster.where(id) == ["a"]
 
 
 def test_data_that_is_gone_everywhere_needs_a_word_too() -> None:
@@ -111,18 +90,20 @@ def test_data_that_is_gone_everywhere_needs_a_word_too() -> None:
     del cluster.disks["c"]["data"]
     restore(cluster, backup)
     assert "covey service start --empty db" in why(cluster, id)
-    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.start_empty(id)
     cluster.run(2)
-    assert (cluster.where(id), texts_of(volumes_in_doubt, cluster.tables)) == (["c"], [])
+    assert (len(cluster.where(id)), texts_of(volumes_in_doubt, cluster.tables)) == (1, [])
 
 
 def test_a_slot_may_have_gone_back_to_a_copy_that_the_backup_knows_as_old() -> None:
     cluster, id, _ = with_backup()
     cluster.move("a")
     backup = backup_of(cluster)
+    cluster.disks["c"]["data"] = cluster.node_disks.trash["c"].pop()
+    cluster.report_volumes("c")
     cluster.use("c")
     restore(cluster, backup)
-    assert f"{USE_C}, or {USE_A}" in why(cluster, id)
+    assert USE_C in why(cluster, id)
     cluster.use("c")
     assert cluster.where(id) == ["c"]
 
@@ -142,7 +123,7 @@ def test_a_slot_waits_for_a_node_that_has_not_said_what_it_has(way: str) -> None
     restore(cluster, backup, "bc")
     cluster.set_node("a", NodeState.DOWN)
     cluster.wait(200)
-    assert "node a may have newer data for volume data" in why(cluster, id)
+    assert "node a may have newer data" in why(cluster, id)
     assert "covey node rm a" in texts_of(volumes_in_doubt, cluster.tables)[0]
     match way:
         case "report":
@@ -159,11 +140,11 @@ def test_the_own_data_wait_of_a_service_ends_the_doubt_and_says_what_it_left() -
     cluster, id, backup = with_backup("data-wait=30s")
     cluster.move("a")
     restore(cluster, backup)
-    assert "starts with the backup's copy after 30s" in why(cluster, id)
+    assert "starts without it after 30s" in why(cluster, id)
     cluster.wait(30)
     (task,) = cluster.running(id)
-    assert (task.node_id, left_data(task).node_id, left_data(task).state) == ("c", "a", DataState.OTHER_COPY)
-    assert cluster.location("a").superseded
+    assert (left_data(task).node_id, cluster.binding().replaced_id != "") == ("c", True)
+    assert cluster.location("a").state is not VolumeState.OLD or cluster.node_disks.trash["a"]
 
 
 def test_a_task_that_still_runs_goes_on_and_its_service_tells_of_the_doubt() -> None:
@@ -190,6 +171,7 @@ def test_a_task_that_was_about_to_start_waits_too() -> None:
 def test_the_next_run_of_a_job_waits() -> None:
     cluster, id, backup = with_backup("mode=replicated-job")
     cluster.move("a")
+    cluster.node_disks.write_to("a", "data")
     restore(cluster, backup)
     cluster.update(id, lambda spec: spec, force=True)
     cluster.run(5)
@@ -200,21 +182,21 @@ def test_a_service_that_the_backup_lacks_does_not_pick_one_of_its_copies() -> No
     cluster = MovingCluster()
     backup = backup_of(cluster)
     cluster.deploy_on_c()
-    cluster.move("a")
+    move_unseen(cluster)
     restore(cluster, backup)
     id = cluster.deploy()
-    assert "a copy that may be newer is on node a, c" in why(cluster, id)
+    assert "has files on nodes a, c" in why(cluster, id)
     cluster.use("a")
     assert cluster.where(id) == ["a"]
 
 
 def test_a_node_that_joined_after_the_backup_is_compared_when_it_joins_again() -> None:
     cluster, id, backup = with_backup()
-    cluster.remove_volume("c", "data")
+    moved = cluster.disks["c"].pop("data")
     restore(cluster, backup)
     cluster.node("d")
-    cluster.describe("d", feature_level=3)
-    cluster.volume("d", "data", used=True, restored_ns=5)
+    cluster.describe("d", feature_level=FEATURE_LEVEL)
+    cluster.disks["d"]["data"] = moved
     cluster.run(2)
     assert "covey volume use data --node d" in why(cluster, id)
 
@@ -224,14 +206,14 @@ def test_the_files_of_a_host_that_is_a_new_node_now_are_named_with_its_id() -> N
     cluster.silent.add("c")
     restore(cluster, backup, "ab", on=("new", "c"), ended=False)
     cluster.set_node("new", NodeState.READY)
-    cluster.describe("new", feature_level=4, platform=cluster.tables.get(Node, "c").description.platform)
+    cluster.describe(
+        "new", feature_level=FEATURE_LEVEL, platform=cluster.tables.get(Node, "c").description.platform
+    )
     cluster.set_node("c", NodeState.DOWN)
     cluster.run(2)
-    cluster.volume("new", "data", used=True)
+    cluster.disks["new"]["data"] = cluster.disks["c"].pop("data")
     cluster.run(2)
-    assert "is on node c (new); hint: choose which copy to use: covey volume use data --node new" in why(
-        cluster, id
-    )
+    assert "covey volume use data --node new" in why(cluster, id)
     cluster.use("new")
     cluster.run(10)
     assert (cluster.where(id), texts_of(volumes_in_doubt, cluster.tables)) == (["new"], [])

@@ -20,7 +20,6 @@ from covey.model.states import (
 from covey.model.updates.history import rollback_target
 from covey.wording.rewinds import left_alone_text, mere_neighbours, plan_lines, restarting_text
 from manager.control.services.changes import start_service
-from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.rewinds import list_rewinds, spare_dependents
 from manager.store.view import BY_SERVICE
 from tests.support.planners.backup_clusters import POSTGRES
@@ -47,7 +46,7 @@ class Shop(RenamingCluster):
         return {each.id for each in self.running(service_id)}
 
     def restore(self) -> None:
-        self.volume("c", "data", used=True, restored_ns=self.now_ns())
+        self.restore_volume("c", "data")
 
     def start(self, service_id: str) -> None:
         self.write(lambda draft: start_service(draft, service_id))
@@ -86,17 +85,16 @@ def remove_volume(shop: Shop, db: str) -> None:
 def start_elsewhere(shop: Shop, db: str) -> None:
     shop.set_node("c", NodeState.DOWN)
     shop.run(2)
-    shop.write(lambda draft: start_empty(draft, db))
+    shop.start_empty(db)
 
 
 def lose_files(shop: Shop, db: str) -> None:
-    shop.volume("c", "data", used=False, lost=True, emptied_ns=shop.now_ns())
+    shop.lose_volume("c", "data")
     shop.run(8)
     assert shop.status().rewind.count == 0, "its task still runs, but nobody has chosen other data yet"
     shop.crash(db)
     shop.run(8)
-    shop.write(lambda draft: start_empty(draft, db))
-    shop.volume("c", "data", lost=False)
+    shop.start_empty(db)
 
 
 def use_old_copy(shop: Shop, db: str) -> None:

@@ -4,7 +4,6 @@ from collections.abc import Callable
 from random import Random
 
 import pytest
-from msgspec.structs import replace
 
 from cli.show.convergence import NOTE_AFTER_S, DataAwaitedError, DataWaitWatch, ServerWatch
 from cli.show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
@@ -12,6 +11,7 @@ from covey import docker_json, limits
 from covey.client.views import Explanation, ObjectChange, Progress, ServiceDetail, StateChange, StoredObject
 from covey.model.objects import KINDS, Service, Task, TaskStatus
 from covey.model.reasons import TaskReason
+from covey.model.risks import RiskKind
 from covey.model.specs import Dependency, ServiceSpec
 from covey.model.states import Availability, NodeState, TaskState
 from covey.wire.codec import from_message
@@ -29,15 +29,11 @@ from manager.orchestrator import revisions
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit, Transaction
-from tests.support.planners.data_cluster import DataCluster, with_constraints
+from tests.support.planners.data_cluster import DataCluster, mount, with_constraints
 from tests.support.planners.scenario import spec_with
 
-WAYS = (
-    "covey volume move data --to",
-    "covey volume restore --node NODE data",
-    "covey service start --empty db",
-)
-BACK = "its earlier data is on node c; to switch back: covey volume use data --node c"
+WAYS = ("covey volume move data --to", "covey service start --empty db")
+LEFT = "with an empty volume data: its earlier data was on node c"
 DB = "svc-db"
 
 
@@ -124,6 +120,7 @@ def test_a_wait_is_told_everywhere_with_the_node_and_the_ways_out(
     ]
     for text in (event, logged, note, why(cluster), why(cluster, "db.1"), *plans):
         assert all(part in text for part in (f"volume data is on node c ({how})", *WAYS)), text
+    assert ("covey volume restore --node NODE data" in note) == (how == "down")
     assert ("only once c is back can you move" in note) == (how == "down")
     assert "0 of 1 tasks of db are running" in why(cluster)
     assert metric(cluster, "covey_service_tasks_awaiting_data") == {("db", "data", "c"): 1}
@@ -153,7 +150,7 @@ def test_a_task_on_a_silent_node_runs_for_nobody_until_that_returns(monkeypatch:
 
 def test_why_judges_the_nodes_for_the_task_that_is_asked_about() -> None:
     cluster = DataCluster()
-    cluster.deploy("db", "replicas=3")
+    cluster.deploy("db", "replicas=3", mount("data-{{.Task.Slot}}"))
     for name in "ab":
         cluster.set_node(name, NodeState.DOWN)
     cluster.run(1)
@@ -211,9 +208,7 @@ def test_a_stop_does_not_wait_for_the_silent_node_and_says_so() -> None:
 
 
 @pytest.mark.parametrize("how", ["down", "drained"])
-def test_an_empty_start_is_told_until_the_old_copy_is_removed(
-    how: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_an_empty_start_is_told_until_the_loss_is_accepted(how: str, monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = after_loss(how, "data-wait=5s")
     events, log = record(cluster, monkeypatch)
     cluster.run(5)
@@ -225,18 +220,17 @@ def test_an_empty_start_is_told_until_the_old_copy_is_removed(
         why(cluster, "db.1"),
         *progress(cluster).detail.left_data,
     ):
-        assert f"with an empty volume data: {BACK}" in text
+        assert LEFT in text
 
     cluster.set_node("c", NodeState.READY, availability=Availability.ACTIVE)
     cluster.crash(DB)
     cluster.run(6)
-    assert progress(cluster).detail.left_data == (
-        f"service db started without the data of volume data: {BACK}",
-    )
-    assert BACK in why(cluster)
+    (note,) = progress(cluster).detail.left_data
+    assert LEFT in note
+    assert LEFT in why(cluster)
     assert metric(cluster, "covey_service_data_left_behind") == {("db", "data", "c"): 1}
 
-    cluster.remove_volume("c", "data")
+    cluster.risks_of(lambda: cluster.change(DB, "replicas=1"), accepted=True, named=["db"])
     assert (progress(cluster).detail.left_data, metric(cluster, "covey_service_data_left_behind")) == ((), {})
 
 
@@ -244,38 +238,40 @@ def test_the_data_of_a_removed_node_has_no_way_back() -> None:
     cluster = after_loss()
     cluster.write(lambda draft: remove_node(draft, "c", force=True))
     cluster.run(2)
-    assert progress(cluster).detail.left_data == (
-        "task db.1 started with an empty volume data: its data was on node c, which was removed",
-    )
+    assert "was on node c, which was removed" in progress(cluster).detail.awaited_data[0]
+    cluster.start_empty(DB)
+    cluster.run(2)
+    assert progress(cluster).detail.left_data == (f"service db started {LEFT}, which was removed",)
 
 
-def test_data_that_another_service_still_uses_is_told_as_well() -> None:
+def test_a_constraint_takes_no_service_away_from_the_data_that_it_shares() -> None:
     cluster = DataCluster()
     cluster.deploy_on_c()
     cluster.deploy("app")
     cluster.change(DB, "constraint=node.hostname==b")
     cluster.run(2)
-    assert not cluster.location("c").superseded
-    assert metric(cluster, "covey_service_data_left_behind") == {("db", "data", "c"): 1}
+    assert metric(cluster, "covey_service_tasks_awaiting_data") == {("db", "data", "c"): 1}
+    assert metric(cluster, "covey_service_data_left_behind") == {}
 
 
-def test_a_copy_that_is_only_superseded_is_no_emergency() -> None:
+def test_an_unbound_volume_of_the_same_name_is_no_emergency() -> None:
     cluster = DataCluster()
     cluster.deploy_on_c()
     cluster.volume("b", "data", used=True)
-    cluster.write(lambda draft: draft.put(replace(cluster.location("b"), superseded=True)))
     assert (progress(cluster).detail.left_data, metric(cluster, "covey_service_data_left_behind")) == ((), {})
 
 
-def test_a_plan_leaves_what_a_change_does_to_data_to_the_check() -> None:
+def test_a_plan_and_the_check_say_that_a_constraint_keeps_a_task_off_its_data() -> None:
     cluster = DataCluster()
     cluster.deploy_on_c()
-    assert "volume" not in planned(cluster, lambda spec: with_constraints(spec, "node.hostname==b"))
-    (risk,) = cluster.risks_of(lambda: cluster.change(DB, "constraint=node.hostname==b"))
-    assert risk.text.startswith("task db.1 will start on node b with an empty volume")
+    assert "volume data is on node c" in planned(
+        cluster, lambda spec: with_constraints(spec, "node.hostname==b")
+    )
+    (risk,) = cluster.risks_of(lambda: cluster.change(DB, "constraint=node.hostname==b"), accepted=True)
+    assert risk.kind is RiskKind.OFF_HOME
 
 
 def test_a_plan_that_outlasts_a_wait_tells_of_both() -> None:
     plan = planned(after_loss("down", "data-wait=20s"), lambda spec: spec_with(spec, ["image=web:2"]))
     assert "starts without it after 20s" in plan
-    assert "would start with an empty volume" in plan
+    assert "would start without its data" in plan

@@ -46,6 +46,7 @@ def test_the_methods_of_viewers() -> None:
             "ListNodes",
             "GetNode",
             "ListVolumeLocations",
+            "ReadVolumes",
             "ListStandbys",
             "ListKnownCopies",
             "CallNode",
