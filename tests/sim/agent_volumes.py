@@ -28,12 +28,14 @@ class AgentVolumes:
         self.listed_ms = 0.0
         self._is_listing = self._has_changed = False
         self._unstamped = set[str]()
+        self._last: VolumesListed | None = None
 
     def start(self) -> None:
         self._disk.on_agent_start(self._agent.tasks.assignments.told)
         records = self._agent.tasks.records.values()
         self._note_writers(each for each in records if each.status.state >= TaskState.STARTING)
         self._every(limits.volume_stamp_period_s, self.raise_stamps)
+        self._every(limits.volume_scan_period_s, self.relist)
         self._every(limits.write_scan_period_s, self._scan_running)
 
     def _after(self, ms: float, work: Callable[[], None]) -> None:
@@ -63,6 +65,7 @@ class AgentVolumes:
             self._unstamped.clear()
         disk.follow(disk.told)
         listed, self._has_changed = VolumesListed(disk.report(), round), False
+        is_news, self._last = listed != self._last, listed
 
         def finish() -> None:
             self._is_listing = False
@@ -70,7 +73,9 @@ class AgentVolumes:
             if self._has_changed:
                 self.relist()
 
-        self.listed_ms = self._clock.now_ms + self._agent.rng.choice(_LISTING_MS if disk.volumes else (5.0,))
+        self.listed_ms = self._clock.now_ms + self._agent.rng.choice(
+            _LISTING_MS if disk.volumes and is_news else (5.0,)
+        )
         self._after(self.listed_ms - self._clock.now_ms, finish)
 
     # --- stamps and scans ---

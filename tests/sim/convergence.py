@@ -148,12 +148,11 @@ def _needlessly_pending(world: "World", tables: Tables, waiting: dict[SlotKey, T
         spec = world.history.revisions[task.revision_id].spec.task
         most, cpus = spec.placement.max_replicas_per_node, spec.resources.reservations.nano_cpus
         missing = awaited_data(task)
+        running = (each.task for each in world.containers.running.values())
+        still_runs = any((each.service_id, each.slot) == (task.service_id, task.slot) for each in running)
+        stays = still_runs or spec.placement.data_wait_ns in (None, FOREVER_NS)  # no wait runs meanwhile
         for node in _eligible(tables, world.history.revisions[task.revision_id]):
-            if (
-                missing is not None
-                and spec.placement.data_wait_ns in (None, FOREVER_NS)
-                and node.id != missing.node_id
-            ):
+            if missing is not None and stays and node.id != missing.node_id:
                 continue
             here = [t for t in tables.find(Task, BY_NODE, node.id) if not t.status.state.terminal]
             replicas = sum(t.service_id == task.service_id and t.desired_state.wants_up for t in here)

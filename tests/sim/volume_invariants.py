@@ -11,11 +11,13 @@ from collections import Counter
 from collections.abc import Collection, Iterator
 
 from covey.model.objects import Binding, Node, Revision, Task, Volume, binding_id
+from covey.model.reasons import TaskReason
 from covey.model.states import TaskState, VolumeFault, VolumeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.volumes import is_folder, local_mounts, volume_name
 from manager.store.tables import Tables
 from manager.store.transaction import Commit, Transaction
+from manager.store.view import BY_BOUND
 from tests.fakes.fake_volume_disk import FakeVolumeDisk
 from tests.sim.checkers import InvariantViolation
 from tests.sim.plans import PlannedState
@@ -54,8 +56,10 @@ def check_plan(transaction: Transaction, tables: Tables) -> None:
     state = PlannedState(tables, transaction, {})
     for before, after in _rebound(transaction, tables, "a plan"):
         old, new = tables.get(Volume, before.volume_id), state.get(Volume, after.volume_id)
-        if (old.is_written and not before.may_start_empty) or (new.is_written and not is_folder(new.name)):
-            raise InvariantViolation(f"(2) a plan changes binding {before.id} from {old} to {new}")
+        if (old.is_written and not _is_released(tables, before)) or (
+            new.is_written and not is_folder(new.name)
+        ):
+            raise InvariantViolation(f"(2) a plan changes binding {before.id} from {old.id} to {new.id}")
     for task in (each for each in transaction.put if isinstance(each, Task) and _is_assigned(each)):
         if (before := tables.get(Task, task.id)) is None or before.status.state < TaskState.ASSIGNED:
             for volume in (*(state.get(Volume, id) for id in task.volume_ids), *_bound(state, task)):
@@ -63,6 +67,16 @@ def check_plan(transaction: Transaction, tables: Tables) -> None:
                     raise InvariantViolation(
                         f"(3) task {task.id} is assigned to {task.node_id} with {volume}"
                     )
+
+
+def _is_released(tables: Tables, binding: Binding) -> bool:
+    """Tell whether a binding may start empty, or a limited wait may end now. A missing volume takes all of its along."""
+    is_missing = tables.get(Volume, binding.volume_id).state is VolumeState.MISSING
+    bindings = tables.find(Binding, BY_BOUND, binding.volume_id) if is_missing else [binding]
+    return any(each.may_start_empty for each in bindings) or any(
+        task.status.reason == TaskReason.AWAITS_DATA and task.desired_state.wants_up
+        for task in tables.all(Task)
+    )
 
 
 def _is_assigned(task: Task) -> bool:

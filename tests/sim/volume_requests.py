@@ -90,6 +90,7 @@ def start_empty(client: "Client") -> None:
 
     def change(draft: Draft, _expected: list[Expectation]) -> None:
         for service in draft.find(Service, BY_NAME, "index"):
-            empty_start.start_empty(draft, service.id, None, 0)
+            if not service.stopped:
+                empty_start.start_empty(draft, service.id)
 
     requests.submit(client, change)

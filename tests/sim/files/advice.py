@@ -26,7 +26,7 @@ _ROUNDS_MAX = 12
 def start_empty(world: "FilesWorld", name: str) -> bool:
     if (service := find_service(world.tables, name)) is None:
         return False
-    with world.writes.starting_empty(name) as conclude:
+    with world.ledger.starting_empty(name) as conclude:
         request = pb.StartServiceEmptyRequest(service_id=service.id)
         answer = world.type(f"start --empty {name}", Control.start_service_empty, request)
         conclude(is_refused=answer.is_refused)
@@ -46,7 +46,8 @@ def _follow(world: "FilesWorld", advice: Advice) -> bool:
         case AdviceKind.START_EMPTY:
             return start_empty(world, advice.service)
         case AdviceKind.MOVE:
-            return volume_commands.move(world, advice.volume, advice.node_id, advice.source)
+            nodes = [agent] if advice.node_id else world.choices.sample(world.agents, len(world.agents))
+            return any(e and volume_commands.move(world, advice.volume, e.name, advice.source) for e in nodes)
         case AdviceKind.START_NODE if agent and not agent.running:
             agent.boot()
             return True

@@ -36,7 +36,7 @@ class Refusals:
 
     def _written(self, spec: ServiceSpec, mount: Mount) -> list[Data]:
         """List the data that the replicas of a service have written by a mount, and that still exists."""
-        writes, names = self.world.writes, {stack.source_in(mount, slot + 1): slot + 1 for slot in range(3)}
+        writes, names = self.world.ledger, {stack.source_in(mount, slot + 1): slot + 1 for slot in range(3)}
         if mount.read_only or (mount.source.startswith("/") and not stack.is_held_by_folders(spec)):
             return []
         found = [each for each in writes.homes.values() if each.place.source in names]

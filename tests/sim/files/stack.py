@@ -241,10 +241,6 @@ def source_in(mount: Mount, slot: object) -> str:
     return mount.source.replace("{{.Task.Slot}}", str(slot))
 
 
-def mounted_names(spec: ServiceSpec) -> set[str]:
-    return {source_in(each, slot + 1) for each in spec.task.container.mounts for slot in range(3)}
-
-
 def written_names(spec: ServiceSpec) -> set[str]:
     mounts = (each for each in spec.task.container.mounts if not each.read_only)
     return {source_in(each, slot + 1) for each in mounts for slot in range(spec.mode.replicas)}

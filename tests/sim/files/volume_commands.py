@@ -114,7 +114,7 @@ def _end_move(world: "FilesWorld", move: pb.PlannedMove, made: list[ReportedVolu
     source, target = world.agent(move.from_node_id), world.agent(move.to_node_id)
     places = [(_place(source, name), _place(target, name)) for name in move.volumes]
     request = pb.EndVolumeMoveRequest(move=move, verified=bool(made), directories=_messages(made))
-    with world.writes.moving(places) as keep:
+    with world.ledger.moving(places) as keep:
         ended = world.ask(Control.end_volume_move, request)
         while ended is None:  # calling it off tells whether it is complete
             world.pause(_POLL_MS)
@@ -145,7 +145,7 @@ def use(world: "FilesWorld", name: str, node_id: str, from_node_id: str = "") ->
     for _ in range(_POLLS_MAX):
         request = pb.UseVolumeRequest(name=name, node_id=node_id, from_node_id=from_node_id)
         request.directories.extend(_messages(list(directories.values())))
-        with world.writes.choosing(_place(agent, name)) as conclude:
+        with world.ledger.choosing(_place(agent, name)) as conclude:
             answer = world.type(f"volume use {name} on {node_id} {from_node_id}", Control.use_volume, request)
             in_trash = dict(answer.response.from_trash) if answer.response else {}
             conclude(has_succeeded=None if answer.is_unknown else not (answer.error or in_trash))
@@ -168,7 +168,7 @@ def restore_trash(world: "FilesWorld", agent: "Agent", id: str) -> bool:
         return False
     world.trace(f"$ trash restore {entry.name} on {agent.name}")
     disk.restore_entry(entry)
-    world.writes.on_restore(_place(agent, entry.name), entry.rows)
+    world.ledger.on_restore(_place(agent, entry.name), entry.rows)
     return True
 
 
@@ -188,7 +188,7 @@ def restore(world: "FilesWorld", name: str, agent: "Agent", rows: Rows) -> bool:
         return False
     world.trace(f"$ volume restore {name} on {agent.name}")
     agent.host.disk.replace_files(name, rows)
-    world.writes.on_restore(_place(agent, name), rows)
+    world.ledger.on_restore(_place(agent, name), rows)
     return True
 
 
@@ -205,7 +205,7 @@ def remove_volume(world: "FilesWorld") -> bool:
     agent, name = world.choices.choice(found)
     world.trace(f"$ volume rm {name} on {agent.name}")
     agent.host.disk.remove_volume(name)
-    world.writes.on_removal(_place(agent, name))
+    world.ledger.on_removal(_place(agent, name))
     world.come_to_rest()
     return True
 
@@ -216,7 +216,7 @@ def remove_volume(world: "FilesWorld") -> bool:
 def write(world: "FilesWorld") -> bool:
     """Clients write to all tasks that serve."""
     for container in (serving := world.serving()):
-        world.writes.write(container)
+        world.ledger.write(container)
     world.written_ms = world.clock.now_ms
     return bool(serving)
 

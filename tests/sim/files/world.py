@@ -12,8 +12,9 @@ from msgspec.structs import replace
 from covey import errors, limits
 from covey.model.objects import Cluster, Node, Service, Task
 from covey.model.risks import Risk
-from covey.model.specs import FOREVER_NS, DataWait, ServiceSpec
+from covey.model.specs import FOREVER_NS, DataWait, Mount, ServiceSpec
 from covey.model.states import NodeState, TaskState
+from covey.model.volumes import volume_name
 from covey.wire.method import Method
 from manager.store.draft import Draft
 from manager.store.tables import Tables
@@ -26,7 +27,7 @@ from tests.sim.containers import RunningContainer
 from tests.sim.files import advice, commands, requests, servers, stack
 from tests.sim.files.places import FILE_SERVER, Mounted, Place, Rows
 from tests.sim.files.refusals import Refusals
-from tests.sim.files.writes import Writes
+from tests.sim.files.writes import Ledger
 from tests.sim.manager import Manager
 from tests.sim.operations.promise import Promise
 from tests.sim.operations.world import OperatorWorld
@@ -34,6 +35,7 @@ from tests.sim.operations.world import OperatorWorld
 _COMMANDS = 12
 _REST_WITHIN_MS = 15_000
 _AFTER_COMMIT_MS = 900  # longer than a pull, a restart delay, or the watch over an update
+_NO_NODE = Node()
 _SCAN_MS = 1_500
 _AFTER_START_MS = 2_400  # until the node has searched the files of a new task
 
@@ -45,9 +47,9 @@ class _Starts(Promise):
         world = self.world
         servers.check_alone(world, container)
         if world.is_wanted(container):  # else its agent does not know yet, and no client reaches it
-            world.writes.on_start(container)
+            world.ledger.on_start(container)
             if stack.is_server(container.revision.spec) or world.choices.random() < 0.7:
-                world.writes.write(container)
+                world.ledger.write(container)
 
 
 class FilesWorld(OperatorWorld):
@@ -57,7 +59,7 @@ class FilesWorld(OperatorWorld):
         super().__init__(seed)
         rng = self.choices = Random(f"{seed} files")
         self.seen = Counter[str]()
-        self.writes, self.refusals, self.promises = Writes(self), Refusals(self), [_Starts(self)]
+        self.ledger, self.refusals, self.promises = Ledger(self), Refusals(self), [_Starts(self)]
         self.file, self.by_compose = stack.draw_stack(rng), rng.random() < 0.5
         self.refuses, self.limits_waits = rng.random() < 0.8, rng.random() < 0.15  # the cluster's settings
         self.images: dict[str, DiskImage] = {}  # by node: its disk at an earlier time
@@ -81,7 +83,7 @@ class FilesWorld(OperatorWorld):
             self.clock.run(2_500)
             self.leader().update(self._prepare, lambda _: None)
             self.come_to_rest()
-            self.writes.look()
+            self.ledger.look()
             commands.deploy_again(self)
             if self.choices.random() < 0.2:
                 self.clock.after(self.choices.uniform(3_000, 15_000), self.faults.inject)
@@ -157,7 +159,7 @@ class FilesWorld(OperatorWorld):
             for problem in volume_invariants.tasks_to_stop(self.tables):
                 raise InvariantViolation(problem)
         self.refusals.judge()
-        self.writes.at_rest()
+        self.ledger.at_rest()
         for agent in self.agents:
             if agent.name not in self.images or self.choices.random() < 0.2:
                 self.images[agent.name] = agent.host.disk.image()
@@ -194,9 +196,9 @@ class FilesWorld(OperatorWorld):
             if isinstance(after, Service) and (before is None or before.revision_id != after.revision_id):
                 self.refusals.on_change(self._spec_of(after), is_new=before is None)
             elif isinstance(before, Node) and after is None and not self._has_joined_again(before.id):
-                self.writes.on_node_removal(self.host_of(before.id))
+                self.ledger.on_node_removal(self.host_of(before.id))
             elif isinstance(after, Task) and _is_assigned(after) and not (before and _is_assigned(before)):
-                self.writes.on_assignment(self.container_of(after))
+                self.ledger.on_assignment(self.container_of(after))
 
     def _has_joined_again(self, node: str) -> bool:
         return any(e.name != node and self.host_of(e.name) == self.host_of(node) for e in self.agents)
@@ -205,7 +207,9 @@ class FilesWorld(OperatorWorld):
 
     def ask(self, method: Method, request: object) -> Any:
         """Send a request that has no risks, and return its response; None if it fails."""
-        return requests.call(self, method, request).response
+        if (answer := requests.call(self, method, request)).error:
+            self.trace(f"  {method.name} fails: {answer.error}")
+        return answer.response
 
     def type(
         self, text: str, method: Method, request: object, plan: tuple[Method, object] | None = None
@@ -242,7 +246,7 @@ class FilesWorld(OperatorWorld):
         """A change with these risks is about to be committed."""
         self.risks += risks
         for each in risks:
-            self.writes.allow(each.service, "an accepted risk", only_folders=True)
+            self.ledger.allow(each.service, "an accepted risk", only_folders=True)
 
     def _check_refusal(self, answer: requests.Answer) -> None:
         """A change with risks is refused unless the cluster has opted out."""
@@ -282,7 +286,7 @@ class FilesWorld(OperatorWorld):
             self.pause(50)
         if before is not None:
             self._earlier_names[id] = before.description.hostname
-            self.writes.on_join_again(before.description.hostname)
+            self.ledger.on_join_again(before.description.hostname)
         self.agents.append(Agent(self, id, before))
 
     def write(self, container: RunningContainer, place: Place, number: int) -> None:
@@ -312,7 +316,7 @@ class FilesWorld(OperatorWorld):
         """Return what a container has at each path."""
         found, disk = dict[str, Mounted](), self.agent(container.node).host.disk
         for mount in container.revision.spec.task.container.mounts:
-            name = stack.source_in(mount, container.task.slot or container.node)
+            name = _name(mount, container)
             place = Place(FILE_SERVER if self.is_on_server(name) else self.host_of(container.node), name)
             rows = self._server_rows.get(name, Rows()) if place.is_on_server else disk.rows_of(name)
             found[mount.target] = Mounted(place, rows, not mount.read_only)
@@ -350,21 +354,32 @@ class FilesWorld(OperatorWorld):
     def asked_specs(self) -> list[ServiceSpec]:
         return list(map(self._spec_of, self.tables.all(Service)))
 
-    def waiting_specs(self) -> list[ServiceSpec]:
-        """List the specs of the services with a task that does not run, or whose node is out of touch."""
+    def waiting_tasks(self) -> list[Task]:
+        """List the tasks that are meant to run, and do not, or whose nodes are out of touch."""
         up = {each.task.id for each in self.serving()}
-        ids = {each.service_id for each in self.wanted_tasks() if each.id not in up}
+        return [each for each in self.wanted_tasks() if each.id not in up]
+
+    def waiting_specs(self) -> list[ServiceSpec]:
+        ids = {each.service_id for each in self.waiting_tasks()}
         return [self._spec_of(each) for each in self.tables.all(Service) if each.id in ids]
 
-    def specs_of(self, service: str) -> list[ServiceSpec]:
-        """List all specs that a service of this name has had."""
-        return [each.spec for each in self.history.revisions.values() if each.spec.name == service]
+    def name_of(self, task: Task) -> str:
+        return self.history.name_of(task.service_id)
+
+    def names_mounted_by(self, service: str) -> set[str]:
+        """List the volumes and folders that the tasks of the services of this name have asked for."""
+        tasks = (self.container_of(e) for e in self.history.tasks.values() if self.name_of(e) == service)
+        return {_name(mount, each) for each in tasks for mount in each.revision.spec.task.container.mounts}
 
     def wait_ms(self, spec: ServiceSpec) -> float:
         """Return how long a person has chosen to let a service wait for its data."""
         if (wait_ns := spec.task.placement.data_wait_ns) is not None:
             return math.inf if wait_ns == FOREVER_NS else wait_ns / 1e6
         return stack.DATA_WAIT_MS if self.limits_waits or stack.is_replaceable(spec) else math.inf
+
+
+def _name(mount: Mount, container: RunningContainer) -> str:
+    return volume_name(mount, container.revision.spec, container.task, _NO_NODE)
 
 
 def _is_assigned(task: Task) -> bool:

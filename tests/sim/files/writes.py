@@ -55,7 +55,7 @@ class Held(NamedTuple):
     is_shared: bool
 
 
-class Writes:
+class Ledger:
     """`homes` has the data that each place is the home of. `seen` counts the choices that have had an effect."""
 
     def __init__(self, world: "FilesWorld") -> None:
@@ -90,8 +90,8 @@ class Writes:
             key = Mount(container.revision.spec.name, container.task.slot, at.place.source)
             data = self._meant[container.task.id, key.name]
             if data.writes and not at.rows and data.place == at.place and self._choice(key, data, at.place):
-                self._leave(key, data, self.homes.setdefault(at.place, Data(at.place)), is_lost=True)
-                data = self._meant[container.task.id, key.name] = self.homes[at.place]
+                self.seen["an empty start in place"] += 1
+                data.writes, data.is_reported, data.may_leave = Rows(), False, {}
             if at.rows != data.writes:
                 what = "no" if not at.rows else "old" if at.rows < data.writes or not data.writes else "other"
                 raise InvariantViolation(
@@ -159,11 +159,9 @@ class Writes:
         services = (each.service for each in self._sharers(key, data))
         return next((data.may_leave[each] for each in services if each in data.may_leave), "")
 
-    def _leave(self, key: Mount, old: Data, new: Data, *, is_lost: bool = False) -> None:
+    def _leave(self, key: Mount, old: Data, new: Data) -> None:
         self.seen[choice := self._choice(key, old, new.place)] += 1
         self.world.trace(f"      {key.service}.{key.slot} leaves {old.place} by {choice}")
-        if is_lost and new is old:
-            new = self.homes[old.place] = Data(old.place)
         for each in self._sharers(key, old) if key.slot else ():
             self.held[each] = Held(new, each not in self.held or self.held[each].is_shared)
         self._forget_if_left(old)
@@ -177,10 +175,17 @@ class Writes:
     # --- what people choose ---
 
     def allow(self, service: str, choice: str, *, only_folders: bool = False) -> None:
-        """Let a service go on without the data that it does not run on."""
-        names = {name for each in self.world.specs_of(service) for name in stack.mounted_names(each)}
-        running = (each for each in self.world.serving() if each.revision.spec.name == service)
-        has = {at.place for each in running for at in self.world.mounted(each).values()}
+        """Let a service go on without its data, except in the slots that run as they are meant to."""
+        world, names = self.world, self.world.names_mounted_by(service)
+        waiting = {
+            each.slot or each.node_id for each in world.waiting_tasks() if world.name_of(each) == service
+        }
+        running = (e for e in world.serving() if world.name_of(e.task) == service)
+        kept = (e for e in running if (e.task.slot or e.node) not in waiting)
+        has = {at.place for each in kept for at in world.mounted(each).values()}
+        has -= {
+            e.data.place for key, e in self.held.items() if key.service == service and key.slot in waiting
+        }
         for data in self.all_data():
             if data.place.is_folder if only_folders else data.place.source in names and data.place not in has:
                 data.may_leave.setdefault(service, choice)
