@@ -1,4 +1,4 @@
-"""A single server is started from an earlier image of its disk, so its log has gone back together with its volumes."""
+"""A host is started from an earlier image of its disk. That of a single server also has the log."""
 
 import json
 import shutil
@@ -15,8 +15,8 @@ from tests.support.data.backups import PASSWORD
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600), pytest.mark.usefixtures("quick_commands")]
 
 
-def copy_disk(dev: DevCluster, source: Path, target: Path) -> None:
-    nodes.power_loss(dev.paths, "m1")
+def copy_disk(dev: DevCluster, source: Path, target: Path, node: str = "m1") -> None:
+    nodes.power_loss(dev.paths, node)
     if target.exists():
         shutil.rmtree(target)
     subprocess.run(["cp", "-a", source, target], check=True)
@@ -33,12 +33,17 @@ def problems(dev: DevCluster) -> list[dict[str, str]]:
     return [each for each in listed if each["kind"].startswith(("backup", "volume"))]
 
 
-def test_its_later_backups_are_kept_and_named(tmp_path: Path) -> None:
+def create_app(dev: DevCluster, folder: Path, node: str) -> None:
+    (folder / "secret").write_text(f"RESTIC_REPOSITORY={folder}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+    dev.covey("secret", "create", "backups", str(folder / "secret"))
+    dev.covey("backup", "destination", "backups")
+    saved = ("--mount=source=data,target=/data", "--backup=@yearly keep-last=1")
+    dev.create("app", *saved, f"--constraint=node.hostname=={node}", dev.tools)
+
+
+def test_a_single_server_s_later_backups_are_kept_and_named(tmp_path: Path) -> None:
     with several_managers("back", managers=1, workers=0) as dev:
-        (tmp_path / "secret").write_text(f"RESTIC_REPOSITORY={tmp_path}/root\nRESTIC_PASSWORD={PASSWORD}\n")
-        dev.covey("secret", "create", "backups", str(tmp_path / "secret"))
-        dev.covey("backup", "destination", "backups")
-        dev.create("app", "--mount=source=data,target=/data", "--backup=@yearly keep-last=1", dev.tools)
+        create_app(dev, tmp_path, "m1")
         save(dev, "first")
         copy_disk(dev, dev.paths.state("m1"), tmp_path / "image")
         later = save(dev, "later")
@@ -59,3 +64,19 @@ def test_its_later_backups_are_kept_and_named(tmp_path: Path) -> None:
             ["first", "later"],
             [],
         )
+
+
+@pytest.mark.campaign
+def test_a_worker_s_old_disk_is_neither_served_nor_saved(tmp_path: Path) -> None:
+    with several_managers("back", managers=1, workers=1) as dev:
+        create_app(dev, tmp_path, "w1")
+        copy_disk(dev, dev.paths.state("w1"), tmp_path / "image", "w1")
+        later = save(dev, "later")
+        copy_disk(dev, tmp_path / "image", dev.paths.state("w1"), "w1")
+        assert "older" in dev.refused("backup", "run", "app")
+        dev.until(
+            "the problem", lambda: [each for each in problems(dev) if each["kind"] == "volume-gone-back"]
+        )
+        dev.until_none("tasks", lambda: dev.running("app"))
+        assert dev.covey("backup", "restore", "--force", "app").strip() == later
+        assert dev.until("the task", lambda: dev.covey("exec", "app", "cat", "/data/rows")) == "later\n"

@@ -1,6 +1,6 @@
 """An old disk costs no backup, whether the managers remember the newer one or have gone back with it."""
 
-from collections.abc import Sequence
+from collections.abc import AsyncGenerator, Sequence
 from datetime import UTC
 
 import pytest
@@ -9,9 +9,12 @@ from msgspec.structs import replace
 from covey.backups.retention import expired, next_backup
 from covey.backups.selection import ChosenBackup
 from covey.backups.tags import backup_of, tags_of
-from covey.model.backups import Backup, SeriesEntry
-from covey.model.objects import Cluster
+from covey.model.backups import Backup, SeriesEntry, series_name
+from covey.model.objects import BackupSeries, BackupSettings, BackupSource, Cluster, Revision
 from covey.model.states import VolumeFault
+from covey.parse.backup import backup_policy
+from covey.v1.backups_pb2 import SaveBackup, SavedBackup
+from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wording.backups import backups_table
 from manager.backups.planner import (
     BackupPlanner,
@@ -22,18 +25,21 @@ from manager.backups.planner import (
     stamp_attempt,
 )
 from manager.backups.restore_plan import plan_restore
+from manager.backups.runner.attempts import Attempts
 from manager.group.bootstrap.content import restored_content
+from manager.store.draft import Draft
 from manager.store.tables import Tables
 from tests.support.planners import backup_clusters
 from tests.support.planners.backup_clusters import MINUTE_S, BackupCluster
 from tests.support.planners.problems import problems_of
+from tests.support.releases.old_records import OldRecords
 
 
 class SavedCluster(BackupCluster):
     """The service `db` runs on node c, and keeps its last two backups. `backups` are those at the destination."""
 
-    def __init__(self, command: str = "", **options: int) -> None:
-        super().__init__(**options)
+    def __init__(self, command: str = "") -> None:
+        super().__init__()
         self.backups, self.count = list[Backup](), 0
         self.only("c")
         self.id = self.back_up(self.deploy(), "* * * * * keep-last=2", command)
@@ -171,3 +177,31 @@ def test_backups_of_earlier_releases_and_unusable_marks_show_nothing() -> None:
     cluster.backups = [backup_of("aa", 1, tags), backup_of("bb", 2, ["whole"])]
     since = [cluster.save() for _ in range(2)]
     assert (cluster.kept(), cluster.alarms()) == (since, [])
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("is_migrated", [False, True])
+async def test_a_series_of_the_last_release_goes_on_and_names_its_volume_only_after_the_migration(
+    is_migrated: bool,
+) -> None:
+    old, source = (
+        OldRecords(backups=BackupSettings("secret", "s3:there")),
+        BackupSource("db", "1", "data", "abc"),
+    )
+    old.database(lineage="abc", generation=7)
+    revision = old.tables().get(Revision, "db")
+    old.put(replace(revision, spec=replace(revision.spec, backup=backup_policy("@daily"))))
+    old.put(BackupSeries(series_name("cluster", source), source=source, owed_ns=1, good_id="aa"))
+    draft, sent = Draft(old.result() if is_migrated else old.tables()), list[NodeCallRequest]()
+
+    async def call_node(request: NodeCallRequest) -> AsyncGenerator[NodeCallResponse, None]:
+        sent.append(request)
+        yield NodeCallResponse(saved_backup=SavedBackup(snapshot_id="bb"))
+
+    (attempt,) = BackupPlanner().plan(draft, {}, 0, 10**18)
+    assert (attempt.series.good_id, attempt.obstacle, attempt.item.generation) == ("aa", "", "7")
+    attempt = stamp_attempt(draft, attempt, [], 10**18)
+    await Attempts(draft, None, call_node, None)._write_on_node(attempt, SaveBackup())
+    expected = {name: (each.id, each.generation) for name, each in sent[0].save_backup.expected.items()}
+    assert (expected, sent[0].save_backup.stamp) == (({"data": ("abc", 7)}, 1) if is_migrated else ({}, 0))
+    assert bool(draft.get(BackupSeries, attempt.series.id).stamps) is is_migrated
