@@ -1,7 +1,7 @@
 """The problems of services that run, but not on the files that their users expect."""
 
 import shlex
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 
 from covey.derived.database_servers import database_server
@@ -110,15 +110,17 @@ def _scaled_down(facts: ProblemFacts, split: Split, left: Sequence[Volume]) -> C
 def leavers(facts: ProblemFacts) -> Iterator[tuple[Service, Volume]]:
     """Yield each service that was started empty, with the volume that it has left.
 
-    A replica with files of its own is meant to, and a member gets its data from the others.
+    A replica with files of its own is meant to, and a member gets its data from the others, if any has it.
     """
     left = [each for each in facts.view.all(Binding) if each.replaced_id and not is_of_node(each)]
     services = {e.name: e for e in facts.view.all(Service) if not e.pending_delete} if left else {}
+    emptied = Counter(name for each in left for name in services_of(each))
     for binding in left:
         volume = facts.view.get(Volume, binding.replaced_id)
         for service in filter(None, map(services.get, sorted(services_of(binding)))):
             spec = current_revision(facts.view, service).spec
-            if volume is not None and spec.task.placement.volume_sharing != SEPARATE and not is_member(spec):
+            has_others = is_member(spec) and emptied[service.name] < spec.mode.replicas
+            if volume is not None and spec.task.placement.volume_sharing != SEPARATE and not has_others:
                 yield service, volume
 
 

@@ -15,7 +15,7 @@ from typing import Any, TypeVar, cast
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
-from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
+from covey.feature_level import FEATURE_LEVEL
 from covey.images.registry import ResolvedImage
 from covey.model.images.reference import Reference
 from covey.model.objects import (
@@ -197,7 +197,11 @@ class FakeCluster:
 
 def _first_content(draft: Draft) -> None:
     plain, root = ClusterSpec(encrypt_networks=False), RootCa(digest="d" * 50)
-    draft.put(Cluster(id="c" * 25, spec=plain, epoch=1, feature_level=OLDEST_LEVEL, root_ca=root))
+    draft.put(
+        Cluster(
+            id="c" * 25, spec=plain, epoch=1, feature_level=FEATURE_LEVEL, root_ca=root, volumes_migrated=True
+        )
+    )
     ingress = NetworkSpec(name="ingress", ingress=True, ipam=(IpamConfig(subnet="10.255.0.0/16"),))
     draft.put(Network(id="0" * 25, spec=ingress))
     for name in NODES:

@@ -100,8 +100,8 @@ def test_restores_after_one_at_the_end_of_time_can_be_sent_to_clients() -> None:
     for number in (1, LARGEST, 2):
         mark = {"id": "odd", "generation": number, "stamp": number}
         assert cluster.send("a", AgentMessage(volume_report={"volumes": [{"name": "odd", "mark": mark}]}))
-        cluster.work(1)
     (copy,) = (each for each in cluster.tables.all(Volume) if each.name == "odd")
+    cluster.work(1)
     assert 2 < copy.generation == copy.stamp < LARGEST
 
 

@@ -63,7 +63,7 @@ def shop() -> Shop:
 
 def switch(shop: Shop, db: str) -> None:
     shop.lose()
-    shop.carry_out()
+    shop.recover_all()
 
 
 def restore(shop: Shop, db: str) -> None:
@@ -129,9 +129,7 @@ def test_the_restart_waits_for_the_dump_of_a_recovery(shop: Shop, is_removed: bo
     before = shop.ids(web)
     shop.lose_c()
     if is_removed:
-        shop.write(lambda draft: spare_dependents(draft, ["db"], spares=True))
-        shop.remove_c()  # db starts empty
-        shop.write(lambda draft: spare_dependents(draft, ["db"], spares=False))
+        shop.remove_node("c")
     shop.take(shop.recovery("db").steps[0], load_fails=True)
     shop.run(20)
     assert (shop.ids(web), shop.status().is_starting) == (before, False)
