@@ -40,7 +40,7 @@ from manager.store.lookup import find_cluster, get_cluster
 from manager.store.view import BY_NAME, View
 from manager.volumes import records
 from manager.volumes.restores import is_restoring
-from manager.volumes.upgrade import is_migrated
+from manager.volumes.upgrade import VOLUMES_SINCE, is_migrated
 
 from .destination import check_not_paused, destination_secret
 from .known_series import end_series, forget_oldest_series
@@ -341,8 +341,9 @@ def stamp_attempt(
 
     If these show that the store has gone back, the marks are stored only with the backup, which keeps the others.
     """
-    if not (attempt.item.volumes and is_migrated(draft)):
-        return attempt
+    node = draft.get(Node, attempt.item.node_id) or Node()
+    if not (attempt.item.volumes and is_migrated(draft) and node.description.feature_level >= VOLUMES_SINCE):
+        return attempt  # no disk would have the stamp
     if (series := _current_series(draft, attempt)) is None:
         raise FailedPrecondition("its series has changed meanwhile, so it is tried again")
     marks, found = next_marks(series, attempt.item.volumes, backups), find_gone_back(series, backups, now_ns)

@@ -10,8 +10,17 @@ from covey.backups.retention import expired, next_backup
 from covey.backups.selection import ChosenBackup
 from covey.backups.tags import backup_of, tags_of
 from covey.model.backups import Backup, SeriesEntry, series_name
-from covey.model.objects import BackupSeries, BackupSettings, BackupSource, Cluster, Revision
-from covey.model.states import VolumeFault
+from covey.model.objects import (
+    BackupSeries,
+    BackupSettings,
+    BackupSource,
+    Cluster,
+    Node,
+    NodeDescription,
+    NodeStatus,
+    Revision,
+)
+from covey.model.states import NodeState, VolumeFault
 from covey.parse.backup import backup_policy
 from covey.v1.backups_pb2 import SaveBackup, SavedBackup
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
@@ -180,15 +189,17 @@ def test_backups_of_earlier_releases_and_unusable_marks_show_nothing() -> None:
 
 
 @pytest.mark.anyio
-@pytest.mark.parametrize("is_migrated", [False, True])
-async def test_a_series_of_the_last_release_goes_on_and_names_its_volume_only_after_the_migration(
-    is_migrated: bool,
+@pytest.mark.parametrize(("is_migrated", "agent"), [(False, 9), (True, 8), (True, 9)])
+async def test_a_series_of_the_last_release_goes_on_and_names_its_volume_only_after_the_upgrade(
+    is_migrated: bool, agent: int
 ) -> None:
     old, source = (
-        OldRecords(backups=BackupSettings("secret", "s3:there")),
+        OldRecords(feature_level=8 + is_migrated, backups=BackupSettings("secret", "s3:there")),
         BackupSource("db", "1", "data", "abc"),
     )
     old.database(lineage="abc", generation=7)
+    old.put(Node("a", description=NodeDescription(feature_level=agent), status=NodeStatus(NodeState.READY)))
+    is_stamped = is_migrated and agent == 9
     revision = old.tables().get(Revision, "db")
     old.put(replace(revision, spec=replace(revision.spec, backup=backup_policy("@daily"))))
     old.put(BackupSeries(series_name("cluster", source), source=source, owed_ns=1, good_id="aa"))
@@ -203,5 +214,5 @@ async def test_a_series_of_the_last_release_goes_on_and_names_its_volume_only_af
     attempt = stamp_attempt(draft, attempt, [], 10**18)
     await Attempts(draft, None, call_node, None)._write_on_node(attempt, SaveBackup())
     expected = {name: (each.id, each.generation) for name, each in sent[0].save_backup.expected.items()}
-    assert (expected, sent[0].save_backup.stamp) == (({"data": ("abc", 7)}, 1) if is_migrated else ({}, 0))
-    assert bool(draft.get(BackupSeries, attempt.series.id).stamps) is is_migrated
+    assert (expected, sent[0].save_backup.stamp) == (({"data": ("abc", 7)}, 1) if is_stamped else ({}, 0))
+    assert any(each.stamp for each in draft.get(BackupSeries, attempt.series.id).stamps) is is_stamped
