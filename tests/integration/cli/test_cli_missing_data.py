@@ -65,16 +65,13 @@ def test_a_drain_succeeds_and_later_commands_fail_while_a_task_waits(fake_cluste
         assert all(way in text for way in WAYS), text
 
 
-def test_a_drain_and_later_commands_say_that_a_task_started_empty(fake_cluster: FakeCluster) -> None:
+def test_after_a_drain_commands_say_that_a_task_started_empty(fake_cluster: FakeCluster) -> None:
     covey(fake_cluster, "cluster", "update", "--data-wait", "0s")
-    for words in (
-        ("node", "update", "--availability", "drain", "w1"),
-        ("service", "ps", "shop_db"),
-        ("service", "scale", "-q", "shop_db=1"),
-    ):
+    covey(fake_cluster, "node", "update", "--availability", "drain", "w1")
+    for words in (("service", "scale", "-q", "shop_db=1"), ("service", "ps", "shop_db")):
         told = covey(fake_cluster, *words)[1]
         assert "shop_db started with an empty volume data" in told
-        assert "covey volume use data --node w1" in told
+        assert "its earlier data was on node w1" in told
 
 
 def test_a_drain_names_its_remedies_once(fake_cluster: FakeCluster) -> None:
