@@ -3,6 +3,7 @@
 The functions search the whole view unless it is a `Related`, so pass one to ask many questions.
 """
 
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from pathlib import PurePosixPath
@@ -160,7 +161,8 @@ def _possible_slots(view: Related, service: Service, spec: ServiceSpec, binding:
         return [own] if own in slots else []
     is_numbered = all(".Task.Slot" in e.source for e in local_mounts(spec) if "{{" in e.source)
     if is_numbered and len(slots) > 1 and all(e.source != binding.name for e in spec.task.container.mounts):
-        return sorted(each for each in slots if str(each) in binding.name)
+        runs = re.findall("[0-9]{1,20}", binding.name)
+        return sorted(slots & {int(e[i:j]) for e in runs for j in range(len(e) + 1) for i in range(j)})
     return sorted(slots)
 
 

@@ -8,7 +8,6 @@ from covey.model.data_waits import awaits_data
 from covey.model.names import node_name
 from covey.model.nodes.conditions import excluding, is_schedulable
 from covey.model.objects import Advice, Binding, Cluster, Node, Revision, Service, Task, Volume
-from covey.model.placement.constraint import parse_all
 from covey.model.reasons import TaskReason
 from covey.model.services.jobs import extent
 from covey.model.specs import FOREVER_NS, DataWait, Mount, ServiceSpec
@@ -149,8 +148,8 @@ class Waits(WantedVolumes):
 
     def can_take(self, volume: Volume) -> bool:
         """Tell whether the home of a volume could take a task, if it had the room."""
-        node, constraints = home_of(self.view, volume), parse_all(self.spec.task.placement.constraints)
-        return is_schedulable(node) and excluding(node) is None and all(e.holds(node) for e in constraints)
+        node = home_of(self.view, volume)
+        return is_schedulable(node) and excluding(node) is None and self.allows(volume)
 
     def _limit_ns(self, want: Want) -> int:
         if want.binding is not None:
@@ -173,7 +172,8 @@ class Waits(WantedVolumes):
         """Name the other services whose files a task only reads or borrows. It cannot be started without them."""
         if want.writes and self.spec.one_off is None:
             return []
-        found = (each for volume in want.volumes for each in self.view.bindings_to(volume))
+        allowed = (each for each in want.volumes if self.allows(each))
+        found = (each for volume in allowed for each in self.view.bindings_to(volume))
         slots = (
             e for each in ([want.binding] if want.binding else found) for e in bound_slots(self.view, each)
         )

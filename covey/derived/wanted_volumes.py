@@ -4,7 +4,7 @@ For each name that it mounts, the first row that fits decides:
 
 | the task | gets |
 |---|---|
-| mounts a file server's volume or memory | no binding |
+| mounts a file server's volume or memory | no binding; any node, or without options those that have it |
 | `uses_own_node` | its node's directory; a writer binds it as `@NODE` |
 | has a binding of its slot, else of its service | that one |
 | writes to a folder, or is `separate` or split | a slot's binding: a spare candidate, else its node's directory |
@@ -209,7 +209,8 @@ class WantedVolumes:
             return want._replace(owner=(spec.name if spec.mode.kind.job else own) if binds else None)
         candidates = self.candidates(want.name)
         if remote := [each for each in candidates if each.is_remote]:
-            return want._replace(volumes=remote)  # on other nodes, the name would mean an empty directory
+            # Without options, the name would mean an empty directory on any other node.
+            return want if mount.volume_options else want._replace(volumes=remote)
         if not binds:
             bound = [each for each in candidates if self.view.bindings_to(each)]
             return want._replace(volumes=self._allowed(bound) or self._allowed(candidates))
@@ -256,11 +257,15 @@ class WantedVolumes:
             ]
         return self._candidates[name]
 
+    def allows(self, volume: Volume) -> bool:
+        """Tell whether the home of a volume satisfies the constraints."""
+        return all(
+            e.holds(home_of(self.view, volume)) for e in parse_all(self.spec.task.placement.constraints)
+        )
+
     def _allowed(self, volumes: list[Volume]) -> list[Volume]:
         """Drop the volumes that constraints exclude, unless that is all of them, and the service is not apart."""
-        if not (constraints := parse_all(self.spec.task.placement.constraints)):
-            return volumes
-        allowed = [e for e in volumes if all(c.holds(home_of(self.view, e)) for c in constraints)]
+        allowed = list(filter(self.allows, volumes))
         return allowed if allowed or not volumes or self.is_apart else volumes
 
     def _spare(self, volumes: Iterable[Volume], slot: int) -> list[Volume]:

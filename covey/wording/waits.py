@@ -44,10 +44,10 @@ def missing_data(waits: Waits, wait: Wait) -> MissingData | None:
 
 
 class WaitTexts:
-    """Words the waits of one spec's tasks. It keeps what it has read, so an instance is valid for one pass."""
+    """Words the waits of one spec's tasks."""
 
-    def __init__(self, waits: Waits) -> None:
-        self._waits, self._known = waits, KnownCopies(waits.view)
+    def __init__(self, waits: Waits, known: KnownCopies) -> None:
+        self._waits, self._known = waits, known
 
     def text(self, task: Task, wait: Wait, obstacle: str = "", remedy: str = "") -> str:
         """Say why a task waits, and the ways out. `obstacle` is why the home cannot take it, and `remedy` fixes that."""

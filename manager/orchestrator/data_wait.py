@@ -14,9 +14,10 @@ Tasks are stopped if a volume that they mount is busy or has gone back, or their
 from msgspec.structs import replace
 
 from covey.derived.bindings import bound_mounts, mounts_of
+from covey.derived.known_copies import KnownCopies
 from covey.derived.waits import ENDS_BY_ITSELF, Wait, Waits, is_silent
 from covey.derived.wanted_volumes import Want, common_homes
-from covey.model.binding_owners import node_owner, services_of
+from covey.model.binding_owners import services_of
 from covey.model.data_waits import awaits_data, waits_for_ever
 from covey.model.objects import Binding, Node, Revision, Service, Task
 from covey.model.reasons import TaskReason, with_error
@@ -45,7 +46,8 @@ def update_waits(ctx: ServiceContext) -> None:
         return
     align_bindings(ctx.plan.draft, ctx.service)
     note_dropped_mounts(ctx.plan.draft, ctx.service, ctx.live_tasks())
-    texts = {id: WaitTexts(each) for id, each in ctx.volumes.items()}
+    known = ctx.plan.copies = ctx.plan.copies or KnownCopies(ctx.plan.draft)
+    texts = {id: WaitTexts(each, known) for id, each in ctx.volumes.items()}
     for slot in ctx.slots.values():
         if ctx.plan.exhausted:
             return
@@ -149,33 +151,21 @@ def _bind_own_directories(ctx: ServiceContext, slot: Slot, task: Task, wants: li
     It may have started before it had to be bound, or a replacement that never took over has been given a free binding.
     """
     volumes, node = ctx.volumes[task.revision_id], ctx.plan.node(task.node_id)
-    unbound = [
-        want
-        for want in wants
-        if want.owner is not None
-        and (
-            is_folder(want.name) or (want.owner == node_owner(task.node_id) and want.usable_on(task.node_id))
-        )
-        and (
-            want.binding is None
-            or (task.node_id not in want.homes and not ctx.is_job and _is_unwritten(want))
-        )
-    ]
-    if not unbound or node is None or len(slot.live) != 1 or slot.key.is_canary or ctx.is_stale(task):
+    if node is None or len(slot.live) != 1 or slot.key.is_canary or ctx.plan.is_lost(node.id):
         return
-    if volumes.cluster.volumes_migrated and not ctx.plan.is_lost(node.id):
-        ids = Binder(ctx.plan.draft, volumes, ctx.plan.now_ns).assign(task, unbound, node).volume_ids
-        ctx.plan.objects_left -= 2 * len(ids)
-        if (
-            task.volume_ids
-            and not set(ids) <= set(task.volume_ids)
-            and (now := ctx.plan.draft.get(Task, task.id))
-        ):
-            slot.put(ctx.plan.put(replace(now, volume_ids=tuple(dict.fromkeys((*now.volume_ids, *ids))))))
-
-
-def _is_unwritten(want: Want) -> bool:
-    return not any(each.is_written for each in want.volumes)
+    for want in wants if volumes.cluster.volumes_migrated else ():
+        is_own = is_folder(want.name) and "{{" not in want.name
+        is_own = is_own or (volumes.uses_own_node and want.usable_on(node.id) is not None)
+        # A person who accepts a change that leaves a folder deletes its binding, while the stale task still runs.
+        differs = (
+            not ctx.is_stale(task) if want.binding is None else node.id not in want.homes and not ctx.is_job
+        )
+        if is_own and differs and want.owner is not None:
+            volume = Binder(ctx.plan.draft, volumes, ctx.plan.now_ns).adopt(want, node)
+            if task.volume_ids and volume.id not in task.volume_ids:
+                task = ctx.plan.draft.get(Task, task.id) or task
+                slot.put(ctx.plan.put(replace(task, volume_ids=(*task.volume_ids, volume.id))))
+            ctx.plan.objects_left -= not volume.is_remote
 
 
 def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:

@@ -4,10 +4,20 @@ from collections.abc import Iterable, Iterator
 
 from covey.model.binding_owners import is_of_node, services_of
 from covey.model.data_waits import awaits_data, is_only_stamped
-from covey.model.objects import BackupSeries, Binding, Object, Revision, Service, SpareCopy, Task, Volume
+from covey.model.objects import (
+    BackupSeries,
+    Binding,
+    Node,
+    Object,
+    Revision,
+    Service,
+    SpareCopy,
+    Task,
+    Volume,
+)
 from covey.model.volume_states import USABLE
 from covey.model.volumes import is_folder
-from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
 
 DATA_KINDS = frozenset((Volume, Binding, SpareCopy, BackupSeries))
 
@@ -17,29 +27,43 @@ class DataWatch:
 
     def __init__(self, view: View) -> None:
         self._view = view
-        self._names = dict[str, set[str]]()  # by service
-
-    @property
-    def waiting(self) -> list[str]:
-        """The ids of the services that wait for any data."""
-        return list(self._names)
+        self._awaited = dict[str, set[str]]()  # by service: the names, and the ids of their homes
 
     def note(self, service_id: str, tasks: Iterable[Task]) -> None:
         """Take note of the live tasks that a service has after it was reconciled."""
-        if names := {each.missing_data.volume for each in tasks if each.missing_data and awaits_data(each)}:
-            self._names[service_id] = names
+        missing = [each.missing_data for each in tasks if each.missing_data and awaits_data(each)]
+        if missing:
+            self._awaited[service_id] = {word for each in missing for word in (each.volume, each.node_id)}
         else:
-            self._names.pop(service_id, None)
+            self._awaited.pop(service_id, None)
+
+    def waiting_for(self, words: Iterable[str]) -> list[str]:
+        """List the services that wait for volumes with these names, or on the nodes with these ids."""
+        wanted = set(words) if self._awaited else set[str]()
+        return (
+            [id for id, awaited in self._awaited.items() if not wanted.isdisjoint(awaited)] if wanted else []
+        )
+
+    def after_service(self, name: str) -> list[str]:
+        """List the services whose wait may depend on the spec of this one."""
+        bindings = self._view.find(Binding, BY_SERVICE, name) if self._awaited else ()
+        return self.waiting_for(each.name for each in bindings)
+
+    def after_node(self, id: str, before: Object | None, after: Object | None) -> list[str]:
+        """List the services that wait for a node; all that wait, if the copies on it come within reach or leave it."""
+        is_same = (
+            isinstance(before, Node) and isinstance(after, Node) and before.status.state is after.status.state
+        )
+        return self.waiting_for([id]) if is_same else list(self._awaited)
 
     def concerned(self, before: Object | None, after: Object | None) -> Iterator[str]:
         """Yield the ids of the services to reconcile after a change of one of the `DATA_KINDS`."""
         if is_only_stamped(before, after):
             return
-        match changed := after or before:
-            case Volume() | Binding() | SpareCopy():
-                yield from (id for id, names in self._names.items() if changed.name in names)
-            case _:
-                yield from self._names
+        if isinstance(changed := after or before, BackupSeries):
+            yield from self.waiting_for((*changed.volumes, changed.source.volume))
+        elif isinstance(changed, Volume | Binding | SpareCopy):
+            yield from self.waiting_for([changed.name])
         if isinstance(changed, Binding) and _means_more(before, after):
             yield from self._of_binding(changed, was_moved=before is not None)
         elif isinstance(after, Volume) and _may_stop_tasks(before, after):

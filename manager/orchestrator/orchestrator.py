@@ -137,7 +137,8 @@ class Orchestrator:
         if service is not None and isinstance(before, Service) and differ_in_addresses(before, service):
             return  # no decision here depends on them; each new service gets them with its first plan
         self._waiting.observe(id, service)
-        self._dirty |= dict.fromkeys(self._data.waiting)  # the wait for a volume is that of all its writers
+        if service is not None:
+            self._dirty |= dict.fromkeys(self._data.after_service(service.name))
         if service is not None and service.pending_delete:
             self._removed_services.setdefault(service.name, set()).add(id)
         elif service is None and isinstance(before, Service):
@@ -207,7 +208,7 @@ class Orchestrator:
             self._down_since_ms.pop(id, None)
             self._given_up.discard(id)
         self._changed_nodes.add(id)
-        self._dirty |= dict.fromkeys(self._data.waiting)
+        self._dirty |= dict.fromkeys(self._data.after_node(id, before, after))
 
     @property
     def busy(self) -> bool:

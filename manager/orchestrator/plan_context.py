@@ -6,6 +6,7 @@ from random import Random
 
 from msgspec.structs import replace
 
+from covey.derived.known_copies import KnownCopies
 from covey.ids import new_id
 from covey.model.data_waits import awaits_data
 from covey.model.objects import Meta, Node, Revision, Service, Task, TaskStatus
@@ -61,6 +62,7 @@ class PlanContext:
     wake_ms: int | None = None
     revisions: dict[str, Revision] = field(default_factory=dict[str, Revision])  # a cache
     lost_nodes: dict[str, bool] = field(default_factory=lambda: {"": False})  # a cache of `is_lost`
+    copies: KnownCopies | None = None  # a cache, for the advice to waiting tasks
     nodes: dict[str, Node | None] = field(default_factory=dict[str, Node | None])  # a cache
 
     @property

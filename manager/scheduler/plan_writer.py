@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from covey.derived.known_copies import KnownCopies
 from covey.model.names import node_name
 from covey.model.objects import Endpoint, MissingData, Task, TaskStatus, Timeline
 from covey.model.reasons import TaskReason, with_reason
@@ -32,6 +33,7 @@ class PlanWriter:
         self._node_set = node_set
         self.now_ns = now_ns
         self.left = objects_max
+        self.copies = KnownCopies(draft)  # for the advice to waiting tasks
 
     def assign(self, tasks: Sequence[Task], infos: Sequence[NodeInfo], group: TaskGroup, why: str) -> None:
         """Assign tasks and their endpoints to `infos`, pairwise; surplus tasks stay pending. `why` is shown to users."""

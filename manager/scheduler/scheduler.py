@@ -148,7 +148,10 @@ class Scheduler:
                 key = (after.id, after.revision_id)
                 if key in self._pending:
                     self._dirty.add(key)
-                self._dirty.update(self._with_volumes)  # the wait for a volume is that of all its writers
+                is_same = isinstance(before, Service) and before.revision_id == after.revision_id
+                if not is_same or after.pending_delete:  # the wait for a volume is that of all its writers
+                    self._dirty.update(self._with_volumes)
+                    self._dirty_bound.update(self._bound)
             elif kind is Cluster:
                 self._dirty.update(self._pending)
                 self._dirty_bound.update(self._bound)

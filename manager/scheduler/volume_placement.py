@@ -9,6 +9,7 @@ Replicas that share a volume start one after the other, until the first serves. 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from copy import copy as shallow_copy
+from functools import cached_property
 
 from msgspec.structs import replace
 
@@ -50,10 +51,9 @@ class VolumePlacer:
         self._nodes, self._placer, self._writer, self._group = nodes, placer, writer, group
         self._volumes = group.volumes
         self._binder = Binder(draft, group.volumes, writer.now_ns)
-        self._texts = WaitTexts(group.volumes)
+        self._texts = WaitTexts(group.volumes, writer.copies)
         self._placed: list[Task] = []
         self._starting = dict[str, Task | None]()  # the first replica, by node, while others wait for it
-        self._had: set[tuple[int, str]] | None = None
         self._no_node_texts = dict[DataNodes, str]()
 
     def place(self, tasks: Sequence[Task]) -> list[Task]:
@@ -114,8 +114,22 @@ class VolumePlacer:
         """Tell whether the tasks of a slot have been rejected by these nodes, and none has ever started there."""
         if task.node_id or not homes or not homes <= self._group.last_failure_ms.keys():
             return False
-        there = (each for each in self._volumes.view.tasks_of(task.service_id) if each.node_id in homes)
-        return not any(each.slot == task.slot and may_have_run(each) for each in there)
+        return not any((task.slot, id) in self._started for id in homes)
+
+    @cached_property
+    def _started(self) -> set[tuple[int, str]]:
+        """The slots of the service, each with the nodes on which it has started."""
+        return {
+            (e.slot, e.node_id)
+            for e in self._volumes.view.tasks_of(self._group.service.id)
+            if may_have_run(e)
+        }
+
+    @cached_property
+    def _assigned(self) -> set[tuple[int, str]]:
+        """The slots, each with the volumes that it was assigned; for tasks of earlier releases, with their nodes."""
+        tasks = (each for each in self._volumes.view.tasks_of(self._group.service.id) if each.node_id)
+        return {(each.slot, id) for each in tasks for id in each.volume_ids or (each.node_id,)}
 
     def _has_room_soon(self, task: Task, wants: Sequence[Want], info: NodeInfo) -> bool:
         """Tell whether only tasks that stop are in the way. A predecessor stops first for data that holds its slot."""
@@ -173,10 +187,7 @@ class VolumePlacer:
         volume = next(filter(None, (each.usable_on(node_id) for each in shared)), None)
         if volume is None or self._volumes.spec.mode.kind.job or has_members(self._volumes.spec):
             return False
-        if self._had is None:
-            tasks = [each for each in self._volumes.view.tasks_of(task.service_id) if each.node_id]
-            self._had = {(each.slot, id) for each in tasks for id in each.volume_ids or (each.node_id,)}
-        if not self._had.isdisjoint({(task.slot, volume.id), (task.slot, node_id)}):
+        if not self._assigned.isdisjoint({(task.slot, volume.id), (task.slot, node_id)}):
             return False
         if node_id not in self._starting:
             self._starting[node_id] = starting_replica(self._group, node_id)
@@ -225,6 +236,7 @@ class VolumePlacer:
             for want, e in found
             if e.state in USABLE and want.writes and not volumes.is_of_other_slot(want, e)
         ]
+        spare = [each for each in spare if not each.is_remote]
         filled = frozenset(each.home for each in spare if each.is_written) - closed
         yield from [DataNodes(filled, one_each=True, why="its files are there")] if filled else ()
         self._placer.prepare(self._group)

@@ -63,6 +63,14 @@ class Binder:
         draft.put(self.with_user(replace(binding, may_start_empty=False), want.mounts))
         return volume
 
+    def adopt(self, want: Want, node: Node) -> Volume:
+        """Bind a name to the directory that a task already has. No files change, so none are left behind."""
+        assert want.owner is not None, "it gets a binding"
+        volume = self._present(node, want.name) or self._directory(node, want.name)
+        if not volume.is_remote:
+            self._draft.put(self.with_user(records.bind(self._draft, want.owner, volume), want.mounts))
+        return volume
+
     def _present(self, node: Node, name: str) -> Volume | None:
         return next((each for each in self._view.volumes_at(node.id, name) if each.state is not OLD), None)
 

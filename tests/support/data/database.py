@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from covey.model.missing_data import awaited_data
+from covey.model.data_reports import awaited_data
 from covey.model.objects import Task
 from devcluster.paths import CHECKOUT
 from tests.support.clusters import traces

@@ -4,16 +4,15 @@ import pytest
 from msgspec.structs import replace
 
 from cli.spec.apply_options import update_spec
+from covey.derived.waits import service_wait_ns
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import DockerMode, service_spec
 from covey.errors import InvalidArgument
 from covey.model.difference import FieldChange, changes
-from covey.model.missing_data import data_wait_ns
 from covey.model.services.autoscaling import autoscale_text, with_kept_replicas, with_replicas
 from covey.model.services.replicas import scale_spec
 from covey.model.specs import (
     Autoscale,
-    ClusterSpec,
     ContainerSpec,
     DataWait,
     Mount,
@@ -28,6 +27,7 @@ from covey.model.states import MountKind, ServiceModeKind
 from covey.parse.autoscale import autoscale
 from covey.validation.validate import check_service, doubts_about
 from manager.control.services.notes import autoscale_note
+from manager.store.tables import Tables
 
 WEB = ServiceSpec("web", task=TaskSpec(ContainerSpec(image="web:1")))
 SCALED = replace(WEB, autoscale=Autoscale(max_replicas=5, connections=10))
@@ -148,7 +148,8 @@ def test_what_replicas_do_to_a_volume_is_left_to_the_managers_who_know_its_copie
 
 
 def test_the_data_wait_goes_by_the_minimum() -> None:
-    cluster, grown = ClusterSpec(data_wait=DataWait()), with_replicas(SCALED, 3)
-    assert data_wait_ns(cluster, grown) == DataWait().single_ns
+    separate = replace(SCALED.task, placement=replace(SCALED.task.placement, volume_sharing="separate"))
+    cluster, grown = Tables(), with_replicas(replace(SCALED, task=separate), 3)
+    assert service_wait_ns(cluster, grown) == DataWait().single_ns
     several = replace(grown, autoscale=autoscale("min=2,max=5,connections=10"))
-    assert data_wait_ns(cluster, several) == DataWait().others_ns
+    assert service_wait_ns(cluster, several) == DataWait().others_ns

@@ -141,7 +141,7 @@ def test_a_move_respects_a_job_between_its_runs() -> None:
     with pytest.raises(FailedPrecondition, match=r"node a cannot run job\.0"):
         cluster.begin("a")
     cluster.deploy("web", "constraint=node.hostname==a")
-    with pytest.raises(AlreadyExists, match=r"used by job\.0"):
+    with pytest.raises(AlreadyExists, match="used by job"):
         cluster.begin("c", source="a")
 
 

@@ -62,4 +62,4 @@ def lines_by_step(shape: str, size: int) -> dict[str, int]:
 def test_eight_times_the_volumes_cost_about_eight_times_the_work(shape: str) -> None:
     small, large = lines_by_step(shape, SMALL), lines_by_step(shape, LARGE)
     growth = {step: round(large[step] / small[step], 1) for step in small}
-    assert max(growth.values()) <= 1.25 * LARGE / SMALL, growth
+    assert max(growth.values()) <= 1.15 * LARGE / SMALL, growth

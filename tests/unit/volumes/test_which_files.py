@@ -25,6 +25,7 @@ from covey.model.states import (
     Availability,
     MountKind,
     NodeState,
+    TaskState,
     VolumeState,
 )
 from manager.control.one_offs import changes
@@ -75,6 +76,18 @@ def test_a_volume_that_nodes_have_on_a_file_server_is_not_bound_and_no_other_nod
     assert (cluster.spread(id), cluster.homes()) == ({"b": 2, "c": 2}, {})
     lose(cluster, "b", 2)
     assert cluster.where(id) == ["c"] * 4
+
+
+def test_a_volume_whose_options_turn_out_to_bind_a_file_server_runs_on_any_node() -> None:
+    cluster, bound = (
+        DataCluster(),
+        mount("data", volume_options={"type": "none", "o": "bind", "device": "/nfs"}),
+    )
+    id = cluster.deploy("web", "", bound)
+    cluster.volume("a", "data", shared=True)
+    cluster.scale(id, 3)
+    cluster.run(2)
+    assert cluster.where(id) == ["a", "b", "c"]
 
 
 @pytest.mark.parametrize("words", ["mode=global", "mode=replicated-job total=3 at-once=3 sharing=separate"])
@@ -189,6 +202,15 @@ def test_a_reader_cannot_give_up_the_files_of_a_writer() -> None:
     cluster.start_empty(writer)
     cluster.run(6)
     assert cluster.where(reader) == cluster.where(writer) == ["a"]
+
+
+def test_a_reader_that_constraints_keep_off_all_writers_can_be_started_empty() -> None:
+    cluster = DataCluster()
+    cluster.deploy("each", "mode=global constraint=node.hostname==a")
+    reader = cluster.deploy("proxy", "constraint=node.hostname==b", READ)
+    cluster.start_empty(reader)
+    cluster.run(2)
+    assert (cluster.where(reader), cluster.homes()) == (["b"], {"@a": "a", "proxy": "b"})
 
 
 def test_a_reader_that_is_started_empty_leaves_the_unbound_files_as_they_are() -> None:
@@ -435,6 +457,20 @@ def test_an_unwritten_folder_holds_nothing() -> None:
     lose(cluster, "a", 2)
     assert cluster.where(id) == ["b", "b", "c"]
     assert not any(each.replaced_id for each in cluster.tables.all(Binding))
+
+
+def test_a_drain_that_is_called_off_returns_the_folder_to_the_task_that_runs() -> None:
+    cluster = DataCluster()
+    cluster.writes = lambda _task, _mount: False
+    id = cluster.deploy_on_c("web", "order=start-first", FOLDER)
+    cluster.holds = lambda task, state: task.node_id == "a" and state is TaskState.RUNNING
+    cluster.set_node("c", availability=Availability.DRAIN, deadline_s=60)
+    cluster.run(2)
+    assert cluster.homes(FOLDER.source) == {"web/1": "a"}
+    cluster.set_node("c", availability=Availability.ACTIVE)
+    cluster.run(2)
+    binding = cluster.binding(FOLDER.source, "web/1")
+    assert (cluster.running(id)[0].volume_ids, binding.replaced_id) == ((binding.volume_id,), "")
 
 
 def test_an_empty_start_takes_the_folder_of_the_new_node_even_an_old_one() -> None:
