@@ -251,6 +251,7 @@ class _Chooser:
         """Make bindings mean a volume of the node, and with them those of the volume whose place it takes."""
         draft, place = self._draft, records.at_place(self._draft, self._node.id, chosen.name)
         sources = [self._volume(id) for id in dict.fromkeys(each.volume_id for each in bindings)]
+        lost = {each.id for each in (*sources, place) if each and is_out_of_reach(draft, each)}
         if place is not None and place.id != chosen.id:
             own = self._bindings(place)
             bindings = [*bindings, *own]
@@ -265,7 +266,16 @@ class _Chooser:
         for each in coming:
             self._changed.add(each.volume_id)
             bound = draft.get(Binding, records.bind(draft, each.owner, chosen).id) or each
-            draft.put(replace(bound, replaced_id="", users=each.users, addresses=each.addresses))
+            # The recovery of a second loss does not bring back what an earlier empty start has left.
+            is_missed = each.volume_id in lost and each.replaced_id not in (chosen.id, chosen.origin)
+            draft.put(
+                replace(
+                    bound,
+                    replaced_id=each.replaced_id if is_missed else "",
+                    users=each.users,
+                    addresses=each.addresses,
+                )
+            )
         if coming:
             note_rewound(draft, chosen)
         if not self._bindings(chosen):

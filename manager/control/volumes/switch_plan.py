@@ -101,7 +101,10 @@ def _without_standby(view: View, bundle: VolumeBundle) -> str:
     """Say how each volume's slots go on without it: by the best other copy, or empty."""
     known, names, steps = KnownCopies(view), NodeNames(view.all(Node)), list[str]()
     for source in bundle.sources:
-        others = [e for e in known.beside(source) if e.kind != CopyKind.STANDBY and e.node_id != source.home]
+        found = [*known.beside(source), *(e for e in known.of_volume(source.name) if e.id == source.id)]
+        others = [
+            e for e in found if e.kind != CopyKind.STANDBY and not (e.node_id == source.home and e.obstacle)
+        ]
         if ways := ways_among(known, others):
             steps.append(ways)
         elif writers := " ".join(dict.fromkeys(services_needing(view, source))):

@@ -98,6 +98,10 @@ def _slots_of(view: View, service: Service) -> Iterator[BoundSlot]:
     group = read_group(view, (service.id, revision.id))
     assert group is not None, "it has that revision"
     by_slot = {number: list[Task]() for number in own_slots(spec, bindings)}
+    if bindings and spec.mode.kind.job:  # also between its runs
+        by_slot.setdefault(
+            min((each.slot for each in view.find(Task, BY_SERVICE, service.id)), default=0), []
+        )
     runs_again = not spec.mode.kind.job or spec.schedule is not None
     for task in view.find(Task, BY_SERVICE, service.id):
         if task.desired_state < TaskState.REMOVE and (runs_again or is_live(task) or task.slot in by_slot):
