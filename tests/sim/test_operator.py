@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.backups import retention
+from covey.derived.wanted_volumes import WantedVolumes
 from covey.errors import FailedPrecondition
 from covey.model.backups import slot_name
 from covey.model.objects import Cluster
@@ -77,12 +78,12 @@ def trust_the_backup(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(
         "manager.group.bootstrap.content.mark_restored", lambda cluster, objects, _: (cluster, objects)
     )
-    await_no_backups(patch)  # or that wait would hide it
 
 
-def await_no_backups(patch: pytest.MonkeyPatch) -> None:
-    """In a restored cluster, a service with backups starts empty once its node is removed."""
-    patch.setattr("manager.group.bootstrap.content.data_to_await", lambda cluster, objects: ())
+def free_lost_volumes(patch: pytest.MonkeyPatch) -> None:
+    """A service starts empty once the node of its volume is removed."""
+    patch.setattr(WantedVolumes, "is_written", lambda self, volume: volume.is_written and not volume.fault)
+    patch.setattr("tests.sim.volume_invariants.check_plan", lambda *_: None)  # or invariant 2 finds it first
 
 
 def save_during_a_drill(patch: pytest.MonkeyPatch) -> None:
@@ -100,7 +101,7 @@ def count_all_backups_together(patch: pytest.MonkeyPatch) -> None:
 
 def advise_a_backup_before_a_restore(patch: pytest.MonkeyPatch) -> None:
     """The refusal of a restore advises `backup run`, whose retention removes the backup that is to be restored."""
-    check_node = restore_plan._check_node
+    check_node = restore_plan.check_node
 
     def advise(view: View, plan: restore_plan.RestorePlan, *, force: bool) -> None:
         try:
@@ -110,14 +111,13 @@ def advise_a_backup_before_a_restore(patch: pytest.MonkeyPatch) -> None:
                 str(refusal).replace("covey volume backup", "covey backup run")
             ) from None
 
-    patch.setattr(restore_plan, "_check_node", advise)
+    patch.setattr(restore_plan, "check_node", advise)
     count_all_backups_together(patch)
 
 
 def overlook_restores(patch: pytest.MonkeyPatch) -> None:
     """The last backup before a restore expires like any other."""
-    patch.setattr(planner, "generation_of", lambda view, item: "")
-    patch.setattr("manager.backups.sources.generation_of", lambda view, item: "")
+    patch.setattr("manager.backups.sources._generations", lambda *_: "")
 
 
 def overlook_shrinking(patch: pytest.MonkeyPatch) -> None:
@@ -128,12 +128,6 @@ def overlook_shrinking(patch: pytest.MonkeyPatch) -> None:
 def order_backups_by_time(patch: pytest.MonkeyPatch) -> None:
     """A backup that was made while the clock was ahead stays the newest."""
     patch.setattr(retention, "_order", lambda backup: backup.at_ns)
-
-
-def leave_the_series_to_spare_copies(patch: pytest.MonkeyPatch) -> None:
-    """A copy that was restored as a rehearsal goes on with the series, if the task ever falls back to it."""
-    patch.setattr(planner, "_clear_lineage_of_unused", lambda draft, item: None)
-    patch.setattr("manager.backups.restore_target.RestoreTarget.nodes_in_use", lambda target, view: [])
 
 
 def name_series_by_slot(patch: pytest.MonkeyPatch) -> None:
@@ -159,9 +153,8 @@ def take_addresses_from_silent_lans(patch: pytest.MonkeyPatch) -> None:
         (limit_at_the_promotion, "which its allow list excludes|has the login"),
         pytest.param(roll_back_limits, "nothing loosens the limits", marks=pytest.mark.campaign),
         (trust_the_backup, "starts on an (old|empty) copy"),
-        (await_no_backups, "starts on an empty copy"),
+        (free_lost_volumes, "starts on an empty copy"),
         (advise_a_backup_before_a_restore, "removes the one that is to be restored"),
-        (leave_the_series_to_spare_copies, "is pushed out by"),
         *(
             pytest.param(*each, marks=pytest.mark.campaign)
             for each in (

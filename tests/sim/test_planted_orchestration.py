@@ -11,6 +11,7 @@ from agent.tasks.lifecycle import DrainPhase
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
 from agent.tasks.volume_inspections import VolumeInspections
+from covey.derived.wanted_volumes import WantedVolumes
 from covey.model.objects import Revision, Service, Task
 from covey.model.services.jobs import extent
 from covey.model.services.serving import is_healthy
@@ -28,8 +29,6 @@ from manager.orchestrator.slots import Slot
 from manager.scheduler.filters import MaxReplicasFilter
 from manager.scheduler.node_set import NodeSet, Reservation
 from manager.store.draft import Draft
-from manager.volumes.service_volumes import ServiceVolumes, SlotData
-from manager.volumes.sharing import VolumeSharing
 from tests.sim.planted import Plant, assert_detected
 
 
@@ -211,8 +210,10 @@ def forget_versions_in_use(patch: pytest.MonkeyPatch) -> None:
 
 
 def let_members_start_empty(patch: pytest.MonkeyPatch) -> None:
-    """A member waits for its data only as long as any other replica."""
-    patch.setattr("covey.model.missing_data.has_members", lambda spec: False)
+    """A member waits for its data only as long as a separate replica."""
+    patch.setattr("covey.derived.waits.has_members", lambda spec: False)
+    patch.setattr("covey.derived.waits.is_separate", lambda spec: True)
+    patch.setattr("covey.derived.waits.is_database", lambda *_: False)
 
 
 def drain_members_at_once(patch: pytest.MonkeyPatch) -> None:
@@ -227,12 +228,12 @@ def forget_last_addresses(patch: pytest.MonkeyPatch) -> None:
 
 def ignore_volumes(patch: pytest.MonkeyPatch) -> None:
     """Tasks are placed as if their volumes were everywhere."""
-    patch.setattr(ServiceVolumes, "find", lambda self, task: SlotData((), ()))
+    patch.setattr(WantedVolumes, "of", lambda self, task: [])
 
 
 def never_wait_for_data(patch: pytest.MonkeyPatch) -> None:
     """A task leaves its data as soon as the node cannot take it."""
-    patch.setattr(ServiceVolumes, "wait_ns", lambda self, node_id, data: 0)
+    patch.setattr("covey.derived.waits.service_wait_ns", lambda view, spec: 0)
 
 
 def start_beside_removed_tasks(patch: pytest.MonkeyPatch) -> None:
@@ -253,12 +254,12 @@ def overlook_databases(patch: pytest.MonkeyPatch) -> None:
 
 def spread_shared_volumes(patch: pytest.MonkeyPatch) -> None:
     """Each replica gets its own copy of a volume that another service mounts too."""
-    patch.setattr(VolumeSharing, "partners", lambda self, name: [])
+    patch.setattr(WantedVolumes, "has_own_volumes", True)
 
 
 def start_all_replicas_at_once(patch: pytest.MonkeyPatch) -> None:
     """No replica waits for the first one."""
-    patch.setattr("manager.scheduler.data_placement.starting_replica", lambda group, node_id: None)
+    patch.setattr("manager.scheduler.volume_placement.starting_replica", lambda group, node_id: None)
 
 
 def reuse_reserved_vnis(patch: pytest.MonkeyPatch) -> None:

@@ -83,8 +83,8 @@ def _is_assigned(task: Task) -> bool:
     return task.status.state is TaskState.ASSIGNED and task.desired_state.wants_up
 
 
-def _bound(view: StoredObjects, task: Task) -> Iterator[Volume]:
-    """Yield the named volumes that the bindings give a task of a replicated service."""
+def _bound(view: StoredObjects, task: Task, *, with_readers: bool = False) -> Iterator[Volume]:
+    """Yield the named volumes of a replicated task. `with_readers`: also by bindings that were made after its own start."""
     spec, node = view.get(Revision, task.revision_id).spec, view.get(Node, task.node_id) or Node()
     owners = f"{spec.name}/{task.slot}", spec.name, ""
     if spec.task.placement.volume_sharing == "separate":
@@ -92,7 +92,9 @@ def _bound(view: StoredObjects, task: Task) -> Iterator[Volume]:
     for mount in () if spec.mode.kind.everywhere or spec.one_off else local_mounts(spec):
         found = (view.get(Binding, binding_id(each, volume_name(mount, spec, task, node))) for each in owners)
         if binding := next(filter(None, found), None):
-            yield view.get(Volume, binding.volume_id)
+            volume, users = view.get(Volume, binding.volume_id), {each.service for each in binding.users}
+            if spec.name in users or (with_readers and not spec.task.placement.constraints):
+                yield volume
 
 
 def check_start(task: Task, names: Collection[str], disk: FakeVolumeDisk) -> None:
@@ -111,6 +113,6 @@ def tasks_to_stop(tables: Tables) -> Iterator[str]:
                 is_wrong = volume.state is VolumeState.BUSY or volume.fault is VolumeFault.GONE_BACK
                 if is_wrong and not is_folder(volume.name):
                     yield f"(5) task {task.id} keeps volume {volume.name}, which is {volume.state.name}"
-            for volume in _bound(tables, task):
+            for volume in _bound(tables, task, with_readers=True):
                 if volume.home != task.node_id:
                     yield f"(5) task {task.id} stays on {task.node_id}, and {volume.name} is on {volume.home}"

@@ -1,12 +1,14 @@
-"""The promises about the servers of one host."""
+"""The promises about database servers that have the same files."""
 
 from typing import TYPE_CHECKING
 
 from covey.model.data_waits import awaits_data
 from covey.model.objects import Task
+from covey.model.risks import RiskKind
 from covey.model.states import TaskState
 from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
+from tests.sim.files import stack
 from tests.sim.operations.stack import image_of
 
 if TYPE_CHECKING:
@@ -19,6 +21,24 @@ def check_alone(world: "FilesWorld", container: RunningContainer) -> None:
         raise InvariantViolation(
             f"two servers run on {world.served(container)}: {world.title(holder)} and {world.title(container)}"
         )
+
+
+def check_file_server(world: "FilesWorld", container: RunningContainer) -> None:
+    """No node sees the servers of another one. A second one starts only by an accepted risk, or at the end of a wait."""
+    place, spec = world.served(container), container.revision.spec
+    if not (place and place.is_on_server and stack.is_plainly_server(spec)):
+        return
+    if world.ledger.homes[place].may_leave or any(e.kind is RiskKind.SECOND_SERVER for e in world.risks):
+        return
+    for other in world.containers.running.values():
+        is_server = world.served(other) == place and stack.is_plainly_server(other.revision.spec)
+        is_replaced = (
+            other.task.service_id == container.task.service_id and other.task.slot == container.task.slot
+        )
+        if is_server and other.node != container.node and (is_replaced or world.is_wanted(other)):
+            raise InvariantViolation(
+                f"{world.title(container)} is a second server on {place}, beside {world.title(other)} on {other.node}"
+            )
 
 
 def check_nothing_else_waits(world: "FilesWorld") -> None:

@@ -47,6 +47,7 @@ class _Starts(Promise):
         world = self.world
         servers.check_alone(world, container)
         if world.is_wanted(container):  # else its agent does not know yet, and no client reaches it
+            servers.check_file_server(world, container)
             world.ledger.on_start(container)
             if stack.is_server(container.revision.spec) or world.choices.random() < 0.7:
                 world.ledger.write(container)

@@ -146,9 +146,12 @@ class Ledger:
             self._meant.get((each.id, data.place.source)) is data for each in self.world.wanted_tasks()
         )
 
+    def _is_sharer(self, key: Mount) -> bool:
+        return key not in self.held or self.held[key].is_shared
+
     def _sharers(self, key: Mount, data: Data) -> list[Mount]:
         """List the slots that have the same data as this one by the same right."""
-        if key in self.held and not self.held[key].is_shared:
+        if not self._is_sharer(key):
             return [key]
         return _once([key, *(other for other, each in self.held.items() if each == Held(data, True))])
 
@@ -156,8 +159,9 @@ class Ledger:
         """Name the choice that lets a slot go on at a place without some data, if there is one."""
         if data.chosen_host == to.host != data.place.host:
             return "volume use"
-        services = (each.service for each in self._sharers(key, data))
-        return next((data.may_leave[each] for each in services if each in data.may_leave), "")
+        apart = {other.service for other, each in self.held.items() if each == Held(data, False)}
+        services = data.may_leave.keys() - apart if self._is_sharer(key) else [key.service]
+        return min((data.may_leave[each] for each in services if each in data.may_leave), default="")
 
     def _leave(self, key: Mount, old: Data, new: Data) -> None:
         self.seen[choice := self._choice(key, old, new.place)] += 1
