@@ -171,19 +171,18 @@ class StandbyPlanner:
         for source in each.volumes_in(draft):
             if (stored := source.standby) is None or not stored.node_id:
                 continue
-            progress, restarts = self.progress.of(source, now_ns), False
+            progress = self.progress.of(source, now_ns)
             if pause:
                 progress.note_pause()
             if checks and is_ready(draft, stored.node_id):
                 lack = nodes.reserve(each, find_node(draft, stored.node_id)) if lack is None else lack
                 progress.lack_of_room = lack
-            if progress.needs_restart:
-                if waits := restart_obstacle(draft, each, source, has_restarted=stored.has_restarted):
-                    progress.error, progress.needs_restart = waits, False  # the next pass asks again
-                else:
-                    stored, restarts = replace(stored, has_restarted=True), True
+            if progress.needs_restart and (
+                waits := restart_obstacle(draft, each, source, has_restarted=stored.has_restarted)
+            ):
+                progress.error, progress.needs_restart = waits, False  # the next pass asks again
             updated = replace(source, standby=progress.state(stored, each.interval_ns, pause, now_ns))
-            if restarts:
+            if progress.needs_restart:
                 begin_restart(draft, updated)
             elif updated != source:
                 records.amend(draft, updated)

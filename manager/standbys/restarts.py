@@ -57,11 +57,15 @@ def begin_restart(draft: Draft, source: Volume) -> None:
 
 
 def continue_restart(draft: Draft, each: StandbySet, *, renews: bool) -> None:
-    """Let the tasks of a set start again once all have stopped. Until then, renew the lease of the move."""
+    """Let the tasks of a set start again once all have stopped. Until then, renew the lease of the move.
+
+    A restart that is called off because the node has gone down does not count.
+    """
     marked = list(filter(is_restarting, each.volumes_in(draft)))
     waits = any(task.may_run for source in marked for task in mounting_tasks(draft, source))
     for source in marked:
         if not waits or node_fault(draft, source.home):
-            records.cancel(draft, source)
+            standby = source.standby and replace(source.standby, has_restarted=not waits)
+            records.cancel(draft, replace(source, standby=standby))
         elif renews:
             renew(draft, source)

@@ -9,16 +9,16 @@ A container writes one numbered row to all of its volumes at once. The row is *c
 * A standby has all committed rows from before the time that the leader reports for it.
 * No row vanishes: one that is given up stays in the trash for good.
 * No volume is taken for lost, since no disk fails. No stamp or generation falls.
-* The leader restarts the tasks of a volume once at most.
+* The leader restarts the tasks of a volume once at most, unless their node goes down meanwhile.
 """
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
-from covey.model.objects import Binding, Volume
+from covey.model.objects import Binding, Node, Volume
 from covey.model.standbys import StandbyStatus, is_complete, is_restarting, standby_node
-from covey.model.states import VolumeFault, VolumeState
+from covey.model.states import NodeState, VolumeFault, VolumeState
 from covey.model.volume_moves import PlannedMove
 from manager.store.transaction import Commit
 from manager.volumes.records import at_place
@@ -82,7 +82,13 @@ class RowChecker:
             raise InvariantViolation(f"the managers take volume {after.name} for lost: {after.fault.name}")
         if after.stamp < before.stamp or after.generation < before.generation:
             raise InvariantViolation(f"the stamp or generation of volume {after.name} falls")
-        if is_restarting(after) and not is_restarting(before):
+        home = self.world.tables.get(Node, after.home)
+        if (
+            is_restarting(before)
+            and not is_restarting(after)
+            and home
+            and home.status.state is NodeState.READY
+        ):
             self.world.seen["restart"] += 1
             self._restarts[f"{after.id} {after.home}"] += 1
             if self._restarts[f"{after.id} {after.home}"] > 1:

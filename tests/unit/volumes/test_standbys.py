@@ -13,6 +13,7 @@ from covey.model.nodes.conditions import EFFECT_EXCLUDE
 from covey.model.objects import NodeCondition
 from covey.model.reasons import TaskReason
 from covey.model.specs import Mount
+from covey.model.standbys import is_restarting
 from covey.model.states import Availability, MountKind, NodeState, VolumeFault
 from covey.parse.labelled_options import STANDBY
 from covey.validation.validate import check_service, doubts_about
@@ -330,6 +331,19 @@ def test_all_tasks_of_an_existing_volume_restart_once() -> None:
     cluster.keep(60)
     assert [(cluster.where(id), len(cluster.tasks(id))) for id in ids] == [(["c"], 2), (["c", "c"], 4)]
     assert (cluster.status().equal_at_ns > 0, troubles(cluster)) == (True, [])
+
+
+def test_a_restart_is_repeated_if_the_node_was_cut_off_before_its_tasks_had_stopped() -> None:
+    cluster = StandbyCluster()
+    id = cluster.add(standby=False)
+    cluster.silent.add("c")
+    cluster.set_standby(id, INTERVAL_NS)
+    cluster.keep(3)
+    assert is_restarting(cluster.location("c"))
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.keep(2)
+    volume = cluster.location("c")
+    assert (is_restarting(volume), volume.standby.has_restarted) == (False, False)
 
 
 def test_a_restart_that_has_not_helped_is_not_repeated() -> None:
