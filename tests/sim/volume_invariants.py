@@ -1,7 +1,8 @@
 """The invariants of ADR 79, checked on the records of volumes in every profile with agents.
 
 1. A binding names one volume, which is not old. Of a node's volumes of one name, at most one is not old.
-2. A report changes no binding and no home. A plan changes no home, and only gives a free binding an unwritten volume.
+2. A report changes no binding and no home. A plan changes no home, and only gives a free binding an unwritten volume,
+   or returns a slot to the folder that its task has never left.
 3. A task is assigned only to the home of all its volumes, and only while they are new or ready.
 4. A container gets only the directories that have the ids of its task's volumes.
 5. A task is told to stop if its volume is busy or has gone back, or if its name is bound to another one.
@@ -56,6 +57,10 @@ def check_plan(transaction: Transaction, tables: Tables) -> None:
     state = PlannedState(tables, transaction, {})
     for before, after in _rebound(transaction, tables, "a plan"):
         old, new = tables.get(Volume, before.volume_id), state.get(Volume, after.volume_id)
+        if is_folder(new.name) and any(
+            new.id in e.volume_ids and e.desired_state.wants_up for e in tables.all(Task)
+        ):
+            continue
         if (old.is_written and not _is_released(tables, before)) or (
             new.is_written and not is_folder(new.name)
         ):

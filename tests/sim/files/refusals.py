@@ -31,6 +31,8 @@ class Refusals:
         before, self._asked[spec.name] = self._asked.get(spec.name), spec
         self._are_ordinary.append(not is_new and before is not None and _placed(before) == _placed(spec))
         for mount in before.task.container.mounts if before else ():
+            if is_new and self.world.is_on_server(mount.source):
+                continue  # by ADR 79, only its bindings outlive a service, and a file server's volume has none
             for data in self._written(before, mount):
                 self._harms += ((spec.name, each) for each in self._find_harms(before, spec, mount, data))
 
@@ -39,7 +41,9 @@ class Refusals:
         writes, names = self.world.ledger, {stack.source_in(mount, slot + 1): slot + 1 for slot in range(3)}
         if mount.read_only or (mount.source.startswith("/") and not stack.is_held_by_folders(spec)):
             return []
-        found = [each for each in writes.homes.values() if each.place.source in names]
+        found = [
+            each for each in writes.homes.values() if each.place.source in names and not each.is_set_aside
+        ]
         if not (spec.mode.kind.everywhere or mount.source.startswith(stack.ON_SERVER)):
             slots = (
                 key for key in writes.held if key.service == spec.name and key.slot <= spec.mode.replicas
@@ -56,10 +60,15 @@ class Refusals:
             return
         elif before.mode.kind is not spec.mode.kind:
             yield f"changes the scope of {data.place}"
-        elif spec.mode.kind.everywhere or self.world.wait_ms(spec) < math.inf:
+        elif not self._keeps_slot(spec, data) or self.world.wait_ms(spec) < math.inf:
             return
         elif stack.allows(before, data.place.host) and not stack.allows(spec, data.place.host):
             yield f"is kept off {data.place}"
+
+    def _keeps_slot(self, spec: ServiceSpec, data: Data) -> bool:
+        held = (key for key, each in self.world.ledger.held.items() if each.data is data)
+        slots = (key.slot for key in held if key.service == spec.name)
+        return not spec.mode.kind.everywhere and any(each <= spec.mode.replicas for each in slots)
 
     def judge(self, risks: Sequence[Risk] = (), *, is_of_specs: bool = False) -> None:
         """Judge the changes since the last call. With `is_of_specs`, they are all that `risks` can be about."""

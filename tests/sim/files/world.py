@@ -196,6 +196,7 @@ class FilesWorld(OperatorWorld):
             before, after = change.before, change.after
             if isinstance(after, Service) and (before is None or before.revision_id != after.revision_id):
                 self.refusals.on_change(self._spec_of(after), is_new=before is None)
+                self.ledger.on_change(self._spec_of(after))
             elif isinstance(before, Node) and after is None and not self._has_joined_again(before.id):
                 self.ledger.on_node_removal(self.host_of(before.id))
             elif isinstance(after, Task) and _is_assigned(after) and not (before and _is_assigned(before)):
@@ -368,9 +369,14 @@ class FilesWorld(OperatorWorld):
         return self.history.name_of(task.service_id)
 
     def names_mounted_by(self, service: str) -> set[str]:
-        """List the volumes and folders that the tasks of the services of this name have asked for."""
-        tasks = (self.container_of(e) for e in self.history.tasks.values() if self.name_of(e) == service)
-        return {_name(mount, each) for each in tasks for mount in each.revision.spec.task.container.mounts}
+        """List the volumes and folders that the services of this name have asked for, in any slot."""
+        revisions = (each for each in self.history.revisions.values() if each.spec.name == service)
+        slots = [
+            RunningContainer(Task(service_id=e.service_id, slot=n), "", e)
+            for e in revisions
+            for n in range(4)
+        ]
+        return {_name(mount, each) for each in slots for mount in each.revision.spec.task.container.mounts}
 
     def wait_ms(self, spec: ServiceSpec) -> float:
         """Return how long a person has chosen to let a service wait for its data."""

@@ -69,6 +69,17 @@ class Ledger:
 
     # --- tasks ---
 
+    def on_change(self, spec: ServiceSpec) -> None:
+        """Declaring `separate` gives the existing slots their data for themselves, and new ones may begin anew."""
+        slots = {
+            each.slot for each in self.world.wanted_tasks() if self.world.name_of(each) == spec.name
+        } or {1}
+        for key, held in [each for each in self.held.items() if each[0].service == spec.name]:
+            if held.is_shared and stack.is_separate(spec) and key.slot not in slots:
+                del self.held[key]
+            else:
+                self.held[key] = Held(held.data, self._shares(key, spec))
+
     def on_assignment(self, container: RunningContainer) -> None:
         """Decide which data a task is meant to have."""
         spec = self.world.asked(container)
@@ -81,6 +92,8 @@ class Ledger:
                 else:
                     data = owed[0]
             self._meant[container.task.id, key.name] = data
+            if at.place.is_folder and container.revision.spec == spec and spec.mode.replicas == 1:
+                data.may_leave.pop(spec.name, None)  # the slot stays after all
             data.is_of_node |= at.writes and not key.slot
             if at.writes and key.slot and not at.place.is_on_server:
                 self.held[key] = Held(data, self._shares(key, spec))
@@ -104,7 +117,7 @@ class Ledger:
             if at.writes:
                 self._count += 1
                 data = self._meant[container.task.id, at.place.source]
-                data.writes |= {self._count}
+                data.writes, data.is_set_aside = data.writes | {self._count}, False
                 data.writers.add(container.revision.spec.name)
                 self.world.write(container, at.place, self._count)
 
@@ -121,19 +134,19 @@ class Ledger:
             return [own.data] if is_held and (stack.is_server(spec) or not stack.is_separate(spec)) else []
         found = [own.data] if own else []
         if not own and (not at.writes or self._shares(key, spec)):
-            found = self._of_service(key) or self._of_others(key, spec)
+            found = self._of_service(key) or self._of_others(key, spec, writes=at.writes)
         return found if all(each.writes or self._is_mounted(each) for each in found) else []
 
     def _of_service(self, key: Mount) -> list[Data]:
         return _once(e.data for k, e in self.held.items() if (k.service, k.name) == (key.service, key.name))
 
-    def _of_others(self, key: Mount, spec: ServiceSpec) -> list[Data]:
-        found = _once(each.data for k, each in self.held.items() if k.name == key.name and each.is_shared)
-        found = found or [
-            e
-            for e in self.homes.values()
-            if e.place.source == key.name and e.is_reported and not e.is_set_aside
-        ]
+    def _of_others(self, key: Mount, spec: ServiceSpec, *, writes: bool) -> list[Data]:
+        """List the data that services share under a name. Else, a reader may follow any writer, even one without files."""
+        held = [each for other, each in self.held.items() if other.name == key.name]
+        if not (found := _once(each.data for each in held if each.is_shared)):
+            named = (e for e in self.homes.values() if e.place.source == key.name and not e.is_set_aside)
+            had = [each.data for each in held]
+            found = [e for e in named if e.is_reported or (not writes and (e in had or e.is_of_node))]
         is_kept_off = not all(stack.allows(spec, each.place.host) for each in found)
         return [] if is_kept_off and stack.are_apart(self.world.asked_specs(), self.world.hosts) else found
 
@@ -240,7 +253,7 @@ class Ledger:
         for each in following:
             each.chosen_host = place.host
         for each in places:
-            if rows := self.world.rows_at(each):
+            if (rows := self.world.rows_at(each)) or each == place:
                 self._home(each).writes = rows
 
         def conclude(*, has_succeeded: bool | None) -> None:
