@@ -139,8 +139,9 @@ class CheckedVolumes(CopyingVolumes):
 
     def note_writers(self, names: Collection[str]) -> None:
         """See `NodeVolumes.note_writers`."""
-        self._unstamped.update(filter(self.told().in_use, names))
-        if self._unstamped:
+        told = self._told()
+        self._unstamped.update(filter(told.in_use, names))
+        if self._unstamped or any(each.retirement for name in names for each in told.named(name)):
             self.changed.set()
 
     async def raise_stamp(self, name: str) -> VolumeMark:

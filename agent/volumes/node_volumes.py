@@ -127,7 +127,10 @@ class NodeVolumes(Protocol):
         ...
 
     def note_writers(self, names: Collection[str]) -> None:
-        """Have the next report raise the stamps of these volumes, as tasks could write to them."""
+        """Have the next report raise the stamps of these volumes, as tasks could write to them.
+
+        If one of them is to be retired, that is tried at once: its last container may have ended.
+        """
         ...
 
     async def find_unwritten(self, names: Collection[str]) -> Collection[str]:

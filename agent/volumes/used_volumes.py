@@ -48,7 +48,7 @@ class UsedVolumes:
 
     def remember(self, name: str, volume: VolumeRecord) -> None:
         """Note that a volume has data. On a full disk the note stays in memory until the next report of the volumes."""
-        copy = replace(volume, used=True, restoring=False, mark=None, next_mark=None, untouched="")
+        copy = replace(volume, used=True, restoring=False, next_mark=None, untouched="")
         if self.read(name) == copy and name not in self._unwritten:
             return
         self._unwritten[name] = copy

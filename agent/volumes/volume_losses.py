@@ -51,7 +51,10 @@ class VolumeLosses:
             is_mount, identity = self._is_mount(name, types), self._identity(name)
             if (last := self._used.read(name)) is not None and last.identity != identity:
                 volume = self._raise_generation(name, volume)
-            self._used.remember(name, replace(volume, is_mount=is_mount, identity=identity, is_lost=False))
+            copy = replace(volume, is_mount=is_mount, identity=identity, is_lost=False)
+            if last is not None and last.identity == identity and _has_same_id(volume, last):
+                copy = replace(copy, mark=last.mark)  # so the copy is not written with each stamp
+            self._used.remember(name, copy)
             self._seen.add(name)
         return volume
 
@@ -86,11 +89,13 @@ class VolumeLosses:
         """Tell whether another directory has taken the place of the one that tasks wrote to.
 
         While the agent and the tasks are stopped, volumes may be moved to another disk. Then it only counts if the
-        directory is of an earlier generation.
+        directory is of an earlier generation, and its stamp does not show that the other one was an old copy of it.
         """
         if last.identity in ("", identity := self._identity(name)):
             return False
-        if name in self._seen or volume.generation_ns < last.generation_ns:
+        if name in self._seen:
+            return True
+        if volume.generation_ns < last.generation_ns and not _is_ahead(volume, last):
             return True
         # A disk at `data` shares volume.json with the directory below it. Copying into either would set its ctime.
         return (
@@ -115,3 +120,13 @@ class VolumeLosses:
         return is_in_memory(
             mounted_type(volume.options) or file_system_of(str(self._volumes.named(name)), types)
         )
+
+
+def _has_same_id(volume: VolumeRecord, last: VolumeRecord) -> bool:
+    return volume.mark is not None and last.mark is not None and volume.mark.id == last.mark.id
+
+
+def _is_ahead(volume: VolumeRecord, last: VolumeRecord) -> bool:
+    """Tell whether a directory has a higher stamp than the remembered one had when it was first seen."""
+    mine, other = volume.mark, last.mark
+    return mine is not None and other is not None and mine.id == other.id and mine.stamp > other.stamp

@@ -47,21 +47,21 @@ def test_an_older_disk_is_noticed_before_a_task_starts_or_a_backup_is_made(
         copy(tmp_path / name, top)
         dev.power_on()
 
-    dev.create("db", "--mount=source=aged,target=/data", *ON_W1, dev.tools)
+    dev.create("aged", "--mount=source=aged,target=/data", *ON_W1, dev.tools)
     top = dev.paths.state("w1") / "volumes/aged"
-    dev.covey("exec", "db", "touch", "/data/old")
+    dev.covey("exec", "aged", "touch", "/data/old")
     copy(top, tmp_path / "old")
-    dev.covey("exec", "db", "touch", "/data/new")
-    dev.covey("service", "restart", "db")
+    dev.covey("exec", "aged", "touch", "/data/new")
+    dev.covey("service", "restart", "aged")
     copied = json.loads((tmp_path / "old/volume.json").read_text())["mark"].get("stamp", 0)
     dev.until("a higher stamp", lambda: stamp() > copied)
     boot_on("old", keep_as="new")
-    dev.until("db to wait", lambda: "older" in dev.covey("service", "why", "db"), 120)
-    assert not dev.running("db")
+    dev.until("it to wait", lambda: "older" in dev.covey("service", "why", "aged"), 120)
+    assert not dev.running("aged")
     assert "older files" in dev.refused("volume", "backup", "-o", str(tmp_path / "archive"), "aged")
     boot_on("new", keep_as="refused")
-    dev.until_ready("db")
-    assert dev.covey("exec", "db", "ls", "/data").split() == ["new", "old"]
+    dev.until_ready("aged")
+    assert dev.covey("exec", "aged", "ls", "/data").split() == ["new", "old"]
 
 
 @pytest.mark.campaign

@@ -104,6 +104,7 @@ async def test_an_old_disk_is_not_mounted_saved_sent_or_stamped(a: ContainerBed,
     run("cp", "-a", data_of(a).parent, tmp_path / "old")
     volume = await written(a, "2", first)
     assert (first.stamp, volume.stamp) == (1, 2)
+    run("cp", "-a", data_of(a).parent, tmp_path / "right")
     await boot_on(a, tmp_path / "old")
     tell(a, first, is_current=False)  # the agent's database is as old
     with pytest.raises(VolumeAwaited, match="no manager has confirmed volume db"):
@@ -121,6 +122,10 @@ async def test_an_old_disk_is_not_mounted_saved_sent_or_stamped(a: ContainerBed,
     report = await a.runtime.volumes.report()
     assert report.faults == (VolumeVerdict(mark_of(volume), VolumeFault.GONE_BACK),)
     assert (await mark(a), files_in(data_of(a))) == (mark_of(first), {"f": "1"})
+    await boot_on(a, tmp_path / "right")
+    tell(a, volume)
+    assert await faults(a) == []
+    await task(a, "grep 2 /db/f", volume_ids=("one",))
 
 
 @with_agents
@@ -131,6 +136,9 @@ async def test_a_current_copy_on_a_new_disk_raises_no_alarm(a: ContainerBed, tmp
     tell(a, volume)
     assert await faults(a) == []
     await task(a, "grep 1 /db/f", volume_ids=("one",))
+    await boot_on(a, tmp_path / "copy")  # the disk that it has left, even before the next stamp
+    tell(a, volume)
+    assert await faults(a) == [VolumeFault.VANISHED]
 
 
 @with_agents
@@ -265,6 +273,9 @@ async def test_an_old_volume_goes_to_the_trash_after_its_container_and_before_it
     report = await a.runtime.volumes.report()
     assert (report.retired_ids, report.faults, await trashed(a)) == ((), (), [])
     await a.runtime.remove(id)
+    a.runtime.volumes.changed.clear()
+    a.runtime.volumes.note_writers(["db"])
+    assert a.runtime.volumes.changed.is_set()
     await task(a, "test ! -e /db/f", volume_ids=("two",))
     report = await a.runtime.volumes.report()
     assert (report.retired_ids, await mark(a)) == (("one",), mark_of(SUCCESSOR))
@@ -295,6 +306,7 @@ async def test_a_new_volume_never_takes_the_unmarked_directory_of_an_old_one(a: 
 async def test_a_vanished_volume_makes_way_for_an_empty_one(a: ContainerBed) -> None:
     volume = await written(a, "1")
     run("rm", "-r", data_of(a).parent)
+    assert (await mark(a), await faults(a)) == (VolumeMark("one"), [VolumeFault.VANISHED])
     tell(a, retired(volume, is_permanent=True), SUCCESSOR)
     await task(a, "true", volume_ids=("two",))
     assert (await mark(a), await faults(a), await trashed(a)) == (mark_of(SUCCESSOR), [], [])
