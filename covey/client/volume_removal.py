@@ -110,7 +110,7 @@ async def remove_volumes(
         found = copies.named(name)
         try:
             # A node that is named may have put its old copy into the trash already.
-            retired = VolumeRemoval() if nodes is None else await _remove_retired(chosen, copies, name)
+            retired = VolumeRemoval() if nodes is None else await _remove_retired(chosen, copies, name, force)
             if not (found or force or retired.removed or retired.errors):
                 raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
             is_unclear = nodes is None and len(found) > 1
@@ -251,13 +251,14 @@ async def _remove(
     return _outcome(answers)
 
 
-async def _remove_retired(chosen: ChosenNodes, copies: VolumeCopies, name: str) -> VolumeRemoval:
+async def _remove_retired(chosen: ChosenNodes, copies: VolumeCopies, name: str, force: bool) -> VolumeRemoval:
     """Let the old copies of a volume expire that nodes keep in their trash, if they have no directory of that name."""
     having = {each.node_id for each in copies.named(name)}
     nodes = [node for node, _ in copies.answers.answers if node.id not in having]
-    asked = await ask_nodes(
-        chosen.channel, nodes, NodeCallRequest(remove_volumes=RemoveVolumes(names=[name]))
-    )
+    # Ended tasks keep no old copy, but they do keep a volume whose directory has only vanished.
+    force = force or all((node.id, name) not in copies.records for node in nodes)
+    request = NodeCallRequest(remove_volumes=RemoveVolumes(names=[name], force=force))
+    asked = await ask_nodes(chosen.channel, nodes, request)
     return _outcome(NodeAnswers(asked.answers, [e for e in asked.problems if not isinstance(e[1], NotFound)]))
 
 

@@ -259,6 +259,7 @@ class KnownCopies:
             advice=replace(advice, stop=stop),
             owner_id=owner,
             is_removed=spare.is_removed,
+            is_doubtful=not (spare.files_ns or spare.is_removed),  # it was turned down, as in `_old`
             is_pinned=spare.is_permanent or bool(spare.pinned_for),
         )
 

@@ -206,7 +206,7 @@ def _first_seen(
 
 
 def note_ended_entries(draft: Draft, node_id: str) -> None:
-    """Follow up the pinned entries that a report has shown to be restored or removed. Its volumes are written already."""
+    """Follow up the pinned entries that were restored or removed. Call it after the volumes of a report."""
     for was in draft.base.find(SpareCopy, BY_NODE, node_id):
         now = draft.get(SpareCopy, was.id)
         if now is None and was.pinned_for:

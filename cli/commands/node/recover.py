@@ -1,7 +1,6 @@
 """`covey node recover`: brings back the data of a lost node."""
 
 import time
-from collections.abc import Awaitable, Callable
 
 import click
 from click import echo
@@ -69,9 +68,15 @@ def recover(
         cancel_recovery(host, planned, node=name)
         return
 
-    async def ask() -> RecoveryPlan:
-        async with connect(host) as cluster:
-            return await BackupClient(cluster.channel).plan_recovery(name, replaced)
+    async def ask(was_removed: bool = False) -> RecoveryPlan:
+        """The managers forget a removed node once nothing is missing from it. Another one may have its name."""
+        try:
+            async with connect(host) as cluster:
+                return await BackupClient(cluster.channel).plan_recovery(name, replaced)
+        except (NotFound, FailedPrecondition) as error:
+            if not (was_removed or (earlier and isinstance(error, NotFound))):
+                raise
+            return RecoveryPlan(name, is_removed=True)
 
     restarts = DependentRestarts(host, spared=no_restart)
     earlier = [] if planned else run(lambda: watch_earlier(host, restarts, node=name))
@@ -79,7 +84,7 @@ def recover(
     if not confirm_plan(plan, restarts, yes=yes, planned=planned):
         return
     failed = run(lambda: carry_out(host, plan))
-    left = run(lambda: _what_is_left(plan, ask)) if _has_work(plan) else plan
+    left = run(lambda: ask(plan.is_removed)) if _has_work(plan) else plan
     is_done = not (failed or left.switches) and all(each.is_note for each in left.steps)
     try:
         with restarts.reporting():
@@ -89,16 +94,6 @@ def recover(
         echo(to_do_text(left, failed))
     if not is_done:
         raise SomeFailedError
-
-
-async def _what_is_left(plan: RecoveryPlan, ask: Callable[[], Awaitable[RecoveryPlan]]) -> RecoveryPlan:
-    """Plan again. The managers forget a removed node once nothing is missing from it; another may have its name."""
-    try:
-        return await ask()
-    except (NotFound, FailedPrecondition):
-        if not plan.is_removed:
-            raise
-        return RecoveryPlan(plan.node, is_removed=True)
 
 
 def cancel_recovery(host: Host, planned: bool, node: str = "", service: str = "") -> None:

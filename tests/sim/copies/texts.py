@@ -47,7 +47,9 @@ def hints_about(view: View, name: str) -> list[Hint]:
     copies = [*known.of_volume(name), *(copy for each in volumes for copy in survivors(known, each))]
     found = {
         e.advice: hint(e.advice)._replace(
-            at_ns=e.latest_ns, is_for_later=bool(e.obstacle), also_takes=e.also_takes
+            at_ns=e.at_ns if e.is_doubtful else e.latest_ns,
+            is_for_later=bool(e.obstacle),
+            also_takes=e.also_takes,
         )
         for e in reversed(copies)
         if e.advice

@@ -9,6 +9,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -100,6 +101,8 @@ class CopiesWorld(StandbysWorld):
             for name, value in _LIMITS.items():
                 patch.setattr(limits, name, value)
             patch.setattr("manager.backups.runner.restorer.Poll", partial(_Poll, self))
+            clock = SimpleNamespace(time_ns=lambda: self.leading.now_ns())
+            patch.setattr("manager.backups.runner.restorer.time", clock)
             self.clock.run(2_000)
             self._bootstrap()
             self.clock.run(3_000)

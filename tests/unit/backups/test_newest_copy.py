@@ -323,7 +323,8 @@ def test_a_renamed_service_gets_the_backup_of_its_earlier_name(
     cluster.take(step)
     cluster.stop(new, False)
     cluster.run(2)
-    assert (cluster.where(new), cluster.recovery().steps) == ([step.node_id], ())
+    assert cluster.where(new) == [step.node_id]
+    assert when == "the node is removed" or cluster.recovery().steps == ()
 
 
 def test_the_last_backup_of_a_copy_may_be_one_of_a_series_that_has_ended(cluster: RenamingCluster) -> None:

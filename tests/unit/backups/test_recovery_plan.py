@@ -52,7 +52,7 @@ def test_advice_names_the_start_and_then_the_backup_before_what_loses_data(clust
     assert "there is no scheduled backup" in cluster.waiting(bare)[0].status.err
     of_cache, of_files = cluster.remove_c()
     assert in_order(of_files, ["loses nothing", "the backup of ", "covey node recover c"])
-    assert "there is no scheduled backup" in of_cache
+    assert "backup" not in of_cache
 
 
 def test_a_task_that_has_left_the_silent_node_gets_the_same_advice(cluster: LosingCluster) -> None:

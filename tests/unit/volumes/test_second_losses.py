@@ -50,7 +50,7 @@ def test_an_old_disk_with_the_entry_that_a_volume_was_restored_from_does_not_mea
     assert cluster.nodes[cluster.keeper].standby_rows("data") == {"first"}
 
 
-def test_a_copy_of_an_unknown_moment_is_not_the_only_one_that_advice_names() -> None:
+def test_a_copy_of_an_unknown_moment_is_named_after_those_of_a_known_one() -> None:
     cluster = TrashCluster()
     cluster.set_standby(cluster.id, 0)
     cluster.keep(8)
@@ -60,7 +60,7 @@ def test_a_copy_of_an_unknown_moment_is_not_the_only_one_that_advice_names() -> 
     cluster.keep(2)
     known = KnownCopies(cluster.tables)
     text = ways_text(known, cluster.location("c"))
-    assert text.index("an unknown moment") < text.index(cluster.entry().id)
+    assert text.index(cluster.entry().id) < text.index("an unknown moment")
 
 
 def test_a_standby_that_is_turned_on_again_is_not_said_to_have_what_is_in_the_trash() -> None:
