@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from covey.client.stored_volumes import volumes_named
 from tests.fakes.fake_hosts import FakeHosts
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data.standbys import until_sent
@@ -71,6 +72,8 @@ def test_a_host_is_rebooted_and_its_data_is_waited_for(dev: DevCluster, tmp_path
     for name in ("m1", "w2"):
         dev.covey("node", "update", "--availability", "pause", name)
     dev.create("files", "--mount", "source=patched,target=/data", "--data-wait", "0s", dev.tools, "idle")
+    dev.covey("exec", "files", "touch", "/data/kept")
+    dev.until("its data", lambda: any(e.is_written for e in dev.call(lambda c: volumes_named(c, "patched"))))
     dev.covey("node", "update", "--availability", "active", "w2")
     dev.covey("node", "update", "--availability", "pause", "w1")
     hosts.set("w1", offered="", reboot=INHIBITED)
