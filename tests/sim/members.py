@@ -10,8 +10,8 @@ That members wait for their data by default is checked by `volumes`, with the se
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from covey.model.objects import Endpoint, Node, Revision, Service, Task
-from covey.model.states import NodeState, TaskState
+from covey.model.objects import Endpoint, Node, Revision, Service, Task, Volume
+from covey.model.states import NodeState, TaskState, VolumeState
 from manager.store.transaction import Commit
 from tests.sim.checkers import InvariantViolation
 from tests.sim.plans import PlannedState
@@ -63,6 +63,10 @@ class MemberChecker:
             return
         if node is None or node.id not in read.drained_ms or node.status.state is NodeState.DOWN:
             return
+        if any(
+            (volume := read.get(Volume, id)) and volume.state is VolumeState.OLD for id in task.volume_ids
+        ):
+            return  # a person has given up its data, and that stops it, not the drain
         serving = {each.slot for each in read.tasks_of(service.id) if is_reached(each, read)}
         replicas = read.get(Revision, service.revision_id).spec.mode.replicas
         is_early = read.drained_ms[node.id] + 1 < node.spec.drain_deadline_ns / 1e6

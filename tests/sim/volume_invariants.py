@@ -89,7 +89,7 @@ def _is_assigned(task: Task) -> bool:
 
 
 def _bound(view: StoredObjects, task: Task, *, with_readers: bool = False) -> Iterator[Volume]:
-    """Yield the named volumes of a replicated task. `with_readers`: also by bindings that were made after its own start."""
+    """Yield the named volumes of a replicated task. `with_readers`: also by bindings made after its start."""
     spec, node = view.get(Revision, task.revision_id).spec, view.get(Node, task.node_id) or Node()
     owners = f"{spec.name}/{task.slot}", spec.name, ""
     if spec.task.placement.volume_sharing == "separate":

@@ -141,7 +141,7 @@ class Ledger:
         return _once(e.data for k, e in self.held.items() if (k.service, k.name) == (key.service, key.name))
 
     def _of_others(self, key: Mount, spec: ServiceSpec, *, writes: bool) -> list[Data]:
-        """List the data that services share under a name. Else, a reader may follow any writer, even one without files."""
+        """List the data that services share under a name. Else a reader may follow any writer, even an idle one."""
         held = [each for other, each in self.held.items() if other.name == key.name]
         if not (found := _once(each.data for each in held if each.is_shared)):
             named = (e for e in self.homes.values() if e.place.source == key.name and not e.is_set_aside)
