@@ -97,7 +97,9 @@ class _Recovery:
             if world.waits_for(name) and name not in self._taken_ns:
                 copies = [e for e in world.rows.copies(name, reachable=True) if world.rows.newest_ms(e.rows)]
                 for text in (each for each in about if each not in world.printed):
-                    check_text(text, [e for some in hints.values() for e in some], copies)
+                    check_text(
+                        text, [e for some in hints.values() for e in some], copies, world.services_of(name)
+                    )
             ways += filter(self._is_worth, self._ways(name, hints[name], about, plans))
         if ways:
             await self._take(max(ways, key=lambda each: each.rank))

@@ -19,7 +19,9 @@ from manager.store.view import BY_VOLUME, View
 from tests.sim.checkers import InvariantViolation
 from tests.sim.copies.storage import Copy
 
-_NO_BACKUP = re.compile(r"\bno (known |scheduled )?backup")
+_NO_BACKUP = re.compile(
+    r"(?:(\w+) \()?\bno (?:known |scheduled )?backup"
+)  # a node lists it after each service
 
 
 class Hint(NamedTuple):
@@ -82,8 +84,9 @@ def check_no_false_loss(text: str) -> None:
         raise InvariantViolation(f"(d) a false alarm after a recovery: {text}")
 
 
-def check_text(text: str, hints: Sequence[Hint], copies: Sequence[Copy]) -> None:
-    """Check a text about a volume that a service waits for. `copies` can be reached, and have writes that it lacks."""
-    offers_less = any(each.is_in(text) for each in hints) or _NO_BACKUP.search(text)
+def check_text(text: str, hints: Sequence[Hint], copies: Sequence[Copy], services: Sequence[str]) -> None:
+    """Check a text about a volume that `services` wait for. `copies` can be reached, and have writes that it lacks."""
+    denials = (each for each in _NO_BACKUP.finditer(text) if each[1] in (None, *services))
+    offers_less = any(each.is_in(text) for each in hints) or any(denials)
     if copies and offers_less and not names_a_copy(text, hints):
         raise InvariantViolation(f"(b) a text does not name {copies[0]}: {text}")
