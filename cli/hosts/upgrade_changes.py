@@ -9,13 +9,16 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from covey import limits
+from covey.derived.bindings import data_folders, is_separate
 from covey.feature_level import OLDEST_LEVEL
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node
 from covey.model.one_offs import follows_docker
-from covey.model.specs import ClusterSpec, ServiceSpec
+from covey.model.quantity import first_few
+from covey.model.specs import ClusterSpec, DataWait, ServiceSpec
 from covey.model.stacks import stack_of
 from covey.model.states import PublishMode
+from covey.model.volumes import writable_volumes
 from covey.option import option_of
 
 from .remote_host import RemoteHost
@@ -159,6 +162,33 @@ def _deploys(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
         )
 
 
+def _with_data(before: BeforeUpgrade) -> list[ServiceSpec]:
+    return [
+        each
+        for each in before.specs
+        if before.has_old_managers and (writable_volumes(each) or data_folders(each))
+    ]
+
+
+def _risks(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
+    if _with_data(before) and before.cluster.spec.refuse_risky_changes is None:
+        yield UpgradeChange(
+            "Changes that would take data from a task are refused without --accept-risk",
+            _choose(before, "refuse_risky_changes", "--risky-changes warn"),
+        )
+
+
+def _data_waits(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
+    specs = (each for each in _with_data(before) if not (each.mode.kind.everywhere or each.one_off))
+    names = sorted(e.name for e in specs if e.task.placement.data_wait_ns is None and not is_separate(e))
+    if names and before.cluster.spec.data_wait in (None, DataWait()):
+        yield UpgradeChange(
+            "Tasks wait without a limit for the node with their volume or written folder, and new replicas share a "
+            f"named volume ({first_few(names)})",
+            "give such a service --data-wait, or --volume-sharing separate",
+        )
+
+
 _CHANGES: Sequence[Callable[[BeforeUpgrade], Iterator[UpgradeChange]]] = (
     _encryption,
     _ingress,
@@ -167,4 +197,6 @@ _CHANGES: Sequence[Callable[[BeforeUpgrade], Iterator[UpgradeChange]]] = (
     _metadata,
     _container_ports,
     _deploys,
+    _risks,
+    _data_waits,
 )
