@@ -29,9 +29,10 @@ def cannot_share(change: Comparison) -> Iterator[Risk]:
     side, count = change.new, most_replicas(change.new.spec)
     known = {e.source: most_replicas(change.old.spec) for e, _ in _unshared(change.old)} if change.old else {}
     for mount, why in _unshared(side):
-        own = (each for each in side.bindings if each.name == mount.source and not is_folder(each.name))
-        slots = set(map(owning_slot, own)) - {None}
-        if count > max(len(slots), known.get(mount.source, 1)):
+        slots = {owning_slot(each) for each in side.bindings if each.name == mount.source} - {None}
+        # Replicas that begin with a folder on each node, as those of Galera do, split nothing.
+        begins = is_folder(mount.source) and not (slots and change.old)
+        if count > max(len(slots), known.get(mount.source, 1)) and not begins:
             storage = storage_of(mount, mount.source) or Storage(mount.source)
             text = (
                 f"service {change.name}: {count} replicas cannot share {storage_text(storage)}, because {why}"
@@ -169,6 +170,8 @@ def drained_data(draft: Draft) -> Iterator[Risk]:
         )
         for task in filter(_has_run, draft.find(Task, BY_NODE, node.id)):
             spec, service = _spec_of(draft, task), draft.get(Service, task.service_id)
+            if service and not needs_new_tasks(spec, current := current_revision(draft, service).spec):
+                spec = current
             wanted = spec.task.placement.constraints
             leaves = drains or satisfied(wanted, before) == wanted != satisfied(wanted, node)
             if leaves and service and (paths := unnamed_data(spec)) and Side(draft, service, spec).server:

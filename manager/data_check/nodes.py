@@ -82,11 +82,10 @@ def folder_left(draft: Draft) -> Iterator[Risk]:
     for volume, node_id in _departures(draft):
         for spec, task in _users(view, volume):
             for mount, binding, folder in bound_mounts(Indexed(view), spec, task):
-                is_there = view.get(Node, folder.home) is not None
                 if (
                     is_folder(folder.name)
-                    and folder.home != node_id
-                    and (is_written(view, folder) or not is_there)
+                    and _home_of(draft, binding) != node_id
+                    and is_written(view, folder)
                 ):
                     text = (
                         f"service {spec.name} follows volume {volume.name} to node "
@@ -95,6 +94,12 @@ def folder_left(draft: Draft) -> Iterator[Risk]:
                     )
                     source = f"{folder.name} {folder.home}"
                     yield Risk(RiskKind.FOLDER_LEFT, spec.name, mount.target, source, text, (binding.id,))
+
+
+def _home_of(draft: Draft, binding: Binding) -> str:
+    """Return where a binding leads after the change. `covey volume use` may take a folder back with the volume."""
+    volume = draft.get(Volume, (draft.get(Binding, binding.id) or binding).volume_id)
+    return "" if volume is None else volume.home
 
 
 def _departures(draft: Draft) -> Iterator[tuple[Volume, str]]:

@@ -91,7 +91,9 @@ def _unbound_data(side: Side, mount: Mount, slot: int) -> list[str]:
         return [""] if on_server else [node_id for node_id, _ in written if is_global]
     volumes = view.find(Volume, BY_VOLUME, side.source_of(mount, slot))
     storage = storage_of(mount, mount.source)
-    if any(each.is_remote for each in volumes) or (storage and storage.server and tasks):
+    if any(each.is_remote for each in volumes) or (
+        storage and storage.server and (tasks or not side.spec.mode.replicas)
+    ):
         return [""]
     bound = (view.get(Volume, each.volume_id) for each in side.bindings if is_global)
     own = [each for each in bound if each and each.name == side.source_of(mount, slot, each.home)]

@@ -183,6 +183,14 @@ def test_a_service_without_tasks_still_has_its_data(gone, old) -> None:
     assert updated(started(service("replicas=0", old)), mounting(volume("new"))) == []
 
 
+def test_so_has_one_on_a_file_server_whose_last_node_is_gone() -> None:
+    cluster = started(service("", nfs()))
+    cluster.scale("svc-db", 0)
+    cluster.wait(20)
+    cluster.remove_node("a")
+    assert updated(cluster, mounting(volume("new"))) == [OTHER]
+
+
 def test_a_reader_has_data_too() -> None:
     cluster = started(service("", volume(read_only=True), name="web"), started(service()))
     assert updated(cluster, mounting(volume("new")), "svc-web") == [OTHER]

@@ -55,7 +55,6 @@ def test_no_false_alarm(spec) -> None:
     [
         spread(service()),
         service("image=postgres"),
-        service("image=postgres", folder(target="/var/lib/postgresql/data")),
         service(sharing="exclusive"),
     ],
 )
@@ -69,7 +68,13 @@ def test_each_further_replica_that_cannot_share_is_reported(spec) -> None:
     assert kinds(new, lambda: new.create(spec_with(spec, ["replicas=2"]))) == CANNOT
 
 
-def test_so_is_a_new_spreading_rule() -> None:
+def test_a_database_may_begin_with_a_folder_on_each_node_but_not_add_one() -> None:
+    cluster, spec = DataCluster(), service("image=galera replicas=2", folder(target="/var/lib/mysql"))
+    assert kinds(cluster, lambda: cluster.create(spec)) == []
+    assert (scaled(cluster, 0), scaled(cluster, 2), scaled(cluster, 3)) == ([], [], CANNOT)
+
+
+def test_a_new_spreading_rule_is_reported() -> None:
     assert updated(started(service("replicas=2")), spread) == CANNOT
 
 

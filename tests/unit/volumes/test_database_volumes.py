@@ -52,7 +52,8 @@ def test_only_the_volume_with_the_database_needs_a_name(image, mounts, declared,
 def test_it_keeps_its_name_through_deploys(maker: StackMaker, declared) -> None:
     store = StoreWithDatabase()
     store.up(service("db", "postgres:17"), declared, maker)
-    assert list(kept := store.kept) == [PG]
+    kept = store.kept
+    assert list(kept) == [PG]
     assert not store.up(service("db", "postgres:17"), declared, maker).parts[-1].replaces_tasks
     done = store.up(service("db", "postgres:17.2"), None, maker)
     assert (store.kept, done.warnings) == (kept, ())
