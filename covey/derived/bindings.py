@@ -43,7 +43,7 @@ class BoundMount(NamedTuple):
     volume: Volume
 
 
-class BoundSlot(NamedTuple):
+class SlotWithBinding(NamedTuple):
     """An existing slot that gets a binding, with the spec by which its service works."""
 
     service: Service
@@ -138,7 +138,7 @@ def bound_mounts(view: StoredObjects, spec: ServiceSpec, task: Task) -> Iterator
             yield BoundMount(mount, binding, volume)
 
 
-def bound_slots(view: StoredObjects, binding: Binding) -> Iterator[BoundSlot]:
+def bound_slots(view: StoredObjects, binding: Binding) -> Iterator[SlotWithBinding]:
     """Yield the existing slots that get a binding. `covey run` only borrows the cluster's."""
     view = related(view)
     services = [view.service_named(each) for each in sorted(services_of(binding))]
@@ -152,7 +152,7 @@ def bound_slots(view: StoredObjects, binding: Binding) -> Iterator[BoundSlot]:
                 service_id=service.id, slot=slot, node_id=binding.owner[1:] if is_of_node(binding) else ""
             )
             if mounts := [e.mount for e in bound_mounts(view, spec, task) if e.binding.id == binding.id]:
-                yield BoundSlot(service, spec, slot, not all(each.read_only for each in mounts))
+                yield SlotWithBinding(service, spec, slot, not all(each.read_only for each in mounts))
 
 
 def _possible_slots(view: Related, service: Service, spec: ServiceSpec, binding: Binding) -> list[int]:

@@ -28,7 +28,16 @@ from covey.model.volumes import (
     writes_files,
 )
 
-from .bindings import BoundSlot, bound_slots, home_of, is_database, is_separate
+from .bindings import (
+    SlotWithBinding,
+    bound_mounts,
+    bound_slots,
+    home_of,
+    is_database,
+    is_separate,
+    mounts_of,
+    own_node,
+)
 from .copy_advice import ways_back
 from .database_servers import Evidence, database_server
 from .doubts import rivals
@@ -41,7 +50,7 @@ ENDS_BY_ITSELF = (WaitCause.BUSY, WaitCause.UNREPORTED, WaitCause.UPGRADE)
 """No limit and no empty start ends a wait with these causes."""
 
 
-class Wait(NamedTuple):
+class VolumeWait(NamedTuple):
     """Why a task waits for a `volume`, which has no id if there is no record of it, and for at most `limit_ns`.
 
     `wants` are what an empty start would give up. `others` are the volumes to choose from, or those on other nodes.
@@ -72,7 +81,7 @@ def service_wait_ns(view: StoredObjects, spec: ServiceSpec) -> int:
     )
 
 
-def deciding_slots(view: StoredObjects, binding: Binding) -> list[BoundSlot]:
+def deciding_slots(view: StoredObjects, binding: Binding) -> list[SlotWithBinding]:
     """List the writers of a binding or, without any, its readers. Only these can give it up."""
     slots = list(bound_slots(view, binding))
     return [each for each in slots if each.writes] or slots
@@ -108,18 +117,43 @@ def is_on_server(mount: Mount) -> bool:
 class Waits(WantedVolumes):
     """Also knows what keeps the tasks of one spec from the volumes that they want."""
 
-    def find(self, task: Task, wants: Sequence[Want] | None = None) -> Wait | None:
+    def find(self, task: Task, wants: Sequence[Want] | None = None) -> VolumeWait | None:
         """Say what a task waits for, given that it is on a silent node, or has found none. None: it is not its data."""
         wants = self.of(task) if wants is None else wants
-        wait = self.for_server(task) or self._for_binding(wants) or self._for_volumes(wants)
+        wait = self.for_server(task) or self._for_binding(task, wants) or self._for_volumes(wants)
         if wait is None or wait.cause in ENDS_BY_ITSELF:
             return wait
         homes = (self.view.get(Node, id) for id in {wait.volume.home}.union(*(e.homes for e in wait.wants)))
         if any(map(_is_waited_out, filter(None, homes))):
             return wait
-        return wait._replace(limit_ns=max(map(self._limit_ns, wait.wants), default=self._own_wait_ns))
+        limit_ns = max(map(self._limit_ns, wait.wants), default=self._own_wait_ns)
+        is_drained = (
+            home_of(self.view, wait.volume).spec.availability is Availability.DRAIN
+        )  # its tasks will stop
+        is_kept = limit_ns == FOREVER_NS or (not is_drained and self.still_runs(wait))
+        return wait if is_kept else wait._replace(limit_ns=limit_ns)
 
-    def _for_binding(self, wants: Sequence[Want]) -> Wait | None:
+    def still_runs(self, wait: VolumeWait) -> bool:
+        """Tell whether a task that is meant to run has an awaited binding, on a node that is up.
+
+        The service's own tasks do not count where its new constraints exclude them: they wait to be replaced.
+        """
+        awaited = ((want, e) for want in wait.wants for e in want.volumes if not _is_down(self.view, e))
+        return any(
+            task.desired_state.wants_up
+            and (task.service_id != self.service_id or self.allows(volume))
+            and self._has_binding(task, want)
+            for want, volume in awaited
+            for task, _ in mounts_of(self.view, volume, self.view.tasks_on(volume.home))
+        )
+
+    def _has_binding(self, task: Task, want: Want) -> bool:
+        revision = self.view.get(Revision, task.revision_id)
+        if revision is None or want.binding is None:
+            return task.service_id == self.service_id
+        return any(e.binding.id == want.binding.id for e in bound_mounts(self.view, revision.spec, task))
+
+    def _for_binding(self, task: Task, wants: Sequence[Want]) -> VolumeWait | None:
         if not (blocked := [each for each in wants if each.obstacle is not None]):
             return None
         want = blocked[0]
@@ -127,16 +161,17 @@ class Waits(WantedVolumes):
         others = [each for each in self.view.volumes_named(want.name) if each.state is IN_DOUBT]
         if want.obstacle is not WaitCause.UNHEARD:
             others = list(want.volumes)
-        return Wait(want.obstacle, Volume(name=want.name), wants=blocked, others=others)
+        home = own_node(self.spec, task) if want.obstacle is WaitCause.OLD_FILES else ""
+        return VolumeWait(want.obstacle, Volume(name=want.name, home=home), wants=blocked, others=others)
 
-    def _for_volumes(self, wants: Sequence[Want]) -> Wait | None:
+    def _for_volumes(self, wants: Sequence[Want]) -> VolumeWait | None:
         held = self.held(wants)
         if unusable := [e for e in held if not any(volume.state in USABLE for volume in e.volumes)]:
             want = min(unusable, key=lambda each: each.volumes[0].state)
             volume, bindings = want.volumes[0], self.view.lookup(Binding, "volume", want.name)
             others = rivals(self.view.volumes_named(want.name), bindings) if volume.state is IN_DOUBT else ()
             lost = [each for each in held if each in unusable or not any(map(self.can_take, each.volumes))]
-            return Wait(_CAUSES[volume.state], volume, want.binding, wants=lost, others=others)
+            return VolumeWait(_CAUSES[volume.state], volume, want.binding, wants=lost, others=others)
         if not held:
             return None
         lost = [each for each in held if not any(map(self.can_take, each.volumes))]
@@ -144,7 +179,7 @@ class Waits(WantedVolumes):
         volume = min(want.volumes, key=lambda each: (each.home not in homes, each.state not in USABLE))
         others = [each.volumes[0] for each in held if volume.home not in each.homes]
         cause = WaitCause.APART if others and not lost else WaitCause.HOME
-        return Wait(cause, volume, want.binding, wants=lost or held, others=others)
+        return VolumeWait(cause, volume, want.binding, wants=lost or held, others=others)
 
     def can_take(self, volume: Volume) -> bool:
         """Tell whether the home of a volume could take a task, if it had the room."""
@@ -169,7 +204,10 @@ class Waits(WantedVolumes):
         return service_wait_ns(self.view, self.in_force)
 
     def decided_by(self, want: Want) -> list[str]:
-        """Name the other services whose files a task only reads or borrows. It cannot be started without them."""
+        """Name the other services whose files a task only reads or borrows. Those must be started empty in its place.
+
+        One that has nothing to start does not count, like a job that has completed.
+        """
         if want.writes and self.spec.one_off is None:
             return []
         allowed = (each for each in want.volumes if self.allows(each))
@@ -177,8 +215,16 @@ class Waits(WantedVolumes):
         slots = (
             e for each in ([want.binding] if want.binding else found) for e in bound_slots(self.view, each)
         )
-        writers = sorted({each.spec.name for each in slots if each.writes})
+        writers = sorted(
+            {each.spec.name for each in slots if each.writes and self._would_start(each.service)}
+        )
         return [] if self.spec.name in writers else writers
+
+    def _would_start(self, service: Service) -> bool:
+        tasks = self.view.tasks_of(service.id)
+        return any(
+            service.stopped or (e.desired_state.wants_up and not e.status.state.terminal) for e in tasks
+        )
 
     # --- database servers on file servers ---
 
@@ -210,12 +256,12 @@ class Waits(WantedVolumes):
             and is_silent(self.view, each)
         ]
 
-    def for_server(self, task: Task) -> Wait | None:
+    def for_server(self, task: Task) -> VolumeWait | None:
         """Say which silent node a database on a file server waits for."""
         for each in self.silent_servers(task):
             node = self.view.get(Node, each.node_id) or Node()
             name = volume_name(self.served_mounts[0], self.spec, each, node)
-            return Wait(WaitCause.SERVER, Volume(name=name, home=node.id, home_name=node_name(node)))
+            return VolumeWait(WaitCause.SERVER, Volume(name=name, home=node.id, home_name=node_name(node)))
         return None
 
 
@@ -233,7 +279,7 @@ def waits_of(view: StoredObjects, service: Service, revision: Revision) -> Waits
     return waits if waits.mounts or waits.served_mounts else None
 
 
-def why_waiting(view: StoredObjects, task: Task) -> Wait | None:
+def why_waiting(view: StoredObjects, task: Task) -> VolumeWait | None:
     """Say why a task waits for its data, with the advice; None if it does not."""
     is_held_up = task.status.reason in (TaskReason.AWAITS_MOVE, TaskReason.AWAITS_RESTORE)
     if not (awaits_data(task) or (is_held_up and task.desired_state.wants_up)):
@@ -250,7 +296,7 @@ def why_waiting(view: StoredObjects, task: Task) -> Wait | None:
     )
 
 
-def keeping_advice(waits: Waits, wait: Wait) -> Iterator[Advice]:
+def keeping_advice(waits: Waits, wait: VolumeWait) -> Iterator[Advice]:
     """Yield the ways out of a wait that need no other copy, and give up nothing. The best comes first."""
     volume, node = wait.volume, waits.view.get(Node, wait.volume.home)
     if volume.operation is not None:
@@ -281,22 +327,21 @@ def _moves(volume: Volume, others: Iterable[Volume]) -> Iterator[Advice]:
             return
 
 
-def choices(waits: Waits, wait: Wait) -> list[Volume]:
+def choices(waits: Waits, wait: VolumeWait) -> list[Volume]:
     """List the files that `covey volume use` could give a waiting task."""
     if wait.cause is WaitCause.OLD_FILES:
-        ids = {each.owner[1:] for each in wait.wants if each.owner}
-        return [e for e in waits.view.volumes_named(wait.volume.name) if e.state is OLD and e.home in ids]
+        return [e for e in waits.view.volumes_at(wait.volume.home, wait.volume.name) if e.state is OLD]
     found = wait.others or ([wait.volume] if wait.volume.id else [])
     return [each for each in found if has_directory(each) and not _is_down(waits.view, each)]
 
 
-def older_advice(waits: Waits, wait: Wait) -> list[Advice]:
+def older_advice(waits: Waits, wait: VolumeWait) -> list[Advice]:
     """Return the advice to accept the files of a volume that has gone back. Any other copy may be newer."""
     found = choices(waits, wait) if wait.cause is WaitCause.MISSING else ()
     return [Advice(AdviceKind.USE, volume=each.name, node_id=each.home) for each in found]
 
 
-def empty_advice(waits: Waits, wait: Wait) -> list[Advice]:
+def empty_advice(waits: Waits, wait: VolumeWait) -> list[Advice]:
     """Return the empty starts that would end a wait: of the task's service, or of those that write its files."""
     others = sorted({name for each in wait.wants for name in waits.decided_by(each)})
     services = () if wait.cause in ENDS_BY_ITSELF else others or [waits.spec.name]

@@ -186,7 +186,9 @@ class WantedVolumes:
         if any(each.is_remote for each in volumes):
             return want._replace(volumes=volumes)
         binding, obstacle = self.view.get(Binding, binding_id(node_owner(node.id), want.name)), None
-        if not volumes and any(map(self._is_left_in_place, there)):
+        if binding is None and node.awaits_volumes and self.cluster.volumes_migrated:
+            obstacle = WaitCause.UNREPORTED
+        elif not volumes and any(map(self._is_left_in_place, there)):
             obstacle = WaitCause.OLD_FILES
         elif binding is None and want.writes and not any(each.is_written for each in volumes):
             is_restored = self.cluster.epoch > 1 and self._is_in_doubt(want.name)
@@ -365,6 +367,21 @@ class WantedVolumes:
             is_open or is_folder(want.name) or (want.binding is None and depends_on_node(want.mounts[0]))
         )
         return not is_open and self.is_written(volume)
+
+    def closed_nodes(self, task: Task, wants: Sequence[Want]) -> dict[str, str]:
+        """Map the nodes that could not give a task a directory to the name that is in the way, or may be."""
+        names = [each.name for each in wants if not is_folder(each.name)]
+        closed = {node.id: names[0] for node in self.unreported if names}
+        for want in wants:
+            others = (each for each in self.directories(task, want) if not want.usable_on(each.home))
+            closed |= {each.home: each.name for each in others if self.closes(want, each)}
+        return closed
+
+    def directories(self, task: Task, want: Want) -> Sequence[Volume]:
+        """List the volumes that the nodes have of a want's name."""
+        if not depends_on_node(want.mounts[0]):
+            return self.view.volumes_named(want.name)
+        return [e for n in self.view.nodes for e in self.view.volumes_at(n.id, self.name_on(want, task, n))]
 
     def is_of_other_slot(self, want: Want, volume: Volume) -> bool:
         """Tell whether another slot of this service is bound to a volume."""

@@ -13,9 +13,9 @@ Tasks are stopped if a volume that they mount is busy or has gone back, or their
 
 from msgspec.structs import replace
 
-from covey.derived.bindings import bound_mounts, mounts_of
+from covey.derived.bindings import bound_mounts
 from covey.derived.known_copies import KnownCopies
-from covey.derived.waits import ENDS_BY_ITSELF, Wait, Waits, is_silent
+from covey.derived.waits import ENDS_BY_ITSELF, VolumeWait, Waits, is_silent
 from covey.derived.wanted_volumes import Want, common_homes
 from covey.model.binding_owners import services_of
 from covey.model.data_waits import awaits_data, waits_for_ever
@@ -129,7 +129,9 @@ def _keep_on_silent_node(
         slot.put(ctx.plan.put(after))
 
 
-def _wait_on_silent_node(ctx: ServiceContext, volumes: Waits, task: Task, wants: list[Want]) -> Wait | None:
+def _wait_on_silent_node(
+    ctx: ServiceContext, volumes: Waits, task: Task, wants: list[Want]
+) -> VolumeWait | None:
     """Return the wait of a task whose own node is silent, and the only one with some of its data.
 
     It does not stay on a drained node, nor need it in a mass silence, in which the node keeps its tasks anyway.
@@ -165,7 +167,7 @@ def _bind_own_directories(ctx: ServiceContext, slot: Slot, task: Task, wants: li
             if task.volume_ids and volume.id not in task.volume_ids:
                 task = ctx.plan.draft.get(Task, task.id) or task
                 slot.put(ctx.plan.put(replace(task, volume_ids=(*task.volume_ids, volume.id))))
-            ctx.plan.objects_left -= not volume.is_remote
+            ctx.plan.objects_left -= 0 if volume.is_remote else 2
 
 
 def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:
@@ -173,7 +175,7 @@ def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:
     timed = [(task, ctx.volumes.get(task.revision_id)) for task in slot.live if waits_with_timeout(task)]
     found = [(task, each, each.find(task)) for task, each in timed if each and each.cluster.volumes_migrated]
     waits = [(task, each, wait) for task, each, wait in found if wait and wait.limit_ns != FOREVER_NS]
-    if not waits or any(_still_runs(each, wait) for _, each, wait in waits):
+    if not waits or any(each.still_runs(wait) for _, each, wait in waits):
         ctx.tracker.data_awaited_since_ms.pop(slot.key, None)
         if waits:
             ctx.plan.wake_at(ctx.plan.now_ms + PAUSED_CHECK_MS)
@@ -189,23 +191,6 @@ def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:
     for task in slot.tasks:
         if (now := ctx.plan.draft.get(Task, task.id)) is not None and now != task:
             slot.put(now)
-
-
-def _still_runs(volumes: Waits, wait: Wait) -> bool:
-    """Tell whether a task that is meant to run has an awaited binding, on a node that is up."""
-    view, awaited = volumes.view, ((want, volume) for want in wait.wants for volume in want.volumes)
-    return any(
-        task.desired_state.wants_up and not is_silent(view, task) and _has_binding(volumes, task, want)
-        for want, volume in awaited
-        for task, _ in mounts_of(view, volume, view.tasks_on(volume.home))
-    )
-
-
-def _has_binding(volumes: Waits, task: Task, want: Want) -> bool:
-    revision = volumes.view.get(Revision, task.revision_id)
-    if revision is None or want.binding is None:
-        return task.service_id == volumes.service_id
-    return any(each.binding.id == want.binding.id for each in bound_mounts(volumes.view, revision.spec, task))
 
 
 def withdraw_releases(draft: Draft, service: Service) -> None:

@@ -66,7 +66,7 @@ def _drop_replacement(ctx: ServiceContext, slot: Slot, task: Task) -> None:
 
 
 def _state_of(ctx: ServiceContext, task: Task, is_served: Callable[[], bool]) -> SilenceState:
-    if awaits_data(task) or keeps_address(task):
+    if (awaits_data(task) and task.status.state >= TaskState.ASSIGNED) or keeps_address(task):
         return SilenceState.KEPT
     node = ctx.plan.node(task.node_id)
     if node is None or not ctx.plan.is_down(node.id) or node.spec.availability is Availability.DRAIN:

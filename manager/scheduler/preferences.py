@@ -47,14 +47,18 @@ class NearDataOfSidecars:
 
     def __init__(self) -> None:
         self._nodes: tuple[frozenset[str], ...] = ()
+        self._closed: frozenset[str] = frozenset()
 
     def prepare(self, group: TaskGroup) -> Hashable:
-        """It applies to owners whose sidecars have data."""
+        """It applies to owners whose sidecars have data, or cannot get new volumes everywhere."""
         self._nodes = tuple(each.data_nodes for each in group.sidecars if each.data_nodes)
-        return self._nodes
+        self._closed = frozenset[str]().union(*(each.closed_nodes for each in group.sidecars))
+        return (self._nodes, self._closed) if self._nodes or self._closed else None
 
     def tier(self, info: NodeInfo) -> int:
-        """Count the sidecars whose data a node lacks."""
+        """Count the sidecars whose data a node lacks. One on which a sidecar cannot run comes last."""
+        if info.node.id in self._closed:
+            return len(self._nodes) + 1
         return sum(info.node.id not in ids for ids in self._nodes)
 
 

@@ -28,6 +28,8 @@ class Sidecar(NamedTuple):
     """The nodes that have all of its data; None if it has none."""
     waits_for_data: bool
     """Whether it would rather wait than run on another node."""
+    closed_nodes: frozenset[str] = frozenset()
+    """The nodes that cannot give it new volumes."""
 
 
 def sidecar_services(view: View, owner: str) -> list[Service]:
@@ -61,7 +63,9 @@ def _read(view: View, service: Service) -> Sidecar:
         return Sidecar(service, revision, task, None, False)
     wants = volumes.of(task or first)
     held = volumes.held(wants) if task else []
-    return Sidecar(service, revision, task, common_homes(held or wants), bool(held))
+    closed = frozenset(() if held else volumes.closed_nodes(task or first, wants))
+    nodes = common_homes(held or wants)
+    return Sidecar(service, revision, task, nodes and nodes - closed, bool(held), closed)
 
 
 def owner_service(view: View, spec: ServiceSpec) -> Service | None:

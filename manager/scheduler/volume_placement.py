@@ -13,11 +13,11 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from covey.derived.waits import Wait
+from covey.derived.waits import VolumeWait
 from covey.derived.wanted_volumes import WaitCause, Want, common_homes
 from covey.model.binding_owners import CLUSTER
 from covey.model.names import listed
-from covey.model.objects import Task, Volume
+from covey.model.objects import Task
 from covey.model.reasons import TaskReason
 from covey.model.services.timeline import may_have_run
 from covey.model.states import Availability, UpdateOrder
@@ -228,9 +228,11 @@ class VolumePlacer:
 
     def _tiers(self, task: Task, wants: Sequence[Want]) -> Iterator[DataNodes]:
         """Yield the nodes to try one after the other: first those with a directory that no other slot has."""
-        volumes, found = self._volumes, [(want, e) for want in wants for e in self._directories(task, want)]
-        closing = [e for want, e in found if not want.usable_on(e.home) and volumes.closes(want, e)]
-        closed = frozenset(each.home for each in closing)
+        volumes, closing = self._volumes, self._volumes.closed_nodes(task, wants)
+        found, closed = (
+            [(want, e) for want in wants for e in volumes.directories(task, want)],
+            frozenset(closing),
+        )
         spare = [
             e
             for want, e in found
@@ -254,14 +256,7 @@ class VolumePlacer:
         is_exclusive = volumes.is_database and any(e.writes and is_common(e.mounts[0]) for e in wants)
         old = frozenset(each.home for _, each in found if each.state is OLD and is_folder(each.name))
         yield from [DataNodes(None, closed | old, is_exclusive)] if old else ()
-        yield DataNodes(None, closed, is_exclusive, names=listed(sorted({each.name for each in closing})))
-
-    def _directories(self, task: Task, want: Want) -> Sequence[Volume]:
-        """List the volumes that the nodes have of a want's name."""
-        view = self._volumes.view
-        if not depends_on_node(want.mounts[0]):
-            return view.volumes_named(want.name)
-        return [e for n in view.nodes for e in view.volumes_at(n.id, self._volumes.name_on(want, task, n))]
+        yield DataNodes(None, closed, is_exclusive, names=listed(sorted({*closing.values()})))
 
     def _preferred(self, wants: Sequence[Want]) -> Iterator[frozenset[str]]:
         """Yield the sets of nodes that suit the connected services, the most important first, and their standbys."""
@@ -318,7 +313,7 @@ class VolumePlacer:
             text = self._texts.text(task, wait, *self._obstacle(task, wants, wait))
             self._writer.explain(task, text, wait_reason(wait), missing_data(self._volumes, wait))
 
-    def _obstacle(self, task: Task, wants: Sequence[Want], wait: Wait) -> Reason:
+    def _obstacle(self, task: Task, wants: Sequence[Want], wait: VolumeWait) -> Reason:
         """Say why the home of a volume cannot take a task."""
         if wait.cause not in (WaitCause.HOME, WaitCause.APART):
             return Reason("")

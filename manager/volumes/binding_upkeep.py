@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey.derived.bindings import bound_slots, is_separate, may_name, placed, uses_own_node
 from covey.derived.related import Related
-from covey.model.binding_owners import CLUSTER, owning_service, owning_slot, slot_owner
+from covey.model.binding_owners import CLUSTER, is_of_node, owning_service, owning_slot, slot_owner
 from covey.model.objects import Binding, BindingUser, Revision, Service, Task, Volume, binding_id
 from covey.model.specs import ServiceSpec
 from covey.model.updates.stable_revision import stable_revision
@@ -86,7 +86,8 @@ def note_dropped_mounts(draft: Draft, service: Service, tasks: Iterable[Task]) -
     specs = (stable_revision(draft, service).spec, *(each.spec for each in revisions if each is not None))
     mounts = [each for spec in specs for each in spec.task.container.mounts]
     for binding in bindings:
-        targets = {each.target for each in mounts if may_name(each, binding.name)}
+        in_scope = is_of_node(binding) == uses_own_node(specs[0])
+        targets = {each.target for each in mounts if in_scope and may_name(each, binding.name)}
         users = (
             each if each.service != service.name or each.target in targets else BindingUser(service.name)
             for each in binding.users

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from covey.derived.waits import ENDS_BY_ITSELF, Wait, Waits
+from covey.derived.waits import ENDS_BY_ITSELF, VolumeWait, Waits
 from covey.derived.wanted_volumes import WaitCause, common_homes
 from covey.errors import FailedPrecondition
 from covey.model.data_waits import awaits_data
@@ -23,7 +23,7 @@ from manager.volumes.homes import volumes_of
 from manager.volumes.restores import accept_restores
 from manager.volumes.upgrade import require_migrated
 
-_Waiting = tuple[Task, Waits, Wait]
+_Waiting = tuple[Task, Waits, VolumeWait]
 
 
 def start_empty(draft: Draft, service_id: str, slot: int | None = None, now_ns: int = 0) -> list[Task]:
@@ -54,7 +54,7 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None, now_ns: 
     return sorted(released, key=lambda task: task.slot)
 
 
-def _release(draft: Draft, task: Task, waits: Waits, wait: Wait, now_ns: int) -> Task:
+def _release(draft: Draft, task: Task, waits: Waits, wait: VolumeWait, now_ns: int) -> Task:
     name = f"{waits.spec.name}.{task.slot}"
     if writers := sorted({each for want in wait.wants for each in waits.decided_by(want)}):
         raise FailedPrecondition(
@@ -87,7 +87,9 @@ def _would_wait(view: View, service: Service, tasks: Sequence[Task]) -> Iterator
     if group is None or (waits := group.volumes) is None:
         return
     group.confinement = None  # its owner may be stopped as well, and would follow the data
-    for task in {(e.slot, e.node_id * waits.uses_own_node): e for e in sorted(tasks, key=age_key)}.values():
+    for task in {
+        (e.slot, e.node_id if waits.uses_own_node else ""): e for e in sorted(tasks, key=age_key)
+    }.values():
         wait = waits.find(task)
         homes = filter(None, (view.get(Node, id) for id in common_homes(wait.wants if wait else ()) or ()))
         if wait and not (

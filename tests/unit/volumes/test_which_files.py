@@ -19,6 +19,7 @@ from covey.model.objects import (
     location_id,
 )
 from covey.model.one_offs import as_one_off, on_node
+from covey.model.reasons import TaskReason
 from covey.model.specs import FOREVER_NS, ClusterSpec, DataWait, Mount
 from covey.model.states import (
     AdviceKind,
@@ -126,11 +127,12 @@ def test_a_global_task_waits_for_its_vanished_files_and_starts_empty_on_the_same
     )
 
 
-def test_a_global_task_does_not_get_old_files() -> None:
+@pytest.mark.parametrize("volume", [DATA, READ])
+def test_a_global_task_does_not_get_old_files(volume: Mount) -> None:
     cluster = DataCluster()
     cluster.volume("b", "data", used=True)
     cluster.write(lambda draft: records.supersede(draft, cluster.location("b"), None))
-    id = cluster.deploy("each", "mode=global")
+    id = cluster.deploy("each", "mode=global", volume)
     assert (sorted(cluster.where(id)), cause(cluster, id)) == (["a", "c"], WaitCause.OLD_FILES)
     cluster.start_empty(id)
     cluster.run(2)
@@ -204,6 +206,42 @@ def test_a_reader_cannot_give_up_the_files_of_a_writer() -> None:
     assert cluster.where(reader) == cluster.where(writer) == ["a"]
 
 
+def test_a_reader_can_be_started_empty_if_the_writer_has_nothing_to_start() -> None:
+    cluster = DataCluster()
+    writer, reader = cluster.deploy_on_c(), cluster.deploy("proxy", "", READ)
+    cluster.scale(writer, 0)
+    cluster.run(1)
+    lose(cluster, "c")
+    cluster.start_empty(reader)
+    cluster.run(6)
+    assert (cluster.where(reader), cluster.homes()) == (["a"], {"": "a"})
+
+
+def test_a_pending_global_task_goes_with_its_node() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy("each", "mode=global")
+    cluster.lose_volume("b", "data")
+    cluster.crash(id)
+    cluster.run(6)
+    cluster.remove_node("b")
+    cluster.run(2)
+    assert sorted({each.node_id for each in cluster.tasks(id)}) == ["a", "c"]
+
+
+def test_an_owner_avoids_the_nodes_on_which_its_sidecar_cannot_start_empty() -> None:
+    cluster = DataCluster()
+    cluster.only("c")
+    owner, spec = cluster.create(replace(FRESH, name="app")), with_mounts(replace(FRESH, name="side"), DATA)
+    sidecar = cluster.create(replace(spec, task=replace(spec.task, network_of="app")))
+    cluster.run(2)
+    cluster.only("a", "b", "c")
+    cluster.volume("a", "data", used=True)
+    lose(cluster, "c", 2)
+    cluster.start_empty(sidecar)
+    cluster.run(8)
+    assert cluster.where(owner) == cluster.where(sidecar) == ["b"]
+
+
 def test_a_reader_that_constraints_keep_off_all_writers_can_be_started_empty() -> None:
     cluster = DataCluster()
     cluster.deploy("each", "mode=global constraint=node.hostname==a")
@@ -269,6 +307,18 @@ def test_a_new_binding_awaits_the_first_report_of_each_node_that_is_up() -> None
     cluster.volume("c", "data", used=True)
     cluster.run(1)
     assert cluster.where(id) == ["c"]
+
+
+def test_a_global_task_gets_the_files_that_a_new_host_has_brought() -> None:
+    cluster = DataCluster()
+    cluster.silent.add("c")
+    cluster.write(lambda draft: draft.put(replace(draft.get(Node, "c"), awaits_volumes=True)))
+    id = cluster.deploy("each", "mode=global")
+    assert cluster.location("c") is None
+    cluster.silent.clear()
+    cluster.volume("c", "data", used=True, mark=VolumeMark("earlier", 0, 7))
+    cluster.run(1)
+    assert (len(cluster.where(id)), cluster.binding("data", "@c").volume_id) == (3, "earlier")
 
 
 def test_while_a_node_is_unheard_only_an_empty_start_binds_a_name() -> None:
@@ -388,6 +438,20 @@ def test_no_wait_runs_for_a_replica_that_finds_no_room_beside_the_others() -> No
     id = cluster.deploy("web", "replicas=2 cpus=2 data-wait=1s")
     cluster.wait(100)
     assert (cluster.where(id), cluster.nodes_with()) == (["a"], ["a"])
+    assert cluster.waiting(id)[0].status.reason == TaskReason.AWAITS_DATA_FOREVER
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.run(4)
+    assert cluster.where(id) == ["b"]
+
+
+def test_a_limited_wait_lets_an_update_to_other_constraints_complete() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "data-wait=10s")
+    cluster.change(id, "constraint=node.hostname==a")
+    cluster.run(9)
+    assert cluster.where(id) == ["c"]
+    cluster.run(4)
+    assert cluster.where(id) == ["a"]
 
 
 # --- sharing ---
