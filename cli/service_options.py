@@ -134,7 +134,7 @@ SINGLE_OPTIONS = (
         "--volume-sharing",
         ParsedType("mode", VOLUME_SHARING.checked),
         "How replicas use a local volume: shared (one copy, so all run on its node), separate (a copy on each node), "
-        "exclusive (one server at a time, like a database), or auto (shared if another service mounts it too). "
+        "exclusive (one server at a time, like a database), or auto (the same as shared). "
         "[default: auto]",
     ),
     SingleOption(

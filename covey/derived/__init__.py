@@ -3,6 +3,8 @@
 The functions are pure. Managers, the gateway and commands share them. Other subjects are in `covey.model`.
 
 * `copy_state`: the state of a copy of a volume, which decides whether tasks use it, and the table of transitions.
+* `bindings`: which volumes a service has; `related`: the lookups for that.
+* `wanted_volumes`: which files a task gets; `waits`: why it waits for them, and for how long.
 * `known_copies`: all copies of a volume's data, on nodes and in backups, the best first.
 * `copy_advice`: how to get data back, from that list.
 * `lost_data`: the slots that have data on a lost node, and its backups.

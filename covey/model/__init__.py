@@ -28,10 +28,11 @@ Begin with the first row. The other modules are pure functions and small types t
 | images | `images` |
 | networks | `networks` |
 | routes, and who may connect | `routing` |
-| nodes | `nodes` |
+| nodes | `nodes`, `node_names` |
 | the cluster | `cluster` |
 | diagnosis | `diagnosis` |
-| volumes | `volumes`, `missing_data`, `volume_moves`, `volume_doubts`, `standbys`, `project_data` |
+| volumes | `volumes`, `volume_states`, `volume_marks`, `binding_owners`, `volume_moves`, `standbys`, `project_data` |
+| tasks that wait for their data | `data_waits`, `data_reports` |
 | backups | `backups`, `chosen_backups` |
 | volumes of several tasks | `volume_sharing`, `database_files` |
 | where files are kept, and what a change does to them | `storage`, `risks`, `rewinds` |

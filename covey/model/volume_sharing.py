@@ -1,4 +1,4 @@
-"""The option `--volume-sharing`: whether the replicas of a service use one copy of a volume, or one per node. Pure."""
+"""The option `--volume-sharing`: whether the replicas of a service share a volume, or each has its own. Pure."""
 
 from covey.errors import InvalidArgument
 

@@ -4,6 +4,9 @@ A `Volume` is one directory of one node, its *home*. A `Binding` says which volu
 `covey.model.volume_states` has the states of a volume, and `covey.derived.bindings` reads which a service has.
 
 * `records`: every change of a volume or of what a binding names, checked against the table of states.
+* `binder`: stores which volumes a task gets; `binding_upkeep`: keeps bindings in line with their service's spec.
+* `homes`: asks the rules of `covey.derived` by the store's indexes; `removal_order`: which slots scaling down removes.
+* `data_notes`: what users are told of a service that waits for its data, or went on without it.
 * `reports`: what nodes say of their directories, and what becomes of these when a node is silent or removed.
 * `doubts`: what the store no longer knows after it has gone back in time.
 * `mounts`: which tasks of a node have which volumes.
