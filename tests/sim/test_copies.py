@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from covey.derived.known_copies import KnownCopies
 from covey.model import volume_marks
-from covey.model.assignments import ReportedVolume
 from covey.model.objects import Volume
 from covey.model.states import VolumeFault
 from manager.control import node_recovery
@@ -21,6 +20,11 @@ from tests.sim.planted import Plant, assert_detected
 
 def test_the_newest_copy_survives_and_the_advice_ends_on_it() -> None:
     assert run_seeds(1, 2, "copies") == []
+
+
+@pytest.mark.campaign
+def test_no_backup_or_task_gets_an_old_disk_before_the_leader_knows_of_it() -> None:
+    assert run_seeds(813543, 1, "copies") == []
 
 
 @pytest.mark.campaign
@@ -72,8 +76,8 @@ def say_nothing_of_copies(patch: pytest.MonkeyPatch) -> None:
 def compare_no_stamps(patch: pytest.MonkeyPatch) -> None:
     fault_of = volume_marks.fault_of
 
-    def lenient(volume: Volume, directory: ReportedVolume | None) -> VolumeFault:
-        return fault_of(replace(volume, stamp=0), directory)
+    def lenient(volume: Volume, *rest: object) -> VolumeFault:
+        return fault_of(replace(volume, stamp=0), *rest)
 
     for module in [each for each in list(sys.modules.values()) if vars(each).get("fault_of") is fault_of]:
         patch.setattr(module, "fault_of", lenient)
