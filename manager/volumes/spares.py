@@ -277,12 +277,6 @@ def note_chosen_backups(draft: Draft, volume: Volume, chosen: Mapping[str, Backu
         draft.put(replace(each, chosen_at_ns=backup.at_ns, chosen_id=backup.id))
 
 
-def note_gone_back(draft: Draft, volume: Volume) -> None:
-    """Record that the last backups of a volume may have been made of an old disk, since only its standby told that."""
-    for series in series_with(draft.all(BackupSeries), volume.id):
-        draft.put(replace(series, is_doubtful=True))
-
-
 def forget_node(draft: Draft, node_id: str) -> None:
     """Delete the records of a node that is removed."""
     for spare in draft.find(SpareCopy, BY_NODE, node_id):
