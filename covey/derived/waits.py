@@ -50,7 +50,7 @@ ENDS_BY_ITSELF = (WaitCause.BUSY, WaitCause.UNREPORTED, WaitCause.UPGRADE)
 """No limit and no empty start ends a wait with these causes."""
 
 
-class VolumeWait(NamedTuple):
+class WaitForData(NamedTuple):
     """Why a task waits for a `volume`, which has no id if there is no record of it, and for at most `limit_ns`.
 
     `wants` are what an empty start would give up. `others` are the volumes to choose from, or those on other nodes.
@@ -117,7 +117,7 @@ def is_on_server(mount: Mount) -> bool:
 class Waits(WantedVolumes):
     """Also knows what keeps the tasks of one spec from the volumes that they want."""
 
-    def find(self, task: Task, wants: Sequence[Want] | None = None) -> VolumeWait | None:
+    def find(self, task: Task, wants: Sequence[Want] | None = None) -> WaitForData | None:
         """Say what a task waits for, given that it is on a silent node, or has found none. None: it is not its data."""
         wants = self.of(task) if wants is None else wants
         wait = self.for_server(task) or self._for_binding(task, wants) or self._for_volumes(wants)
@@ -133,7 +133,7 @@ class Waits(WantedVolumes):
         is_kept = limit_ns == FOREVER_NS or (not is_drained and self.still_runs(wait))
         return wait if is_kept else wait._replace(limit_ns=limit_ns)
 
-    def still_runs(self, wait: VolumeWait) -> bool:
+    def still_runs(self, wait: WaitForData) -> bool:
         """Tell whether a task that is meant to run has an awaited binding, on a node that is up.
 
         The service's own tasks do not count where its new constraints exclude them: they wait to be replaced.
@@ -153,7 +153,7 @@ class Waits(WantedVolumes):
             return task.service_id == self.service_id
         return any(e.binding.id == want.binding.id for e in bound_mounts(self.view, revision.spec, task))
 
-    def _for_binding(self, task: Task, wants: Sequence[Want]) -> VolumeWait | None:
+    def _for_binding(self, task: Task, wants: Sequence[Want]) -> WaitForData | None:
         if not (blocked := [each for each in wants if each.obstacle is not None]):
             return None
         want = blocked[0]
@@ -162,16 +162,16 @@ class Waits(WantedVolumes):
         if want.obstacle is not WaitCause.UNHEARD:
             others = list(want.volumes)
         home = own_node(self.spec, task) if want.obstacle is WaitCause.OLD_FILES else ""
-        return VolumeWait(want.obstacle, Volume(name=want.name, home=home), wants=blocked, others=others)
+        return WaitForData(want.obstacle, Volume(name=want.name, home=home), wants=blocked, others=others)
 
-    def _for_volumes(self, wants: Sequence[Want]) -> VolumeWait | None:
+    def _for_volumes(self, wants: Sequence[Want]) -> WaitForData | None:
         held = self.held(wants)
         if unusable := [e for e in held if not any(volume.state in USABLE for volume in e.volumes)]:
             want = min(unusable, key=lambda each: each.volumes[0].state)
             volume, bindings = want.volumes[0], self.view.lookup(Binding, "volume", want.name)
             others = rivals(self.view.volumes_named(want.name), bindings) if volume.state is IN_DOUBT else ()
             lost = [each for each in held if each in unusable or not any(map(self.can_take, each.volumes))]
-            return VolumeWait(_CAUSES[volume.state], volume, want.binding, wants=lost, others=others)
+            return WaitForData(_CAUSES[volume.state], volume, want.binding, wants=lost, others=others)
         if not held:
             return None
         lost = [each for each in held if not any(map(self.can_take, each.volumes))]
@@ -179,7 +179,7 @@ class Waits(WantedVolumes):
         volume = min(want.volumes, key=lambda each: (each.home not in homes, each.state not in USABLE))
         others = [each.volumes[0] for each in held if volume.home not in each.homes]
         cause = WaitCause.APART if others and not lost else WaitCause.HOME
-        return VolumeWait(cause, volume, want.binding, wants=lost or held, others=others)
+        return WaitForData(cause, volume, want.binding, wants=lost or held, others=others)
 
     def can_take(self, volume: Volume) -> bool:
         """Tell whether the home of a volume could take a task, if it had the room."""
@@ -256,12 +256,12 @@ class Waits(WantedVolumes):
             and is_silent(self.view, each)
         ]
 
-    def for_server(self, task: Task) -> VolumeWait | None:
+    def for_server(self, task: Task) -> WaitForData | None:
         """Say which silent node a database on a file server waits for."""
         for each in self.silent_servers(task):
             node = self.view.get(Node, each.node_id) or Node()
             name = volume_name(self.served_mounts[0], self.spec, each, node)
-            return VolumeWait(WaitCause.SERVER, Volume(name=name, home=node.id, home_name=node_name(node)))
+            return WaitForData(WaitCause.SERVER, Volume(name=name, home=node.id, home_name=node_name(node)))
         return None
 
 
@@ -279,7 +279,7 @@ def waits_of(view: StoredObjects, service: Service, revision: Revision) -> Waits
     return waits if waits.mounts or waits.served_mounts else None
 
 
-def why_waiting(view: StoredObjects, task: Task) -> VolumeWait | None:
+def why_waiting(view: StoredObjects, task: Task) -> WaitForData | None:
     """Say why a task waits for its data, with the advice; None if it does not."""
     is_held_up = task.status.reason in (TaskReason.AWAITS_MOVE, TaskReason.AWAITS_RESTORE)
     if not (awaits_data(task) or (is_held_up and task.desired_state.wants_up)):
@@ -296,7 +296,7 @@ def why_waiting(view: StoredObjects, task: Task) -> VolumeWait | None:
     )
 
 
-def keeping_advice(waits: Waits, wait: VolumeWait) -> Iterator[Advice]:
+def keeping_advice(waits: Waits, wait: WaitForData) -> Iterator[Advice]:
     """Yield the ways out of a wait that need no other copy, and give up nothing. The best comes first."""
     volume, node = wait.volume, waits.view.get(Node, wait.volume.home)
     if volume.operation is not None:
@@ -327,7 +327,7 @@ def _moves(volume: Volume, others: Iterable[Volume]) -> Iterator[Advice]:
             return
 
 
-def choices(waits: Waits, wait: VolumeWait) -> list[Volume]:
+def choices(waits: Waits, wait: WaitForData) -> list[Volume]:
     """List the files that `covey volume use` could give a waiting task."""
     if wait.cause is WaitCause.OLD_FILES:
         return [e for e in waits.view.volumes_at(wait.volume.home, wait.volume.name) if e.state is OLD]
@@ -335,13 +335,13 @@ def choices(waits: Waits, wait: VolumeWait) -> list[Volume]:
     return [each for each in found if has_directory(each) and not _is_down(waits.view, each)]
 
 
-def older_advice(waits: Waits, wait: VolumeWait) -> list[Advice]:
+def older_advice(waits: Waits, wait: WaitForData) -> list[Advice]:
     """Return the advice to accept the files of a volume that has gone back. Any other copy may be newer."""
     found = choices(waits, wait) if wait.cause is WaitCause.MISSING else ()
     return [Advice(AdviceKind.USE, volume=each.name, node_id=each.home) for each in found]
 
 
-def empty_advice(waits: Waits, wait: VolumeWait) -> list[Advice]:
+def empty_advice(waits: Waits, wait: WaitForData) -> list[Advice]:
     """Return the empty starts that would end a wait: of the task's service, or of those that write its files."""
     others = sorted({name for each in wait.wants for name in waits.decided_by(each)})
     services = () if wait.cause in ENDS_BY_ITSELF else others or [waits.spec.name]

@@ -2,7 +2,7 @@
 
 from covey.derived.bindings import home_of
 from covey.derived.known_copies import KnownCopies
-from covey.derived.waits import VolumeWait, Waits, empty_advice, keeping_advice, older_advice
+from covey.derived.waits import WaitForData, Waits, empty_advice, keeping_advice, older_advice
 from covey.derived.wanted_volumes import WaitCause
 from covey.model.names import listed, node_name
 from covey.model.objects import Advice, MissingData, Node, Task, Volume
@@ -25,7 +25,7 @@ _FAULTS = {
 }
 
 
-def wait_reason(wait: VolumeWait) -> TaskReason:
+def wait_reason(wait: WaitForData) -> TaskReason:
     """Return the reason that belongs to the text of a wait."""
     if (operation := wait.volume.operation) is not None:
         return TaskReason.AWAITS_MOVE if operation.kind is OperationKind.MOVE else TaskReason.AWAITS_RESTORE
@@ -34,7 +34,7 @@ def wait_reason(wait: VolumeWait) -> TaskReason:
     return TaskReason.AWAITS_DATA_FOREVER if wait.limit_ns == FOREVER_NS else TaskReason.AWAITS_DATA
 
 
-def missing_data(waits: Waits, wait: VolumeWait) -> MissingData | None:
+def missing_data(waits: Waits, wait: WaitForData) -> MissingData | None:
     """Return what a waiting task reports in `Task.missing_data`."""
     if wait_reason(wait) not in (TaskReason.AWAITS_DATA, TaskReason.AWAITS_DATA_FOREVER):
         return None
@@ -49,7 +49,7 @@ class WaitTexts:
     def __init__(self, waits: Waits, known: KnownCopies) -> None:
         self._waits, self._known = waits, known
 
-    def text(self, task: Task, wait: VolumeWait, obstacle: str = "", remedy: str = "") -> str:
+    def text(self, task: Task, wait: WaitForData, obstacle: str = "", remedy: str = "") -> str:
         """Say why a task waits, and the ways out. `obstacle` is why the home cannot take it, and `remedy` fixes that."""
         volume, node = wait.volume, home_of(self._waits.view, wait.volume)
         if wait.cause in (WaitCause.BUSY, WaitCause.UNREPORTED, WaitCause.UPGRADE):
@@ -67,7 +67,7 @@ class WaitTexts:
         fact = self._fact(wait, node, "down" if is_down else obstacle)
         return f"waits for its data{limit and ', and starts without it'}{limit}: {fact}; hint: {hint}"
 
-    def _held_up(self, wait: VolumeWait) -> str:
+    def _held_up(self, wait: WaitForData) -> str:
         volume, service = wait.volume, self._waits.spec.name
         if wait.cause is WaitCause.UPGRADE:
             return (
@@ -84,7 +84,7 @@ class WaitTexts:
         what = "prepared for its standby" if is_restarting(volume) else f"moved to node {target}"
         return f"waits while volume {volume.name} is {what}"
 
-    def _fact(self, wait: VolumeWait, node: Node, obstacle: str) -> str:
+    def _fact(self, wait: WaitForData, node: Node, obstacle: str) -> str:
         volume, what = wait.volume, _what(wait.volume)
         others = listed(sorted(self._home(each) for each in wait.others if each.id != volume.id))
         if wait.cause in (WaitCause.IN_DOUBT, WaitCause.UNHEARD):
@@ -100,7 +100,7 @@ class WaitTexts:
             obstacle = f"but {listed(apart)}" if apart else "it cannot take the task"
         return f"{what} is on node {node_name(node)} ({obstacle})"
 
-    def _doubts(self, wait: VolumeWait, others: str) -> str:
+    def _doubts(self, wait: WaitForData, others: str) -> str:
         volume, names = wait.volume, self._known.node_names
         facts = [f"the backup has it on node {self._home(volume)}"] if volume.id else []
         if volume.fault:
@@ -117,7 +117,7 @@ class WaitTexts:
         is_removed = self._waits.view.get(Node, volume.home) is None
         return volume.home_name if is_removed else self._known.node_names.shown(volume.home)
 
-    def _choices(self, task: Task, wait: VolumeWait, remedy: str) -> str:
+    def _choices(self, task: Task, wait: WaitForData, remedy: str) -> str:
         volume, names, advice = wait.volume, self._known.node_names, list(keeping_advice(self._waits, wait))
         is_activated = any(each.kind is AdviceKind.ACTIVATE_NODE for each in advice)
         ways = ["" if is_activated else remedy, *(advice_text(each, names) for each in advice)]
@@ -141,7 +141,7 @@ class WaitTexts:
             f"(covey node rm {names.typed(node_id)})"
         )
 
-    def _if_down(self, task: Task, wait: VolumeWait, node: Node) -> str:
+    def _if_down(self, task: Task, wait: WaitForData, node: Node) -> str:
         volume, names, name = wait.volume, self._known.node_names, node_name(node)
         start = f"upgrade {name}, whose release is too old" if is_refused(node) else f"start {name} again"
         lost = f"{start}, which loses nothing; if {name} is lost for good, "
@@ -159,7 +159,7 @@ class WaitTexts:
             f"there is no scheduled backup, so {advice_text(archive, self._known.node_names)}"
         )
 
-    def _folder_start(self, wait: VolumeWait) -> str:
+    def _folder_start(self, wait: WaitForData) -> str:
         command = advice_command(empty_advice(self._waits, wait)[0], self._known.node_names)
         return f"copy the folder to another node and start there ({command})"
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from covey.derived.bindings import bound_mounts
 from covey.derived.known_copies import KnownCopies
-from covey.derived.waits import ENDS_BY_ITSELF, VolumeWait, Waits, is_silent
+from covey.derived.waits import ENDS_BY_ITSELF, WaitForData, Waits, is_silent
 from covey.derived.wanted_volumes import Want, common_homes
 from covey.model.binding_owners import services_of
 from covey.model.data_waits import awaits_data, waits_for_ever
@@ -131,7 +131,7 @@ def _keep_on_silent_node(
 
 def _wait_on_silent_node(
     ctx: ServiceContext, volumes: Waits, task: Task, wants: list[Want]
-) -> VolumeWait | None:
+) -> WaitForData | None:
     """Return the wait of a task whose own node is silent, and the only one with some of its data.
 
     It does not stay on a drained node, nor need it in a mass silence, in which the node keeps its tasks anyway.

@@ -13,7 +13,7 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from covey.derived.waits import VolumeWait
+from covey.derived.waits import WaitForData
 from covey.derived.wanted_volumes import WaitCause, Want, common_homes
 from covey.model.binding_owners import CLUSTER
 from covey.model.names import listed
@@ -313,7 +313,7 @@ class VolumePlacer:
             text = self._texts.text(task, wait, *self._obstacle(task, wants, wait))
             self._writer.explain(task, text, wait_reason(wait), missing_data(self._volumes, wait))
 
-    def _obstacle(self, task: Task, wants: Sequence[Want], wait: VolumeWait) -> Reason:
+    def _obstacle(self, task: Task, wants: Sequence[Want], wait: WaitForData) -> Reason:
         """Say why the home of a volume cannot take a task."""
         if wait.cause not in (WaitCause.HOME, WaitCause.APART):
             return Reason("")

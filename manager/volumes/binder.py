@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from covey.derived.bindings import home_of, placed
 from covey.derived.known_copies import down_at_ns, is_out_of_reach
 from covey.derived.lost_data import is_member
-from covey.derived.waits import VolumeWait, Waits, choices, is_silent
+from covey.derived.waits import WaitForData, Waits, choices, is_silent
 from covey.derived.wanted_volumes import WaitCause, Want, WantedVolumes, common_homes
 from covey.model.binding_owners import node_owner
 from covey.model.data_waits import counted_state
@@ -155,7 +155,7 @@ class Binder:
             self._wanted.forget(want.name)
         return binding or records.bind(self._draft, owner, want.volumes[0])
 
-    def release(self, task: Task, wait: VolumeWait) -> bool:
+    def release(self, task: Task, wait: WaitForData) -> bool:
         """Let a task go on without what it waits for. Returns False if no node has room for an empty volume."""
         draft, waits = self._draft, self._wanted
         assert isinstance(waits, Waits), "it has found the wait"

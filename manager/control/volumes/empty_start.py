@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from covey.derived.waits import ENDS_BY_ITSELF, VolumeWait, Waits
+from covey.derived.waits import ENDS_BY_ITSELF, WaitForData, Waits
 from covey.derived.wanted_volumes import WaitCause, common_homes
 from covey.errors import FailedPrecondition
 from covey.model.data_waits import awaits_data
@@ -23,7 +23,7 @@ from manager.volumes.homes import volumes_of
 from manager.volumes.restores import accept_restores
 from manager.volumes.upgrade import require_migrated
 
-_Waiting = tuple[Task, Waits, VolumeWait]
+_Waiting = tuple[Task, Waits, WaitForData]
 
 
 def start_empty(draft: Draft, service_id: str, slot: int | None = None, now_ns: int = 0) -> list[Task]:
@@ -54,7 +54,7 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None, now_ns: 
     return sorted(released, key=lambda task: task.slot)
 
 
-def _release(draft: Draft, task: Task, waits: Waits, wait: VolumeWait, now_ns: int) -> Task:
+def _release(draft: Draft, task: Task, waits: Waits, wait: WaitForData, now_ns: int) -> Task:
     name = f"{waits.spec.name}.{task.slot}"
     if writers := sorted({each for want in wait.wants for each in waits.decided_by(want)}):
         raise FailedPrecondition(
