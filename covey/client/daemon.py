@@ -142,7 +142,6 @@ class DaemonClient:
 
         A host with several addresses advertises `preferred_address`, unless another argument chooses one.
         The networks are encrypted, unless `plain_networks` is set, or they use a VPN and `encrypt_networks` is not.
-        Risky changes are refused, unless `warn_of_risky_changes` is set.
         """
         await self._require_options(encrypts_by_default=not encrypt_networks and not plain_networks)
         request = pb.InitRequest(
@@ -165,8 +164,9 @@ class DaemonClient:
             plain_networks=plain_networks,
             warn_of_risky_changes=warn_of_risky_changes,
         )
-        answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=_FOUNDING_S)
-        return from_message(answer, Initialised)
+        return from_message(
+            await self._channel.call(NodeDaemonService.init, request, _FOUNDING_S), Initialised
+        )
 
     async def _require_options(self, *, encrypts_by_default: bool) -> None:
         """Refuse a coveyd that would ignore options of `init`."""

@@ -12,5 +12,7 @@ The functions are pure. Managers, the gateway and commands share them. Other sub
 * `database_servers`: whether a task is a database server, and on which files; `server_programs`: those that are known.
 * `split_volumes`: databases and shared files that have separate copies on several nodes.
 * `replica_copies`: the separate copies that replicas have written, also those that scaling down has left.
+* `database_volumes`: a server's data directory, and which of its anonymous volumes needs a name.
+* `stack_volumes`: the volumes that a deploy cannot mount.
 * `copied_folder`: how the source of `covey volume copy-folder` is written.
 """

@@ -824,7 +824,7 @@ class NetworkSpec(Spec, frozen=True):
 
 
 class DataWait(Spec, frozen=True):
-    """How long tasks wait for the nodes that have their volumes: in services with one replica, and in all others."""
+    """How long tasks wait for the nodes that have their volumes: `others_ns` for `separate` replicas, else `single_ns`."""
 
     single_ns: Annotated[int, Option(label="data-wait", bounds=_DATA_WAIT)] = FOREVER_NS
     others_ns: Annotated[int, Option(label="data-wait", bounds=_DATA_WAIT)] = limits.data_wait_ns
@@ -861,8 +861,7 @@ class ClusterSpec(Spec, frozen=True):
 
     Without `address_pools_ipv6`, a pool of unique local addresses is derived from the id of the cluster.
 
-    Clusters that earlier releases created have no `data_wait` until somebody sets it. Their tasks wait for
-    `limits.data_wait_ns`, and leave a drained node at once.
+    A cluster has no `data_wait` until somebody sets it. That means `DataWait()`.
 
     With `autolock`, managers need the unlock key to start. An update turns it off with False; None keeps it as it is.
     An update without `docker` or `routes` keeps these, too.

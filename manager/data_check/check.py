@@ -20,7 +20,7 @@ from . import databases, nodes, paths, placement
 from .comparison import comparisons
 
 
-class Verdict(NamedTuple):
+class RiskReport(NamedTuple):
     """The `warnings` for a change. If it is a plan that would be refused, `code` accepts its risks."""
 
     warnings: list[str]
@@ -50,7 +50,7 @@ def check_change(
 
 def judge(
     draft: Draft, *, accepted: bool, code: str = "", plan: bool = False, others: Sequence[str] = ()
-) -> Verdict:
+) -> RiskReport:
     """Raise `FailedPrecondition` for a draft with risks, unless it is a `plan` or the cluster only warns of them.
 
     All are `accepted`, or else exactly those with the `code`, which a label of a changed service may have too. `others`
@@ -58,15 +58,15 @@ def judge(
     """
     risks = find_risks(draft)
     if not (texts := list(dict.fromkeys([*others, *(each.text for each in risks)]))):
-        return Verdict([])
+        return RiskReport([])
     needed = risk_code([*others, *(each.key for each in risks)])
     labels = (current_revision(draft, each).spec.labels.get(ACCEPT_RISK_LABEL) for each in _changed(draft))
     only_warns = any(each.spec.refuse_risky_changes is False for each in draft.all(Cluster))
     if accepted or only_warns or needed in (code, *labels):
         _settle(draft, risks)
-        return Verdict(texts)
+        return RiskReport(texts)
     if plan:
-        return Verdict(
+        return RiskReport(
             [*texts, f"this change is risky, so it needs --accept-risk, or the code {needed}"], needed
         )
     way_out = (

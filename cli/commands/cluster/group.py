@@ -99,8 +99,7 @@ def status(host: Host, form: str | ListTemplate) -> int:
     "--data-wait",
     type=ParsedType("duration", cluster_wait),
     help="How long tasks wait for the nodes that have their volumes, unless their service overrides it: a duration, "
-    "forever, or auto (forever with one replica, a shared volume or a volume per slot, "
-    f"else {duration_text(limits.data_wait_ns)}).",
+    f"forever, or auto ({duration_text(limits.data_wait_ns)} for replicas with separate volumes, else forever).",
 )
 @click.option(
     "--rebalance-after",
@@ -296,7 +295,7 @@ def _data_wait_text(wait: DataWait | None) -> str:
     if wait.single_ns == wait.others_ns:
         return wait_text(wait.single_ns)
     single, others = wait_text(wait.single_ns), wait_text(wait.others_ns)
-    return f"{single} with one replica, a shared volume or a volume per slot, else {others}"
+    return f"{others} for replicas with separate volumes, else {single}"
 
 
 def _status_text(status: ClusterStatus) -> str:

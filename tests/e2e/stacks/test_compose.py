@@ -191,6 +191,10 @@ def test_a_deploy_from_another_checkout_names_the_folder_with_the_data(
     said = other.covey("stack", "deploy", "-c", "compose.yaml", "shop", code=1).stderr
     assert f"the service has its files in {shop.path}/rows now" in said
     (other.path / "rows").mkdir()
-    said = other.covey("stack", "deploy", "-c", "compose.yaml", "shop").stderr
-    assert f"instead of its data in folder {shop.path}/rows" in said
-    assert f"has left its earlier data in folder {shop.path}/rows" in shop.dev.covey("cluster", "status")
+    shop.covey("exec", "shop_db", "touch", "/data/row")
+    deploy, risk = (
+        ("stack", "deploy", "-c", "compose.yaml", "shop"),
+        f"instead of its data in folder {shop.path}/rows",
+    )
+    shop.dev.until("the report of the write", lambda: risk in other.covey(*deploy, "--plan").stderr)
+    assert risk in other.covey(*deploy, code=1).stderr

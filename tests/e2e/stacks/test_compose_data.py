@@ -195,8 +195,8 @@ def test_services_stay_with_folders_and_shared_volumes(dev: DevCluster, tmp_path
         f"  {key}: {{image: '{dev.tools}', volumes: [{each}], {_QUICK}}}\n" for key, each in mounts.items()
     )
     (shop.path / "compose.yaml").write_text(f"services:\n{''.join(lines)}volumes: {{static: , certs: }}\n")
-    said = shop.compose("up", "-d")
-    assert all(word in said for word in ("shop_db stays on its node", "`:ro`", "`x-data-wait`"))
+    shop.compose("up", "-d")
+    shop.compose("exec", "db", "touch", "/pg/rows")
     assert len({dev.running(f"shop_{key}")[0].node for key in ("app", "certs", "proxy")}) == 1
     node = dev.running("shop_db")[0].node
     dev.create("crowd", "--replicas", "4", "--constraint", f"node.hostname=={node}", dev.tools)
@@ -228,7 +228,6 @@ def test_a_project_of_an_old_release_loses_nothing_unasked(tmp_path: Path) -> No
 
         said = shop.compose("up", "-d")
         assert "covey cp shop_db.1:/var/lib/postgresql/data FOLDER" in said
-        assert "shop_db stays on its node" in said
         shop.describe(*parts, note="changed")
         for words in (("up", "-d"), ("stop",), ("restart",)):
             assert "Continue and delete these files?" in _declined(shop, *words)
@@ -236,7 +235,7 @@ def test_a_project_of_an_old_release_loses_nothing_unasked(tmp_path: Path) -> No
         shop.covey("cp", "shop_db.1:/var/lib/postgresql/data", str(tmp_path / "saved"))
         assert (tmp_path / "saved/PG_VERSION").exists()
 
-        assert "this command deletes them" in shop.compose("up", "-d")
+        assert "this command deletes them" in shop.compose("up", "-d", "--accept-risk")
         assert shop.is_empty()
         shop.fill()
         assert "Warning" not in shop.compose("restart")
