@@ -212,7 +212,7 @@ _TASK_WORDS = (
     "| tables in force | the node has applied the tables of the task's networks |",
     "| volumes free | no task of the same slot, and none that is to stop, still runs with a named volume that this "
     "task writes to. With start-first, tasks of its own service count only if the volume holds a database. "
-    "A [database server](volumes.md#databases) also waits for any other one on its files |",
+    "A [database server](databases.md) also waits for any other one on its files |",
     "| failed | an action has failed for good |",
     "| stop | whether the container was asked to stop, and whether its grace period is over |",
     "| drain | the step before the stop signal. `ports open`: this node still forwards published ports to the task. "

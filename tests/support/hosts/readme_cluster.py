@@ -33,11 +33,11 @@ def readme_cluster(hosts: Hosts, package: Path, code: Path = ROOT) -> Iterator[N
     """Use the `covey` of `code`, and wait until all hosts serve `app.test`."""
     hosts.up(1, 2, 3)
     add = f"covey node add --package {shlex.quote(str(package))}"
-    encrypt = "" if code == ROOT else "--encrypt-networks"  # as in the README of 0.8.0
+    options = "" if code == ROOT else "--encrypt-networks --risky-changes refuse"  # as in the README of 0.8.0
     with certificate_authority(hosts) as ca:
         hosts.outside.run(f"""
             export PYTHONPATH={shlex.quote(str(code))}
-            {add} --init {encrypt} --risky-changes refuse root@192.0.2.1
+            {add} --init {options} root@192.0.2.1
             {add} --role manager root@192.0.2.2
             {add} --role manager root@192.0.2.3
             covey route acme enable --email you@example.com --agree-tos --directory {ca.directory} --ca-file {ca.ca_file}
