@@ -8,6 +8,7 @@ from covey.derived.wanted_volumes import WantedVolumes
 from covey.errors import FailedPrecondition
 from covey.model.backups import slot_name
 from covey.model.objects import Cluster
+from covey.model.states import VolumeFault
 from covey.model.updates.canaries import settings_revision_id
 from manager.backups import planner, restore_plan
 from manager.orchestrator import trials
@@ -74,10 +75,12 @@ def limit_at_the_promotion(patch: pytest.MonkeyPatch) -> None:
 
 
 def trust_the_backup(patch: pytest.MonkeyPatch) -> None:
-    """After a restore, slots return to the copies that the backup knows."""
+    """After a restore, slots return to the homes that the backup knows, and no node notices that the files have left."""
     patch.setattr(
         "manager.group.bootstrap.content.mark_restored", lambda cluster, objects, _: (cluster, objects)
     )
+    for module in ("covey.model.volume_marks", "agent.volumes.told_volumes"):
+        patch.setattr(f"{module}.fault_of", lambda *_: VolumeFault.NONE)
 
 
 def free_lost_volumes(patch: pytest.MonkeyPatch) -> None:
