@@ -16,7 +16,8 @@ from tests.support.data.backups import PASSWORD, plain_restic, restic_frozen
 from tests.support.monitoring.dashboard import run_dashboard
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600), pytest.mark.usefixtures("quick_commands")]
-MOUNT = ("--mount", "source=saved,target=/data")
+# The cluster remembers the backups of earlier tests.
+MOUNT = ("--mount", "source=saved,target=/data", "--accept-risk")
 ON_W1 = ("--constraint", "node.hostname==w1")
 RARELY = "@yearly keep-last=2"
 
@@ -124,7 +125,7 @@ def test_the_last_backup_before_a_restore_stays_and_vanished_files_push_out_none
     shutil.rmtree(files(dev, "w1"))
     assert "have vanished from node w1" in dev.refused("service", "start", "app")
     dev.covey("service", "start", "--empty", "app")
-    dev.until("the problem", lambda: "so its tasks start empty" in dev.covey("cluster", "status"))
+    dev.until("the problem", lambda: "data-left" in dev.covey("cluster", "status", "--format", "json"))
     assert set(listed()) == {last, *after}
     assert save("").partition(":")[0] != last.partition(":")[0]
 

@@ -18,7 +18,13 @@ from tests.support.data.backups import PASSWORD, is_reading_backup
 from tests.support.data.sample_databases import POSTGRES, SQLITE
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900), pytest.mark.usefixtures("quick_commands")]
-SAVED = ("--constraint=node.hostname==w1", "--backup=@yearly keep-last=9", "--stop-grace-period=2s")
+# The cluster remembers the folders and backups that earlier tests gave these names.
+SAVED = (
+    "--constraint=node.hostname==w1",
+    "--backup=@yearly keep-last=9",
+    "--stop-grace-period=2s",
+    "--accept-risk",
+)
 
 
 @pytest.fixture(autouse=True)
