@@ -142,6 +142,7 @@ class DaemonClient:
 
         A host with several addresses advertises `preferred_address`, unless another argument chooses one.
         The networks are encrypted, unless `plain_networks` is set, or they use a VPN and `encrypt_networks` is not.
+        Risky changes are refused, unless `warn_of_risky_changes` is set.
         """
         await self._require_options(encrypts_by_default=not encrypt_networks and not plain_networks)
         request = pb.InitRequest(

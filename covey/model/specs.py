@@ -824,7 +824,7 @@ class NetworkSpec(Spec, frozen=True):
 
 
 class DataWait(Spec, frozen=True):
-    """How long tasks wait for the nodes that have their volumes: `others_ns` for `separate` replicas, else `single_ns`."""
+    """How long tasks wait for the homes of their volumes: `others_ns` for `separate` replicas, else `single_ns`."""
 
     single_ns: Annotated[int, Option(label="data-wait", bounds=_DATA_WAIT)] = FOREVER_NS
     others_ns: Annotated[int, Option(label="data-wait", bounds=_DATA_WAIT)] = limits.data_wait_ns

@@ -17,7 +17,9 @@ from msgspec.structs import replace
 
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
+from covey.client.stored_volumes import read_volumes
 from covey.errors import CoveyError, Refused
+from covey.model.objects import Binding
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ProxyProtocol, RouteSettings
 from covey.model.states import EndpointState, FileKind, TaskState
 from devcluster import cluster, cluster_config, members, nodes, queries
@@ -261,6 +263,7 @@ class DevCluster:
         self.until("secrets and configs to be removed", lambda: self.call(_remove_files))
         self.until("the nodes to be set back", lambda: self.call(_reset_nodes))
         self.until("volumes to be removed", self._remove_volumes)
+        self._forget_folders()
         if any(any(self.paths.state(node).glob("trash/[0-9]*")) for node in self.config.nodes):
             self.covey("trash", "rm", "--all", "--force")
 
@@ -293,6 +296,13 @@ class DevCluster:
         if names := sorted({each.name for each in found}):
             self.covey("volume", "rm", "--force", *names)
         return not names
+
+    def _forget_folders(self) -> None:
+        """Have the removed services give up their folders, or a later one of the same name would be refused."""
+        bindings = self.call(read_volumes).all(Binding)
+        for name in sorted({user.service for each in bindings for user in each.users if user.target}):
+            self.covey("service", "create", "-d", "--accept-risk", "--replicas=0", "--name", name, self.tools)
+            self.covey("service", "rm", name)
 
     def _end_mass_silence(self) -> None:
         """For a minute after one, a leader replaces no tasks of nodes that go down. A new one knows nothing of it."""
