@@ -71,7 +71,8 @@ def test_a_small_disk_is_advice_while_the_volume_has_a_standby() -> None:
 
 
 @pytest.mark.parametrize("leader", ["same", "new"])
-def test_a_node_is_told_the_time_that_it_has_lost(leader: str) -> None:
+def test_a_node_is_told_the_time_that_it_has_lost_by_the_leader_that_saw_it(leader: str) -> None:
+    """A new leader cannot tell to which snapshot the stored time belongs, so it takes the node's earlier one."""
     cluster = StandbyCluster()
     cluster.add()
     cluster.keep(600, step_s=10)
@@ -85,7 +86,9 @@ def test_a_node_is_told_the_time_that_it_has_lost(leader: str) -> None:
     node.standbys["data"] = node.standbys["data"]._replace(equal_at_ns=exact - 9 * MINUTE_NS)
     cluster.keep(12)
     status = cluster.status()
-    assert (status.equal_at_ns, node.standbys["data"].equal_at_ns, status.is_late) == (exact, exact, False)
+    at_ns = exact if leader == "same" else exact - 9 * MINUTE_NS
+    assert (status.equal_at_ns, node.standbys["data"].equal_at_ns) == (at_ns, at_ns)
+    assert status.is_late is (leader == "new")
 
 
 @pytest.mark.parametrize("leader", ["same", "new"])
