@@ -174,6 +174,9 @@ class CheckedVolumes(CopyingVolumes):
             await self._resume(name)
             try:
                 with disk_errors(name, "compared"):
+                    await self._change(
+                        partial(self._records.require_data, name)
+                    )  # its error names the remedies
                     marks.append(
                         await self._change(partial(self._records.change_mark, name, partial(choose, name)))
                     )
