@@ -12,7 +12,7 @@ from covey.errors import Unavailable
 from covey.v1 import dispatcher_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.server import serve_unix
 from covey.wire.services import NodeAgentService
 from covey.wire.standby_calls import refuse_standby_call
@@ -27,7 +27,7 @@ class LocalServer:
         self.answer_audit: AnswerAudit | None = None
         self.calls = CallServer()
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [bind(NodeAgentService.audit, self.audit), bind(NodeAgentService.call, self.call)]
 

@@ -31,7 +31,7 @@ from covey.v1 import control_pb2 as pb
 from covey.version_gate import refusal
 from covey.wire.changes import is_change
 from covey.wire.codec import to_message
-from covey.wire.method import Binding, Caller, ServerStream, Unary
+from covey.wire.method import BoundMethod, Caller, ServerStream, Unary
 from covey.wire.request_features import needed_by_request
 from covey.wire.services import ControlService
 from manager.store.draft import Draft
@@ -74,11 +74,11 @@ class FeatureLevels:
             levels = (await self._levels()).items()
             raise refusal(needed, (_name(each, has) for each, has in levels if has < needed.level))
 
-    def guard(self, bindings: Iterable[Binding]) -> list[Binding]:
+    def guard(self, bindings: Iterable[BoundMethod]) -> list[BoundMethod]:
         """Return bindings that take no change beside a manager that is too old, and whose status says so."""
-        return [Binding(each.method, self._guarded(each)) for each in bindings]
+        return [BoundMethod(each.method, self._guarded(each)) for each in bindings]
 
-    def _guarded(self, binding: Binding) -> Any:
+    def _guarded(self, binding: BoundMethod) -> Any:
         async def change(request: Message, caller: Caller) -> Any:
             await self._require_supported()
             return await binding.handler(request, caller)

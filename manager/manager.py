@@ -29,7 +29,7 @@ from covey.problems.manager_facts import ManagerInfo
 from covey.v1.dispatcher_pb2 import Redirect
 from covey.wire import server as wire
 from covey.wire.gate import Gate
-from covey.wire.method import Binding, Method
+from covey.wire.method import BoundMethod, Method
 from covey.wire.services import RaftService
 from covey.wire.tls import LoadIdentity
 from manager.address_records.record_server import RecordServer
@@ -211,7 +211,7 @@ class _Manager:
 
     # --- what the listeners serve ---
 
-    def _user_bindings(self) -> list[Binding]:
+    def _user_bindings(self) -> list[BoundMethod]:
         control = ControlServer(
             self._store,
             self._rng,
@@ -243,7 +243,7 @@ class _Manager:
         confinement = StackConfinement(self._store, self._node_calls.call_for_manager)
         return self._forwarding.wrap(confinement.wrap([*bindings, *self._logs.reader_bindings()]))
 
-    def _node_bindings(self) -> list[Binding]:
+    def _node_bindings(self) -> list[BoundMethod]:
         dispatcher = DispatcherServer(
             lambda: self._dispatcher, self._redirect, self._rng, self._audit.on_answer
         )

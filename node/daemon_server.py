@@ -11,7 +11,7 @@ from covey.io.interfaces import addresses_by_interface
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2, types_pb2
 from covey.version import VERSION
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import NodeDaemonService
 
 from . import lock_operations, manager_operations, moves, rejoin
@@ -33,7 +33,7 @@ class DaemonServer:
         self._daemon = daemon
         self._key_follower = lock_operations.KeyFollower(daemon)
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """Return the methods that the local socket serves."""
         return [
             bind(NodeDaemonService.init, self.init),

@@ -17,7 +17,7 @@ from covey.model.assignments import VolumeReport
 from covey.model.objects import Storage
 
 from .folder_copies import FolderCopies
-from .io.volume_program import VolumeFault, measure, pack
+from .io.volume_program import VolumeFilesError, measure, pack
 from .node_volumes import VolumeRecord, VolumeUser
 from .stored_volumes import StoredVolumes
 
@@ -103,7 +103,7 @@ class CopyingVolumes(StoredVolumes):
             try:
                 async for piece in archive:
                     yield piece
-            except VolumeFault as error:
+            except VolumeFilesError as error:
                 raise Unavailable(
                     f"{folder} cannot be read, so volume {volume.name} was not changed: {error}"
                 ) from error

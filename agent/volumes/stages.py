@@ -25,7 +25,7 @@ from covey.trash.entries import TrashedFiles, TrashKind
 from covey.trash.folders import is_same_mount
 
 from .io.trash import Trash
-from .io.volume_program import VolumeFault, measure, pack, unpack, work_on_files
+from .io.volume_program import VolumeFilesError, measure, pack, unpack, work_on_files
 from .io.volume_trash import replaced_note
 from .io.whiteouts import remove_whiteouts
 from .node_volumes import (
@@ -99,7 +99,7 @@ class Stages:
             completed = True
             try:
                 await work_on_files("confirm", directory, stage)
-            except VolumeFault as error:
+            except VolumeFilesError as error:
                 completed = False
                 _log.warning("volume %s has not been restored: %s", name, error)
             with disk_errors(name, "noted as restored"):
@@ -117,7 +117,9 @@ class Stages:
     async def rescue(self, name: str, directory: Path, stage: Path) -> None:
         """Before the stage is deleted, move the files in it that must be kept to the trash."""
         if await asyncio.to_thread((stage / "ready").exists):  # an exchange was interrupted
-            with suppress(VolumeFault):  # `rescue` sees from the stage whether the exchange has succeeded
+            with suppress(
+                VolumeFilesError
+            ):  # `rescue` sees from the stage whether the exchange has succeeded
                 await work_on_files("confirm", directory, stage)
         volume = await asyncio.to_thread(self._records.read, name) or VolumeRecord(name)
         await self._change(partial(self._trash.folders.rescue, stage, replaced_note(volume)))

@@ -42,7 +42,7 @@ from covey.trash.folders import names_in
 from .io.trash import Trash
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
-from .io.volume_program import VolumeFault, digest, measure, pack
+from .io.volume_program import VolumeFilesError, digest, measure, pack
 from .io.volume_trash import RemovalTerms, plan_exchange, removal_note, replaced_note, take_away
 from .node_trash import Disposal
 from .node_volumes import IMPORT, SetAside, User, VolumeRecord, VolumeUser, check_receives, volume_names
@@ -277,7 +277,7 @@ class StoredVolumes:
                 async with self._mounted(volume) as directory, aclosing(read(directory)) as pieces:
                     async for piece in pieces:
                         yield piece
-            except VolumeFault as error:
+            except VolumeFilesError as error:
                 raise Unavailable(f"volume {name} cannot be read: {error}") from error
 
     async def restore(
@@ -446,7 +446,7 @@ class StoredVolumes:
                     await uncancelled(self._exchange(name, directory, stage, labels, unwritten=is_marked))
                 # Moves and imports take any warning to mean that the files differ.
                 return [*warnings, warning] if warning and is_backup and cause != IMPORT else warnings
-            except VolumeFault as error:
+            except VolumeFilesError as error:
                 raise InvalidArgument(f"volume {name} was not changed: {error}") from error
             finally:
                 await uncancelled(self._stages.tidy(name, directory, stage))

@@ -35,7 +35,7 @@ _PINNED = "node.id=="
 _NO_NODE = Node()
 
 
-class BoundMount(NamedTuple):
+class BoundVolume(NamedTuple):
     """A mount of a task, with what its name means for that task."""
 
     mount: Mount
@@ -129,13 +129,13 @@ def binding_of_mount(view: StoredObjects, spec: ServiceSpec, task: Task, mount: 
     return None
 
 
-def bound_mounts(view: StoredObjects, spec: ServiceSpec, task: Task) -> Iterator[BoundMount]:
+def bound_mounts(view: StoredObjects, spec: ServiceSpec, task: Task) -> Iterator[BoundVolume]:
     """Yield the mounts of a task whose names are bound: its local volumes, and its folders."""
     for mount in (*local_mounts(spec), *bound_folders(spec, task)):
         binding = binding_of_mount(view, spec, task, mount)
         volume = None if binding is None else view.get(Volume, binding.volume_id)
         if binding is not None and volume is not None and not volume.is_remote:
-            yield BoundMount(mount, binding, volume)
+            yield BoundVolume(mount, binding, volume)
 
 
 def bound_slots(view: StoredObjects, binding: Binding) -> Iterator[SlotWithBinding]:

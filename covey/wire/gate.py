@@ -28,7 +28,7 @@ from .method import (
     NODES,
     RESTRICTED,
     Bidirectional,
-    Binding,
+    BoundMethod,
     Caller,
     ClientStream,
     Method,
@@ -91,7 +91,7 @@ class _Call:
         return for_viewer(response) if self.caller.role in RESTRICTED else response
 
 
-def make_handler(binding: Binding, identify: Identify, gate: Gate) -> Any:
+def make_handler(binding: BoundMethod, identify: Identify, gate: Gate) -> Any:
     """Return grpc's handler for a method."""
     method = binding.method
     wrap, make = {
@@ -160,7 +160,7 @@ async def _fail(method: Method[Any, Any], context: Any, error: Exception) -> Non
     await context.abort(code, message, error_metadata(error))
 
 
-def _with_one_response(binding: Binding, identify: Identify, gate: Gate) -> Any:
+def _with_one_response(binding: BoundMethod, identify: Identify, gate: Gate) -> Any:
     method = binding.method
 
     async def run(asked: Any, context: Any) -> Any:
@@ -176,7 +176,7 @@ def _with_one_response(binding: Binding, identify: Identify, gate: Gate) -> Any:
     return run
 
 
-def _with_responses(binding: Binding, identify: Identify, gate: Gate) -> Any:
+def _with_responses(binding: BoundMethod, identify: Identify, gate: Gate) -> Any:
     method = binding.method
 
     async def answer(asked: Any, context: Any) -> AsyncGenerator[Any, None]:

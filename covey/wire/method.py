@@ -121,7 +121,7 @@ class Bidirectional(Method[RequestT, ResponseT], frozen=True):
     """A stream each way."""
 
 
-class Binding(Struct, frozen=True):
+class BoundMethod(Struct, frozen=True):
     """A method and the handler that serves it; made by `bind`, which checks that their types fit."""
 
     method: Method[Any, Any]
@@ -131,26 +131,26 @@ class Binding(Struct, frozen=True):
 @overload
 def bind(
     method: Unary[RequestT, ResponseT], handler: Callable[[RequestT, Caller], Awaitable[ResponseT]]
-) -> Binding: ...
+) -> BoundMethod: ...
 @overload
 def bind(
     method: ServerStream[RequestT, ResponseT], handler: Callable[[RequestT, Caller], AsyncIterator[ResponseT]]
-) -> Binding: ...
+) -> BoundMethod: ...
 @overload
 def bind(
     method: ClientStream[RequestT, ResponseT],
     handler: Callable[[AsyncIterable[RequestT], Caller], Awaitable[ResponseT]],
-) -> Binding: ...
+) -> BoundMethod: ...
 @overload
 def bind(
     method: Bidirectional[RequestT, ResponseT],
     handler: Callable[[AsyncIterable[RequestT], Caller], AsyncIterator[ResponseT]],
-) -> Binding: ...
-def bind(method: Method[Any, Any], handler: Callable[[Any, Caller], Any]) -> Binding:
+) -> BoundMethod: ...
+def bind(method: Method[Any, Any], handler: Callable[[Any, Caller], Any]) -> BoundMethod:
     """Bind a handler to a method.
 
     Handlers that respond with a stream are asynchronous generators. A handler may raise the errors of
     `covey.errors`, and the caller gets the same error. Any other exception is logged, and the caller only gets
     `internal error`.
     """
-    return Binding(method, handler)
+    return BoundMethod(method, handler)

@@ -24,7 +24,7 @@ from .authentication import (
 )
 from .gate import Gate, Identify, make_handler
 from .method import (
-    Binding,
+    BoundMethod,
     Caller,
     Method,
     Role,
@@ -48,7 +48,7 @@ class Server:
 
 async def serve_unix(
     path: Path,
-    bindings: Sequence[Binding],
+    bindings: Sequence[BoundMethod],
     find_operator: FindOperator = no_operators,
     gate: Gate | None = None,
 ) -> Server:
@@ -78,7 +78,7 @@ async def serve_unix(
 
 async def serve_control(
     address: str,
-    bindings: Sequence[Binding],
+    bindings: Sequence[BoundMethod],
     identity: tls.LoadIdentity,
     role_of: LookUpRole,
     find_operator: FindOperator = no_operators,
@@ -102,7 +102,9 @@ async def serve_control(
     return Server(f"{address.rpartition(':')[0]}:{port}", server)
 
 
-async def serve_bootstrap(address: str, bindings: Sequence[Binding], identity: tls.LoadIdentity) -> Server:
+async def serve_bootstrap(
+    address: str, bindings: Sequence[BoundMethod], identity: tls.LoadIdentity
+) -> Server:
     """Serve on a TCP port where only the server has a certificate. Callers have the role ANYONE."""
     options = tls.bootstrap_server_options()
     server = _server(
@@ -124,7 +126,7 @@ def _listen(address: str, listen: Callable[[], int]) -> int:
 
 
 def _server(
-    bindings: Sequence[Binding],
+    bindings: Sequence[BoundMethod],
     identify: Identify,
     gate: Gate | None,
     options: Sequence[tuple[str, int]] | None = None,
@@ -140,7 +142,7 @@ def _server(
     return server
 
 
-def _check_complete(bindings: Sequence[Binding]) -> None:
+def _check_complete(bindings: Sequence[BoundMethod]) -> None:
     bound = [binding.method.path for binding in bindings]
     served = {binding.method.service for binding in bindings}
     wanted = {method.path for method in services.all_methods() if method.service in served}

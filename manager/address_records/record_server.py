@@ -18,7 +18,7 @@ from covey.v1 import address_records_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.validation.routes import check_host
 from covey.wire.codec import to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import DnsRecordsService as Calls
 from covey.wording.address_records import error_text
 from manager.certificates.dns_zones import RFC_2136, DnsZone, writable_zone, zones_in
@@ -54,7 +54,7 @@ class RecordServer:
         self._calls = RecordCalls(store, call_node)
         self._loop = RecordLoop(store, self._calls)
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [bind(Calls.enable_dns_records, self._enable), bind(Calls.disable_dns_records, self._disable)]
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from covey.derived.bindings import BoundMount, bound_mounts
+from covey.derived.bindings import BoundVolume, bound_mounts
 from covey.model.networks.addressing import addresses_of, number_of
 from covey.model.networks.network_options import OVERLAY
 from covey.model.objects import Binding, Endpoint, Network, Revision, Task
@@ -67,7 +67,7 @@ def preferred_number(
     return None
 
 
-def _own_volumes(view: View, spec: ServiceSpec, task: Task) -> Iterator[BoundMount]:
+def _own_volumes(view: View, spec: ServiceSpec, task: Task) -> Iterator[BoundVolume]:
     """Yield the volumes that are named by a task's slot. Canaries have none."""
     own = () if task.canary else member_mounts(spec)
     return (each for each in bound_mounts(Indexed(view), spec, task) if each.mount in own)

@@ -20,7 +20,7 @@ from covey.model.objects import Cluster
 from covey.v1 import control_pb2 as pb
 from covey.v1 import node_pb2
 from covey.wire.channel import connect_unix
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService, NodeDaemonService
 from manager.control import clusters
 from manager.store.lookup import get_cluster
@@ -78,7 +78,7 @@ class UnlockKeyServer:
         self._store = store
         self._reporter = reporter
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [
             bind(ControlService.get_unlock_key, self._get),

@@ -5,11 +5,11 @@
 from collections.abc import Callable, Sequence
 
 from covey.v1.control_pb2 import ExplainScalingRequest, ExplainScalingResponse
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 
 
-def autoscaling_bindings(explain: Callable[[str], Sequence[str]]) -> list[Binding]:
+def autoscaling_bindings(explain: Callable[[str], Sequence[str]]) -> list[BoundMethod]:
     """List the methods. `explain` returns the lines for the id of a service."""
 
     async def explain_scaling(request: ExplainScalingRequest, caller: Caller) -> ExplainScalingResponse:

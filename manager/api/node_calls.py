@@ -45,7 +45,7 @@ from covey.v1.node_calls_pb2 import (
     WatchCallResponse,
 )
 from covey.wire.codec import to_message
-from covey.wire.method import RESTRICTED, Binding, Caller, Role, bind
+from covey.wire.method import RESTRICTED, BoundMethod, Caller, Role, bind
 from covey.wire.services import NodeCallBrokerService, NodeCallsService
 from covey.wire.standby_calls import refuse_standby_call
 from manager.api.forwarding import Forwarding
@@ -100,11 +100,11 @@ class NodeCallServer:
         request_answer = bind(NodeCallBrokerService.request_answer, self.request_answer)
         self._ask_leader: AskLeader = forwarding.wrap([request_answer])[0].handler
 
-    def people_bindings(self) -> list[Binding]:
+    def people_bindings(self) -> list[BoundMethod]:
         """List the methods that people call."""
         return [bind(NodeCallsService.call_node, self.call_node)]
 
-    def node_bindings(self) -> list[Binding]:
+    def node_bindings(self) -> list[BoundMethod]:
         """List the methods that managers and agents call."""
         return [
             bind(NodeCallBrokerService.request_answer, self.request_answer),

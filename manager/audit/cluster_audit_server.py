@@ -22,7 +22,7 @@ from covey.v1 import audit_pb2
 from covey.v1 import control_pb2 as pb
 from covey.v1.dispatcher_pb2 import AuditAnswer, AuditQuestion, ManagerMessage
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.allocator.allocator import Allocator
 from manager.dispatcher.sessions import Sessions
@@ -84,7 +84,7 @@ class ClusterAuditServer:
         self.settle_ms = limits.audit_settle_ms
         self.last_summary = AuditSummary()
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [bind(ControlService.audit_cluster, self.audit)]
 

@@ -5,7 +5,7 @@ from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from covey.backups.dumped_files import ALL_FILES, dumped_files, dumped_mounts, saved_mounts
-from covey.derived.bindings import BoundMount, bound_mounts
+from covey.derived.bindings import BoundVolume, bound_mounts
 from covey.derived.bindings import slots_of as slots_bound_to
 from covey.derived.database_servers import database_server, writable_mounts
 from covey.model.backups import IMAGES, STATE, has_dump, series_name
@@ -41,7 +41,7 @@ class SlotVolumes(NamedTuple):
 
     place: str
     task: Task | None
-    bound: Sequence[BoundMount] = ()
+    bound: Sequence[BoundVolume] = ()
 
     @property
     def volumes(self) -> list[Volume]:

@@ -16,7 +16,7 @@ from covey.model.networks.encryption import protection_of
 from covey.model.objects import Cluster, Node
 from covey.model.states import Availability
 from covey.v1 import bootstrap_pb2, ca_pb2, types_pb2
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import TOO_MANY_JOINS, BootstrapService, NodeCaService, StoreKeepingService
 from covey.wire.status import RateLimited
 from manager.store.draft import Draft
@@ -81,7 +81,7 @@ class AuthorityServer:
             hosts_max=BOOTSTRAP_HOSTS_REMEMBERED,
         )
 
-    def bootstrap_bindings(self) -> list[Binding]:
+    def bootstrap_bindings(self) -> list[BoundMethod]:
         """List the methods for the bootstrap port."""
         return [
             bind(BootstrapService.get_root_certificate, self.get_root_certificate),
@@ -90,7 +90,7 @@ class AuthorityServer:
             bind(BootstrapService.reissue_node_certificate, self.reissue_node_certificate),
         ]
 
-    def control_bindings(self) -> list[Binding]:
+    def control_bindings(self) -> list[BoundMethod]:
         """List the methods for the control port."""
         return [
             bind(NodeCaService.renew_certificate, self.renew_certificate),

@@ -22,7 +22,7 @@ from covey.model.specs import ClusterSpec
 from covey.v1 import control_pb2 as pb
 from covey.version_gate import require
 from covey.wire.codec import from_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.ca.rotation import advance_rotation, begin_rotation, choose_root, is_step_complete
 from manager.control.clusters import update_cluster
@@ -44,7 +44,7 @@ class RotationServer:
         self._store = store
         self._rng = rng
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [bind(ControlService.rotate_root, self._rotate)]
 

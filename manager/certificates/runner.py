@@ -23,7 +23,7 @@ from covey.model.updates.canaries import settings_revision_id
 from covey.v1 import objects_pb2
 from covey.v1 import route_certificates_pb2 as pb
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import RouteCertificatesService as Calls
 from manager.certificates import problems
 from manager.certificates.authority import (
@@ -168,7 +168,7 @@ class CertificateServer:
         self._store = store
         self._node_id = node_id
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [
             bind(Calls.list_route_certificates, self._list),

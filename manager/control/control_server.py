@@ -19,7 +19,7 @@ from covey.v1 import objects_pb2
 from covey.validation import validate
 from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control import clusters, nodes, rebalancing
 from manager.control.dryrun.node_plan import plan_node_update
@@ -78,7 +78,7 @@ class ControlServer:
         self._join_token = join_token
         self._group = group
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [
             *self._services.bindings(),

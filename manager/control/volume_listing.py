@@ -11,14 +11,14 @@ from covey.model.volumes import is_folder
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.codec import to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
 from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_VOLUME
 from manager.volumes.upgrade import as_locations
 
-Named = TypeVar("Named", Volume, objects.Binding)
+Named = TypeVar("Named", Volume, objects.BoundMethod)
 
 
 class VolumeListing:
@@ -27,7 +27,7 @@ class VolumeListing:
     def __init__(self, store: Store) -> None:
         self._store = store
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods that this class implements."""
         return [
             bind(ControlService.read_volumes, self._read),
@@ -41,11 +41,11 @@ class VolumeListing:
         self, request: pb.ReadVolumesRequest, caller: Caller
     ) -> AsyncIterator[pb.ReadVolumesResponse]:
         volumes = list(self._named(Volume, request.name))
-        bindings = list(self._named(objects.Binding, request.name))
+        bindings = list(self._named(objects.BoundMethod, request.name))
         for page in split_pages(volumes):
             yield pb.ReadVolumesResponse(volumes=[to_message(e, objects_pb2.StoredVolume) for e in page])
         for bound in split_pages(bindings):
-            yield pb.ReadVolumesResponse(bindings=[to_message(e, objects_pb2.Binding) for e in bound])
+            yield pb.ReadVolumesResponse(bindings=[to_message(e, objects_pb2.BoundMethod) for e in bound])
 
     async def _list_locations(
         self, request: pb.ListVolumeLocationsRequest, caller: Caller

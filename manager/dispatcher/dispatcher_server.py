@@ -35,7 +35,7 @@ from covey.v1.dispatcher_pb2 import (
 )
 from covey.wire import services
 from covey.wire.codec import from_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from manager.dispatcher.dispatcher import Dispatcher
 from manager.dispatcher.events import (
     CheckedIn,
@@ -76,7 +76,7 @@ class DispatcherServer:
         self._on_audit_answer = on_audit_answer
         self._rng = rng
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [
             bind(services.DispatcherService.session, self._session),

@@ -18,7 +18,7 @@ from covey.model.states import NodeState
 from covey.v1 import encryption_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.version_gate import older, require
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import EncryptionService
 from manager.control.networks.encryption import (
     is_vpn_unnoticed,
@@ -50,7 +50,7 @@ class EncryptionServer:
     ) -> None:
         self._store, self._call_node, self._rng = store, call_node, rng
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [
             bind(EncryptionService.set_encryption, self._set_encryption),

@@ -22,7 +22,7 @@ from covey.model.specs import StoredFileSpec
 from covey.problems.manager_facts import ManagerInfo
 from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.api.status.status_server import AskStatus
 from manager.notifications.io.delivery import IN_CALL_S, deliver, find_faults, lacks_apprise
@@ -60,21 +60,21 @@ class Notifications:
         self._notifier: Notifier | None = None  # while this manager leads
         self._finished = asyncio.Event()
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [bind(ControlService.test_notifications, self._test)]
 
-    def checking_urls(self, bindings: Iterable[Binding]) -> list[Binding]:
+    def checking_urls(self, bindings: Iterable[BoundMethod]) -> list[BoundMethod]:
         """Have Apprise check the URLs before a handler stores them. Every door to the secret ends at one of these."""
 
-        def guarded(binding: Binding) -> Binding:
+        def guarded(binding: BoundMethod) -> BoundMethod:
             async def handler(request: Any, caller: Caller) -> Any:
                 for spec, receivers in list(self._new_receivers(request)):
                     if faults := await find_faults(receivers):
                         raise refusal(spec, faults[0])
                 return await binding.handler(request, caller)
 
-            return Binding(binding.method, handler)
+            return BoundMethod(binding.method, handler)
 
         return [guarded(each) if each.method in _SETTING_URLS else each for each in bindings]
 

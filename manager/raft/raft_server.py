@@ -19,7 +19,7 @@ from covey.v1.raft_pb2 import (
     SnapshotPiece,
 )
 from covey.wire import services
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 
 from .entry import SnapshotMark
 from .grpc_transport import RAFT_HELLO_TIMEOUT_MS, GrpcTransport
@@ -38,7 +38,7 @@ class RaftServer:
         self._transport = transport
         self._join = join
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """Give the service's methods."""
         return [
             bind(services.RaftService.replicate, self._replicate),

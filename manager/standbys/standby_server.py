@@ -11,7 +11,7 @@ from covey.model.volume_moves import PlannedMove
 from covey.v1 import assignments_pb2
 from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from covey.wording.known_copies import with_command
 from manager.api.node_calls import NodeCallServer
@@ -34,7 +34,7 @@ class StandbyServer:
         self._node_calls = node_calls
         self._loop: StandbyLoop | None = None
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods that this class implements."""
         return [
             bind(ControlService.list_standbys, self._list),

@@ -17,7 +17,7 @@ from covey.model.objects import SwitchRecord
 from covey.v1 import backups_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import BackupsService
 from manager.control.paging import split_pages
 from manager.control.volumes.switch_planner import CallOutcome, SwitchCall, SwitchPlanner
@@ -44,7 +44,7 @@ class SwitchServer:
         self._restore = restore
         self._due = asyncio.Event()
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods that this class implements."""
         return [
             bind(BackupsService.request_switches, self._request),

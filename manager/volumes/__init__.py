@@ -12,7 +12,8 @@ A `Volume` is one directory of one node, its *home*. A `Binding` says which volu
 * `mounts`: which tasks of a node have which volumes.
 * `rewinds`: records that the data of a slot has gone back in time.
 * `spares`: the records of former standbys and of the trash, and which of them are pinned.
-* `upgrade`: what is refused while the cluster has hosts of the last release.
+* `moves`, `restores`, `standby_records`: what the planners need of those; the rest is in the packages above.
+* `upgrade`: what is refused while the cluster has hosts of the last release; `migration`: the steps that end that.
 
 Invariants:
 

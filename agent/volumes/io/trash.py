@@ -40,7 +40,7 @@ from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, TrashedFiles, Tras
 from covey.trash.folders import FILES, TrashFolders, hide, is_disk_full
 
 from .disk_room import disk_of, shortage, shortage_text, space_of
-from .volume_program import VolumeFault, measure, work_on_files
+from .volume_program import VolumeFilesError, measure, work_on_files
 
 TURNED_OFF = "the trash is turned off"
 _CHECK_S = 5.0
@@ -374,7 +374,7 @@ class Trash:
         return sum(each.bytes for each in sizes if each), None not in sizes
 
     async def require_room(self, directory: Path, size: int) -> None:
-        """Raise `VolumeFault` if a restore of `size` bytes would empty the trash and still not fit."""
+        """Raise `VolumeFilesError` if a restore of `size` bytes would empty the trash and still not fit."""
 
         def room() -> int:
             if not shortage(directory, size=size) or not self._evictable(directory):
@@ -385,7 +385,7 @@ class Trash:
         if await asyncio.to_thread(room) < size and self.collect_images is not None:
             await self.collect_images()
         if (most := await asyncio.to_thread(room)) < size:
-            raise VolumeFault(
+            raise VolumeFilesError(
                 f"the files need {data_size(size)}, and the disk has room for {data_size(most)} even without the "
                 "trash; free some space, or choose another node"
             )

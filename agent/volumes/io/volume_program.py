@@ -20,22 +20,22 @@ T = TypeVar("T")
 _log = logging.getLogger(__name__)
 
 
-class VolumeFault(Unavailable):
+class VolumeFilesError(Unavailable):
     """Files of a volume that could not be read or written. The message has only the reason."""
 
 
 async def work_on_files(work: str, *paths: Path) -> None:
-    """Do what needs no data. Raises `VolumeFault`."""
+    """Do what needs no data. Raises `VolumeFilesError`."""
     try:
         done = await run(_argv(work, *paths), timeout_s=limits.volume_work_timeout_s)
     except ProcessTimeout:
-        raise VolumeFault(f"timed out after {limits.volume_work_timeout_s:g} s") from None
+        raise VolumeFilesError(f"timed out after {limits.volume_work_timeout_s:g} s") from None
     if done.code != 0:
-        raise VolumeFault(done.stderr_tail or f"exit code {done.code}")
+        raise VolumeFilesError(done.stderr_tail or f"exit code {done.code}")
 
 
 async def pack(directory: Path, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
-    """Yield a tar archive of the files below a directory, `without` some paths there. Raises `VolumeFault`."""
+    """Yield a tar archive of the files below a directory, `without` some paths there. Raises `VolumeFilesError`."""
     program = _Program("pack", directory, *without, has_output=True)
     try:
         while piece := await program.read():
@@ -46,7 +46,7 @@ async def pack(directory: Path, without: Collection[str] = ()) -> AsyncGenerator
 
 
 async def digest(directory: Path) -> AsyncGenerator[tuple[int, str], None]:
-    """Yield how many bytes below a directory have been read; at last with their digest. Raises `VolumeFault`."""
+    """Yield how many bytes below a directory have been read; at last with their digest. Raises `VolumeFilesError`."""
     program, rest = _Program("digest", directory, has_output=True), b""
     try:
         while piece := await program.read():
@@ -60,7 +60,7 @@ async def digest(directory: Path) -> AsyncGenerator[tuple[int, str], None]:
 
 
 async def unpack(stage: Path, archive: AsyncIterator[bytes]) -> list[str]:
-    """Make the files of a tar archive in `stage`. Returns warnings. Raises `VolumeFault`."""
+    """Make the files of a tar archive in `stage`. Returns warnings. Raises `VolumeFilesError`."""
     program = _Program("unpack", stage, has_output=False)
     try:
         with suppress(BrokenPipeError):  # it has found a fault, and `finish` says which
@@ -94,7 +94,7 @@ def _argv(work: str, *paths: Path | str) -> list[str]:
 
 
 class _Program:
-    """The program with a pipe from or to it. Raises `VolumeFault` if nothing happens for too long."""
+    """The program with a pipe from or to it. Raises `VolumeFilesError` if nothing happens for too long."""
 
     def __init__(self, work: str, *paths: Path | str, has_output: bool) -> None:
         stdin, stdout = (
@@ -115,7 +115,7 @@ class _Program:
         self._process.end_input()
         code = await _within(limits.volume_work_timeout_s, self._process.wait())
         if code != 0:
-            raise VolumeFault(self._process.errors() or f"exit code {code}")
+            raise VolumeFilesError(self._process.errors() or f"exit code {code}")
         return self._process.errors().splitlines()
 
     async def end(self) -> None:
@@ -128,6 +128,6 @@ async def _within(most_s: float, coming: Awaitable[T]) -> T:
         async with asyncio.timeout(most_s):
             return await coming
     except TimeoutError:
-        raise VolumeFault(
+        raise VolumeFilesError(
             f"its file system did not respond within {most_s:g} s; check the disk or file server"
         ) from None

@@ -12,7 +12,7 @@ from covey.model.objects import Cluster, ClusterVersion
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.codec import to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
 from manager.control.visible import HIDDEN_KINDS, visible_change
@@ -41,7 +41,7 @@ class FeedServer:
         self._hurry_until_s = 0.0  # of the loop's clock
         self._ended = False
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [bind(ControlService.watch_changes, self._watch)]
 

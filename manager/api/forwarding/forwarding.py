@@ -11,7 +11,7 @@ from typing import Any
 from covey.errors import Bug, Interrupted, NotLeader, Unavailable, Unreachable
 from covey.version_gate import NotUpgradedError
 from covey.wire.metadata import AGE_MS, INDEX
-from covey.wire.method import Binding, Caller, ClientStream, ServedBy, ServerStream, Unary
+from covey.wire.method import BoundMethod, Caller, ClientStream, ServedBy, ServerStream, Unary
 from manager.store.lookup import find_cluster
 from manager.store.store import Store
 
@@ -51,23 +51,23 @@ class Forwarding:
         self._on_read = on_read
         self._extra_wait_s = extra_wait_s
 
-    def wrap(self, bindings: Iterable[Binding], limit_rate: LimitRate | None = None) -> list[Binding]:
+    def wrap(self, bindings: Iterable[BoundMethod], limit_rate: LimitRate | None = None) -> list[BoundMethod]:
         """Return bindings that run where their methods' `served` says.
 
         `limit_rate` is checked before a call is passed on; this manager's own handlers check it themselves.
         """
         return [self._wrap(binding, limit_rate) for binding in bindings]
 
-    def _wrap(self, binding: Binding, limit_rate: LimitRate | None) -> Binding:
+    def _wrap(self, binding: BoundMethod, limit_rate: LimitRate | None) -> BoundMethod:
         method, handler = binding.method, binding.handler
-        wrapper: Callable[[Binding, LimitRate | None], Any]
+        wrapper: Callable[[BoundMethod, LimitRate | None], Any]
         match method.served_by, method:
             case ServedBy.ANY, _:
                 return binding
             case ServedBy.UP_TO_DATE, Unary():
-                return Binding(method, self._read(handler))
+                return BoundMethod(method, self._read(handler))
             case ServedBy.UP_TO_DATE, ServerStream():
-                return Binding(method, self._read_stream(handler))
+                return BoundMethod(method, self._read_stream(handler))
             case ServedBy.LEADER, Unary():
                 wrapper = self._unary
             case ServedBy.LEADER, ServerStream():
@@ -76,7 +76,7 @@ class Forwarding:
                 wrapper = self._client_stream
             case _:
                 raise Bug(f"{method.path} cannot be forwarded, and is served by {method.served_by.value}")
-        return Binding(method, wrapper(binding, limit_rate))
+        return BoundMethod(method, wrapper(binding, limit_rate))
 
     # --- reading ---
 
@@ -114,7 +114,7 @@ class Forwarding:
     def _deadline(self) -> WaitDeadline:
         return WaitDeadline(time.monotonic(), extra_s=self._extra_wait_s)
 
-    def _unary(self, binding: Binding, limit_rate: LimitRate | None) -> Any:
+    def _unary(self, binding: BoundMethod, limit_rate: LimitRate | None) -> Any:
         method, handler = binding.method, binding.handler
         assert isinstance(method, Unary)
 
@@ -140,7 +140,7 @@ class Forwarding:
 
         return run
 
-    def _server_stream(self, binding: Binding, limit_rate: LimitRate | None) -> Any:
+    def _server_stream(self, binding: BoundMethod, limit_rate: LimitRate | None) -> Any:
         method, handler = binding.method, binding.handler
         assert isinstance(method, ServerStream)
 
@@ -165,7 +165,7 @@ class Forwarding:
 
         return run
 
-    def _client_stream(self, binding: Binding, limit_rate: LimitRate | None) -> Any:
+    def _client_stream(self, binding: BoundMethod, limit_rate: LimitRate | None) -> Any:
         method, handler = binding.method, binding.handler
         assert isinstance(method, ClientStream)
 

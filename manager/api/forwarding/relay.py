@@ -8,7 +8,7 @@ from typing import Any
 
 from covey.wire.channel import Channel, connect_control
 from covey.wire.metadata import Metadata, on_behalf_of
-from covey.wire.method import Bidirectional, Binding, Caller, ClientStream, ServerStream
+from covey.wire.method import Bidirectional, BoundMethod, Caller, ClientStream, ServerStream
 from covey.wire.services import DispatcherService, LogBrokerService, NodeCallBrokerService
 from covey.wire.tls import LoadIdentity
 
@@ -20,12 +20,14 @@ _RELAYED = (
 )
 
 
-def relaying(bindings: Iterable[Binding], leader: Callable[[], str], identity: LoadIdentity) -> list[Binding]:
+def relaying(
+    bindings: Iterable[BoundMethod], leader: Callable[[], str], identity: LoadIdentity
+) -> list[BoundMethod]:
     """Return bindings that relay if the caller asks for it. `leader` returns its address, if another manager leads."""
     return [_relaying(each, leader, identity) if each.method in _RELAYED else each for each in bindings]
 
 
-def _relaying(binding: Binding, leader: Callable[[], str], identity: LoadIdentity) -> Binding:
+def _relaying(binding: BoundMethod, leader: Callable[[], str], identity: LoadIdentity) -> BoundMethod:
     method = binding.method
 
     @asynccontextmanager
@@ -56,4 +58,4 @@ def _relaying(binding: Binding, leader: Callable[[], str], identity: LoadIdentit
             return binding.handler(asked, caller)
         return (one_response if isinstance(method, ClientStream) else responses)(address, asked, caller)
 
-    return Binding(method, serve)
+    return BoundMethod(method, serve)

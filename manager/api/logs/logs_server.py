@@ -26,7 +26,7 @@ from covey.v1.logs_pb2 import (
     ReadLogsRequest,
     ReadLogsResponse,
 )
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import LogBrokerService, LogsService
 from manager.dispatcher.agent_session import SendToNode, SessionIdOf
 from manager.store.lookup import name_of_node
@@ -175,11 +175,11 @@ class LogsServer:
         self._readers: list[LogReader] = []
         self._by_subscription: dict[str, LogReader] = {}
 
-    def reader_bindings(self) -> list[Binding]:
+    def reader_bindings(self) -> list[BoundMethod]:
         """List the methods people call."""
         return [bind(LogsService.read_logs, self._read_logs)]
 
-    def broker_bindings(self) -> list[Binding]:
+    def broker_bindings(self) -> list[BoundMethod]:
         """List the methods agents call."""
         return [bind(LogBrokerService.publish_logs, self._publish_logs)]
 

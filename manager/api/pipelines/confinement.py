@@ -13,7 +13,7 @@ from covey.model.objects import Node, Service
 from covey.model.states import NodeState
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import ListVolumes
-from covey.wire.method import Bidirectional, Binding, Caller, Role, ServedBy, Unary
+from covey.wire.method import Bidirectional, BoundMethod, Caller, Role, ServedBy, Unary
 from manager.dispatcher.call_node import CallNode
 from manager.store.store import Store
 
@@ -31,22 +31,22 @@ class StackConfinement:
         self._store = store
         self._call_node = call_node
 
-    def wrap(self, bindings: Iterable[Binding]) -> list[Binding]:
+    def wrap(self, bindings: Iterable[BoundMethod]) -> list[BoundMethod]:
         """Return the bindings, with checks around those that are open to pipelines."""
         return [self._wrap(each) if Role.PIPELINE in each.method.roles else each for each in bindings]
 
-    def _wrap(self, binding: Binding) -> Binding:
+    def _wrap(self, binding: BoundMethod) -> BoundMethod:
         def handler(asked: Any, caller: Caller) -> Any:
             if caller.role is not Role.PIPELINE:
                 return binding.handler(asked, caller)
             return (self._one if isinstance(binding.method, Unary) else self._many)(binding, asked, caller)
 
-        return Binding(binding.method, handler)
+        return BoundMethod(binding.method, handler)
 
     def _scope(self, caller: Caller) -> StackScope:
         return StackScope(self._store, caller.stack)
 
-    async def _one(self, binding: Binding, request: Any, caller: Caller) -> Any:
+    async def _one(self, binding: BoundMethod, request: Any, caller: Caller) -> Any:
         if binding.method.served_by is ServedBy.LEADER:
             await self._store.barrier()
         check_request(self._scope(caller), request)
@@ -55,7 +55,7 @@ class StackConfinement:
         response = await binding.handler(request, caller)
         return narrowed(self._scope(caller), response)
 
-    async def _many(self, binding: Binding, asked: Any, caller: Caller) -> AsyncGenerator[Any, None]:
+    async def _many(self, binding: BoundMethod, asked: Any, caller: Caller) -> AsyncGenerator[Any, None]:
         if binding.method.served_by is ServedBy.ANY:
             await self._store.barrier()
         if isinstance(binding.method, Bidirectional):

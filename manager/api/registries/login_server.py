@@ -13,7 +13,7 @@ from covey.model.specs import RegistryAuth
 from covey.v1 import control_pb2 as pb
 from covey.v1 import dispatcher_pb2, specs_pb2
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService, DispatcherService
 from manager.control.services.details import author_of
 from manager.store.store import Store
@@ -36,14 +36,14 @@ class LoginServer:
         self._check_login = check_login
         self._node_id = node_id
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods for people and tools."""
         return [
             bind(ControlService.log_in_to_registry, self._log_in),
             bind(ControlService.log_out_of_registry, self._log_out),
         ]
 
-    def node_bindings(self) -> list[Binding]:
+    def node_bindings(self) -> list[BoundMethod]:
         """List the methods for agents."""
         return [bind(DispatcherService.fetch_registry_login, self._fetch)]
 

@@ -11,7 +11,7 @@ from covey.identity.remote_certificates import find_operator, read_operator, sig
 from covey.model.objects import ClientCertificate, Cluster
 from covey.model.states import ClientRole
 from covey.v1 import control_pb2 as pb
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.ca.rotation import require_lasting_root
 from manager.control.services.details import author_of
@@ -37,7 +37,7 @@ class RemoteAccessServer:
         self._store = store
         self._node_id = node_id
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [
             bind(ControlService.issue_client_certificate, self._issue_client),

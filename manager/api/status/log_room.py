@@ -8,7 +8,7 @@ from typing import Any
 from covey.errors import ResourceExhausted
 from covey.model.nodes.conditions import LOG_DISK_FULL, in_effect
 from covey.model.objects import Node
-from covey.wire.method import Binding, Caller
+from covey.wire.method import BoundMethod, Caller
 from covey.wire.services import ClusterImagesService, ControlService
 from manager.group.roles.raft_group import RaftGroup
 from manager.raft.entry import RaftMembership
@@ -32,16 +32,18 @@ def require_room(view: View, membership: RaftMembership) -> None:
         raise ResourceExhausted(f"nothing can be created while the disk of a manager is full. {full[0].text}")
 
 
-def keeping_log_room(bindings: Iterable[Binding], view: View, group: RaftGroup | None) -> list[Binding]:
+def keeping_log_room(
+    bindings: Iterable[BoundMethod], view: View, group: RaftGroup | None
+) -> list[BoundMethod]:
     """Have the handlers that create objects call `require_room` first. Without a group, managers have no log."""
     if group is None:
         return list(bindings)
 
-    def guarded(binding: Binding) -> Binding:
+    def guarded(binding: BoundMethod) -> BoundMethod:
         async def handler(request: Any, caller: Caller) -> Any:
             require_room(view, group.membership)
             return await binding.handler(request, caller)
 
-        return Binding(binding.method, handler)
+        return BoundMethod(binding.method, handler)
 
     return [guarded(each) if each.method in _CREATING else each for each in bindings]

@@ -23,7 +23,7 @@ from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.channel import Channel, connect_control
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from covey.wire.tls import LoadIdentity
 from manager.group.roles.raft_group import RaftGroup, group_state
@@ -76,7 +76,7 @@ class StatusServer:
         self._last_audit = last_audit
         self._problems = CurrentProblems(store)
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [bind(ControlService.get_cluster_status, self.status)]
 

@@ -10,7 +10,7 @@ from covey.errors import Unavailable
 from covey.model.objects import Cluster
 from covey.v1 import control_pb2 as pb
 from covey.version import VERSION
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.store import snapshot
 from manager.store.store import Store
@@ -24,7 +24,7 @@ class BackupServer:
     def __init__(self, store: Store) -> None:
         self._store = store
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the RPCs that this server handles."""
         return [bind(ControlService.backup, self.backup)]
 

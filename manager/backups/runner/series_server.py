@@ -23,7 +23,7 @@ from covey.model.volume_moves import PlannedMove
 from covey.v1 import backups_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.codec import to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import BackupsService
 from manager.backups.destination import (
     check_not_paused,
@@ -85,7 +85,7 @@ class SeriesServer:
         self._own = ClusterSeries(store, images)
         self._due = asyncio.Event()
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the RPCs that this server handles."""
         return [
             bind(BackupsService.list_backup_series, self._list_series),

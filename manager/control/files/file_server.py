@@ -19,7 +19,7 @@ from covey.v1 import control_pb2 as pb
 from covey.v1 import dispatcher_pb2, objects_pb2
 from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService, DispatcherService
 from manager.backups.destination import destination_in, is_destination, is_paused, secret_data
 from manager.control.paging import split_pages
@@ -43,7 +43,7 @@ class FileServer:
         self._rng = rng
         self._node_id = node_id
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods for people and tools."""
         return [
             bind(ControlService.create_file, self._create_file),
@@ -53,7 +53,7 @@ class FileServer:
             bind(ControlService.remove_file, self._remove_file),
         ]
 
-    def node_bindings(self) -> list[Binding]:
+    def node_bindings(self) -> list[BoundMethod]:
         """List the methods for agents."""
         return [bind(DispatcherService.fetch_file, self._fetch_file)]
 

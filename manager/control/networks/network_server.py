@@ -17,7 +17,7 @@ from covey.v1 import objects_pb2
 from covey.validation.networks import check_network
 from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
 from manager.control.stacks.makers import check_member
@@ -44,7 +44,7 @@ class NetworkServer:
         self._applied_versions = applied_versions
         self._copy_worker = StoreCopyWorker(store)
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [
             bind(ControlService.create_network, self._create_network),

@@ -16,7 +16,7 @@ from covey.model.one_offs import mode_for
 from covey.model.specs import ServiceSpec
 from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.services.changes import remove_service
 from manager.control.services.details import author_of
@@ -43,7 +43,7 @@ class OneOffServer:
         self._node_id = node_id
         self._leases = Leases()
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [
             bind(ControlService.create_one_off, self._create),

@@ -18,7 +18,7 @@ from covey.model.updates.stable_revision import current_revision, stable_revisio
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.diagnostics.explainer import Explainer
 from manager.control.dryrun.dry_runner import DryRunner, WriteChange
@@ -71,7 +71,7 @@ class ServiceServer:
         self._dry_runner = DryRunner(copy_worker, rng)
         self._explainer = Explainer(copy_worker)
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [
             bind(ControlService.create_service, self._create_service),

@@ -24,7 +24,7 @@ from covey.v1 import objects_pb2
 from covey.validation.networks import check_network
 from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.dryrun.dry_runner import DryRunner
 from manager.control.files.changes import check_file
@@ -79,7 +79,7 @@ class StackServer:
         self._node_id = node_id
         self._dry_runner = DryRunner(StoreCopyWorker(store), rng)
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods this serves."""
         return [
             bind(ControlService.deploy_stack, self._deploy_stack),

@@ -14,7 +14,7 @@ from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
 from manager.data_check.check import check_change
@@ -35,7 +35,7 @@ class VolumeServer:
         self._store = store
         self._rng = rng
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods that this class implements."""
         return [
             bind(ControlService.plan_volume_moves, self._plan_moves),

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from covey.model.cluster import store_access
 from covey.model.nodes.node_config import NodeConfig
-from covey.wire.method import Binding
+from covey.wire.method import BoundMethod
 from covey.wire.tls import LoadIdentity
 from manager.group.bootstrap import StartMode
 from manager.raft.replica import Replica
@@ -89,7 +89,7 @@ class LogBackend(Protocol):
         """The addresses of the managers that are alive, by node id; empty if the Raft group knows that itself."""
         ...
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """The RPCs that this backend serves on the control port."""
         ...
 

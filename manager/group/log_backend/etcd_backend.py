@@ -16,7 +16,7 @@ from covey.model.cluster import store_access
 from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Node
 from covey.model.states import NodeRole
-from covey.wire.method import Binding
+from covey.wire.method import BoundMethod
 from manager.group.bootstrap import ForceNewCluster, StartMode, StartNewCluster, start_mode
 from manager.group.roles.role_manager import ROLES_CHECK_MS
 from manager.store.log.etcd import EtcdLog, open_etcd
@@ -106,7 +106,7 @@ class EtcdBackend:
         """The addresses of the managers whose lease in etcd is valid, by node id."""
         return self._elector.live_managers
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """None: managers meet in etcd."""
         return []
 

@@ -16,7 +16,7 @@ from covey.io.interfaces import address_to_dial
 from covey.io.waiting import aligned_s
 from covey.model.nodes import node_config
 from covey.model.nodes.node_config import NodeConfig
-from covey.wire.method import Binding
+from covey.wire.method import BoundMethod
 from covey.wire.tls import LoadIdentity
 from manager.group.bootstrap import ForceNewCluster, StartMode, StartNewCluster, start_mode
 from manager.group.bootstrap.epoch_check import check_epoch, epoch_of, status_fetcher, watch_epoch
@@ -186,7 +186,7 @@ class RaftBackend:
         """Empty: the group knows who answers."""
         return {}
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """The Raft service: members' streams and snapshots, and requests to join."""
         assert self._store is not None, "call `start` first"
         dial = dial_back(self._identity, partial(address_to_dial, self._config))

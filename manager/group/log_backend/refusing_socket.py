@@ -8,7 +8,7 @@ from typing import Any
 
 from covey.errors import CoveyError, Unavailable
 from covey.wire import server as wire
-from covey.wire.method import Bidirectional, Binding, Caller, ServerStream
+from covey.wire.method import Bidirectional, BoundMethod, Caller, ServerStream
 from covey.wire.services import ControlService, LogsService, NodeCallsService, all_methods
 
 _SERVICES = (ControlService.name, LogsService.name, NodeCallsService.name)
@@ -27,7 +27,9 @@ class RefusingSocket:
         self._reason = f"the manager on this host cannot start, and keeps trying: {error}"
         if self._server is None:
             bindings = [
-                Binding(each, self._stream if isinstance(each, ServerStream | Bidirectional) else self._call)
+                BoundMethod(
+                    each, self._stream if isinstance(each, ServerStream | Bidirectional) else self._call
+                )
                 for each in all_methods()
                 if each.service in _SERVICES
             ]

@@ -17,7 +17,7 @@ from covey.model.objects import ClusterImage
 from covey.v1 import cluster_images_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ClusterImagesService
 from manager.api.node_calls import NodeCallServer
 from manager.images import catalog, changes
@@ -49,7 +49,7 @@ class ImageServer:
         self._copier: ImageCopier | None = None
         self._naming = asyncio.Lock()
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods for people and tools."""
         return [
             bind(ClusterImagesService.list_cluster_images, self._list),

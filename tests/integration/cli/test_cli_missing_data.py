@@ -11,7 +11,7 @@ from covey.model.objects import Volume
 from manager.store.draft import Draft
 from manager.volumes import records
 from tests.support.commands.cli_command import covey
-from tests.support.commands.fake_cluster import FakeCluster, raise_feature_level
+from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.commands.warm_covey import DATA_WAIT_S
 from tests.support.runs.leftovers import prefix
 
@@ -37,7 +37,6 @@ def _fill_volume(draft: Draft) -> None:
 def fake_cluster() -> Iterator[FakeCluster]:
     """A cluster in which shop_db has its volume on w1."""
     with TemporaryDirectory(prefix=f"{prefix()}-md-") as folder, FakeCluster(Path(folder)) as made:
-        made.change(raise_feature_level)
         (made.root / "db.yml").write_text(STACK)
         covey(made, "node", "update", "--availability", "pause", "m1")
         covey(made, "stack", "deploy", "-c", str(made.root / "db.yml"), "shop")

@@ -17,7 +17,7 @@ from covey.model.objects import Cluster, FollowUp, Release
 from covey.model.states import ReleaseOutcome
 from manager.store.draft import Draft
 from tests.support.commands.cli_command import covey, listed
-from tests.support.commands.fake_cluster import FakeCluster, raise_feature_level
+from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.runs.leftovers import prefix
 from tests.support.waiting import TIMEOUT_S, wait_until
 
@@ -191,7 +191,6 @@ def test_a_renamed_service_takes_over_its_route_before_the_old_one_is_pruned(
         specs = (each["spec"] for each in listed(fake_cluster, "service", "ls"))
         return {e["name"]: (len(e["endpoint"]["routes"]), bool(e.get("error_limit"))) for e in specs}
 
-    fake_cluster.change(raise_feature_level)
     assert (before := deploy("old", "web", limit)) == {"s_old": (1, bool(limit))}
     assert deploy("new", "broken", code=1) == before
     assert deploy("new", "web") == {"s_new": (1, False)}
@@ -199,7 +198,6 @@ def test_a_renamed_service_takes_over_its_route_before_the_old_one_is_pruned(
 
 def test_a_stack_is_rolled_back(fake_cluster: FakeCluster, tmp_path: Path) -> None:
     file = tmp_path / "stack.yml"
-    fake_cluster.change(raise_feature_level)
     quick = STACK.replace("replicas: 2", "rollback_config: {monitor: 1ms}")
     for text in (quick, quick.replace("web:1", "web:2")):
         file.write_text(text)
@@ -219,7 +217,6 @@ def _refuse_risks(draft: Draft) -> None:
 
 
 def test_releases_are_listed_and_a_changed_image_is_a_risk(fake_cluster: FakeCluster, tmp_path: Path) -> None:
-    fake_cluster.change(raise_feature_level)
     fake_cluster.change(_refuse_risks)
     fake_cluster.digests = {tag: "sha256:" + tag * 64 for tag in "123"}
     assert "there is no stack 's'" in covey(fake_cluster, "stack", "history", "s", code=1)[1]
@@ -255,7 +252,6 @@ def test_releases_are_listed_and_a_changed_image_is_a_risk(fake_cluster: FakeClu
 def test_a_project_has_the_history_and_the_rollback_of_its_stack(
     fake_cluster: FakeCluster, tmp_path: Path
 ) -> None:
-    fake_cluster.change(raise_feature_level)
     for tag in "12":
         (file := tmp_path / "s.yml").write_text(f"services: {{a: {{image: 'a:{tag}'}}}}")
         covey(fake_cluster, "stack", "deploy", "-d", "-c", str(file), "s")
@@ -274,7 +270,6 @@ def test_a_rollback_of_three_deploys_is_refused_and_names_the_way(
             outcome = ReleaseOutcome.FAILED if each.number > 1 else ReleaseOutcome.SUCCEEDED
             draft.put(replace(each, outcome=outcome))
 
-    fake_cluster.change(raise_feature_level)
     fake_cluster.change(_refuse_risks)
     for number in "1234":
         (file := tmp_path / "s.yml").write_text(
@@ -297,7 +292,6 @@ def test_each_rollback_says_that_a_sidecar_leaves_its_owner(
         file.write_text(f"services: {{vpn: {{image: vpn}}, dl: {{image: dl, {keys}}}}}")
         return covey(fake_cluster, "stack", "deploy", "-d", "-c", str(file), "s")[1]
 
-    fake_cluster.change(raise_feature_level)
     deploy("")
     for command in (("stack", "rollback", "s"), ("service", "rollback", "--to", "1", "s_dl")):
         deploy("network_mode: 'service:vpn'")
@@ -340,7 +334,6 @@ def test_a_deploy_and_its_plan_warn_of_what_they_undo(
         )
         return covey(fake_cluster, *deploy.format(file).split(), *flags)[1]
 
-    fake_cluster.change(raise_feature_level)
     (tmp_path / "key").write_text("old")
     (tmp_path / "new").write_text("new")
     assert "rolled back" not in said("1") + said("2")
@@ -364,7 +357,6 @@ def test_a_failed_deploy_advises_the_rollback_of_the_stack_once(
         (file := tmp_path / "s.yml").write_text(f"services: {{a: {service}, b: {service}}}")
         return "".join(covey(fake_cluster, "stack", "deploy", "-c", str(file), "s", code=code))
 
-    fake_cluster.change(raise_feature_level)
     deploy("web", 0)
     said = deploy("broken", 1)
     assert said.count("`covey stack rollback s`") == 1, said
@@ -383,7 +375,6 @@ def _two_services(folder: Path, image: str, monitor: str) -> tuple[str, ...]:
 def test_an_overtaken_deploy_does_not_advise_to_undo_the_other_change(
     fake_cluster: FakeCluster, tmp_path: Path, by_hand: bool
 ) -> None:
-    fake_cluster.change(raise_feature_level)
     covey(fake_cluster, *_two_services(tmp_path, "first", "50ms"))
     words = [
         sys.executable,
@@ -412,7 +403,6 @@ def test_a_repeated_deploy_advises_no_rollback_that_the_leader_will_make(
         draft.put(replace(last, follow_up=FollowUp()))
 
     monkeypatch.setattr(limits, "release_rollback_delay_ms", 3_600_000)
-    fake_cluster.change(raise_feature_level)
     covey(fake_cluster, *_two_services(tmp_path, "first", "50ms"))
     covey(fake_cluster, *(broken := _two_services(tmp_path, "broken", "50ms")), code=1)
     fake_cluster.change(as_if_killed)
@@ -426,7 +416,6 @@ def test_a_project_is_advised_its_own_rollback(fake_cluster: FakeCluster, tmp_pa
         (file := tmp_path / "s.yml").write_text(f"services: {{a: {service}}}")
         return covey(fake_cluster, "compose", "-f", str(file), "-p", "s", "up", "-d", code=code)[1]
 
-    fake_cluster.change(raise_feature_level)
     up("web", 0)
     back = ("compose", "-p", "s", "rollback", "-d")
     assert covey(fake_cluster, *back, code=1)[1].endswith("Skipped, so nothing is rolled back: s_a\n")
@@ -452,7 +441,6 @@ def test_compose_up_reports_the_stored_outcome_among_its_logs(
 
     monkeypatch.setattr("cli.commands.compose.up.StackLogs.follow_during", without_logs)
     monkeypatch.setattr("cli.projects.up._have_ended", lambda *_: True)
-    fake_cluster.change(raise_feature_level)
     (file := tmp_path / "s.yml").write_text("services: {a: {image: a}}")
     assert run_command(["--host", fake_cluster.host, "compose", "-f", str(file), "-p", "s", "up"]) == 1
     said = capsys.readouterr().err

@@ -7,7 +7,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from tests.support.commands.cli_command import covey, listed
-from tests.support.commands.fake_cluster import FakeCluster, raise_feature_level
+from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.runs.leftovers import prefix
 
 FILE = """
@@ -36,7 +36,6 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
 @pytest.fixture
 def cluster() -> Iterator[FakeCluster]:
     with TemporaryDirectory(prefix=f"{prefix()}-values-") as folder, FakeCluster(Path(folder)) as made:
-        made.change(raise_feature_level)
         yield made
 
 

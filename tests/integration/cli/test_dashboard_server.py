@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 import aiohttp
 
 from cli.app import run_command
-from tests.support.commands.fake_cluster import FakeCluster, raise_feature_level
+from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.monitoring.dashboard import Dashboard, run_dashboard
 from tests.support.waiting import TIMEOUT_S
 
@@ -88,7 +88,6 @@ def test_a_release_is_opened_and_its_stack_rolled_back(tmp_path: Path) -> None:
         run_dashboard(cluster.host) as dashboard,
         run_dashboard(cluster.host, "--read-only") as viewer,
     ):
-        cluster.change(raise_feature_level)
         for tag in "12":
             (file := tmp_path / "s.yml").write_text(
                 f"services: {{web: {{image: 'web:{tag}'}}, db: {{image: db}}}}"

@@ -20,7 +20,7 @@ from covey.model.objects import Network
 from covey.model.specs import NetworkSpec, RegistryAuth
 from covey.v1 import control_pb2 as pb
 from covey.wire import server as wire
-from covey.wire.method import Binding, Caller
+from covey.wire.method import BoundMethod, Caller
 from covey.wire.services import ControlService, all_methods
 from gateway import follower
 from gateway.docker_api.docker_request import HostFacts
@@ -173,7 +173,7 @@ def test_a_slow_change_ends_if_the_managers_do_not_answer(
 async def _manager(host: Host, answer: Callable[[Any, Caller], Awaitable[Any]]) -> wire.Server:
     """Serve all of the control API with one function."""
     methods = (each for each in all_methods() if each.service == ControlService.get_cluster.service)
-    return await wire.serve_unix(host.manager_socket, [Binding(each, answer) for each in methods])
+    return await wire.serve_unix(host.manager_socket, [BoundMethod(each, answer) for each in methods])
 
 
 def test_a_connection_is_shared_until_its_manager_stops_and_calls_on_it_are_still_answered() -> None:

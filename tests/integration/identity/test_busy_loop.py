@@ -7,7 +7,7 @@ from tempfile import TemporaryDirectory
 
 from covey.io.waiting import give_way
 from covey.wire.channel import connect_unix
-from covey.wire.method import Binding
+from covey.wire.method import BoundMethod
 from covey.wire.server import serve_unix
 from covey.wire.services import NodeAgentService
 from tests.support.runs.leftovers import prefix
@@ -23,7 +23,9 @@ def test_many_calls_end_for_each_piece_of_work() -> None:
         return METHOD.response()
 
     async def pieces_until_all_are_answered(path: Path) -> int:
-        server = await serve_unix(path, [Binding(METHOD, answer), Binding(NodeAgentService.call, answer)])
+        server = await serve_unix(
+            path, [BoundMethod(METHOD, answer), BoundMethod(NodeAgentService.call, answer)]
+        )
         try:
             async with connect_unix(path) as channel:
                 calls = asyncio.gather(*(channel.call(METHOD, METHOD.request(), 120) for _ in range(CALLS)))

@@ -18,7 +18,7 @@ from covey.wire.audit_lines import AuditLine
 from covey.wire.channel import connect_unix
 from covey.wire.gate import Gate
 from covey.wire.metadata import Metadata, operator_metadata
-from covey.wire.method import Binding, Caller, Role, Unary
+from covey.wire.method import BoundMethod, Caller, Role, Unary
 from covey.wire.server import serve_unix
 from covey.wire.services import ControlService, NodeAgentService, NodeCallsService, all_methods
 from tests.support.waiting import wait_until_async
@@ -44,7 +44,7 @@ async def served(path: Path, **handlers) -> AsyncIterator:
             yield method.response()
             await asyncio.Event().wait()
 
-        return Binding(method, handlers.get(method.name, answer if isinstance(method, Unary) else stream))
+        return BoundMethod(method, handlers.get(method.name, answer if isinstance(method, Unary) else stream))
 
     methods = [each for each in all_methods() if each.service == ControlService.name]
     gate = Gate({"s1": "web"}.get)

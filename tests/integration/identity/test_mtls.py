@@ -27,7 +27,7 @@ from covey.v1 import ca_pb2, dispatcher_pb2, logs_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.authentication import LookUpRole
 from covey.wire.channel import Channel, connect_bootstrap, connect_control, connect_unix
-from covey.wire.method import Binding, Caller, Role, bind
+from covey.wire.method import BoundMethod, Caller, Role, bind
 from covey.wire.server import Server, serve_control, serve_unix
 from covey.wire.services import (
     DispatcherService,
@@ -53,7 +53,7 @@ class Handlers:
     ended: asyncio.Event = field(default_factory=asyncio.Event)
     failure: Exception | None = None
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         return [
             bind(NodeCaService.renew_certificate, self.unary),
             bind(LogsService.read_logs, self.server_stream),

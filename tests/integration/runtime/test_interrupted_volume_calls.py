@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from agent.volumes import stages
-from agent.volumes.io.volume_program import VolumeFault, work_on_files
+from agent.volumes.io.volume_program import VolumeFilesError, work_on_files
 from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.node_volumes import VolumeRecord
 from covey.errors import CoveyError
@@ -30,7 +30,7 @@ async def interrupt(call: Awaitable[object], how: str, after: str, patch: pytest
         if step == after and not interrupted:
             interrupted.append(step)
             if how == "timeout":
-                raise VolumeFault("timed out")
+                raise VolumeFilesError("timed out")
             running.cancel()
 
     interrupted = list[str]()

@@ -37,7 +37,7 @@ from covey.v1.dispatcher_pb2 import (
 )
 from covey.v1.logs_pb2 import LogRecord, PublishLogsRequest, PublishLogsResponse
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.server import Server, serve_control
 from covey.wire.services import DispatcherService, LogBrokerService
 from tests.support.hosts.pki import Authority
@@ -77,7 +77,7 @@ class FakeManager:
     _sessions: list[asyncio.Queue[ManagerMessage | None]] = field(default_factory=list)
     _server: Server | None = None
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         return [
             bind(DispatcherService.session, self._session),
             bind(DispatcherService.sign_off, self._sign_off),

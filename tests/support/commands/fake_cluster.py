@@ -34,7 +34,7 @@ from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec, Re
 from covey.model.states import NodeRole, NodeState, TaskState
 from covey.v1 import control_pb2, node_pb2
 from covey.wire import server as wire
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService, NodeDaemonService
 from manager.api.autolock import KeyReporter, UnlockKeyServer
 from manager.api.autoscaling import autoscaling_bindings
@@ -84,7 +84,7 @@ def managers_line(
 class FakeCluster:
     """Runs in its own thread, like another process: `with FakeCluster(path) as cluster: ...`."""
 
-    def __init__(self, root: Path, more_bindings: Sequence[Binding] = ()) -> None:
+    def __init__(self, root: Path, more_bindings: Sequence[BoundMethod] = ()) -> None:
         self.root = root
         self._more_bindings = more_bindings
         self.host = f"unix://{root}/covey.sock"
@@ -220,7 +220,7 @@ async def _token(role: NodeRole, rotate: bool) -> str:
     return TOKEN
 
 
-def daemon_bindings() -> list[Binding]:
+def daemon_bindings() -> list[BoundMethod]:
     return [
         bind(NodeDaemonService.info, _info),
         bind(NodeDaemonService.init, _init),
@@ -340,8 +340,3 @@ def _wanted(draft: Draft, task: Task) -> TaskState | None:
 
 def _error(state: TaskState) -> str:
     return "it is broken" if state is TaskState.FAILED else ""
-
-
-def raise_feature_level(draft: Draft) -> None:
-    (cluster,) = draft.all(Cluster)
-    draft.put(replace(cluster, feature_level=FEATURE_LEVEL, volumes_migrated=True))

@@ -32,7 +32,7 @@ from covey.supported_releases import release_of
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
-from covey.wire.method import Binding, Caller, Method, Role
+from covey.wire.method import BoundMethod, Caller, Method, Role
 from covey.wire.services import ControlService
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
@@ -88,7 +88,7 @@ async def call(features: FeatureLevels, method: Method[Any, Any], **fields: Any)
     async def handler(request: Any, caller: Caller) -> Any:
         return method.response()
 
-    (guarded,) = features.guard([Binding(method, handler)])
+    (guarded,) = features.guard([BoundMethod(method, handler)])
     return await guarded.handler(method.request(**fields), Caller(Role.LOCAL))
 
 

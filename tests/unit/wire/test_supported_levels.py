@@ -17,7 +17,7 @@ from covey.v1 import control_pb2 as pb
 from covey.wire import server
 from covey.wire.channel import Channel, connect_unix
 from covey.wire.metadata import LEVEL, Metadata
-from covey.wire.method import Binding, Caller, Method, Unary
+from covey.wire.method import BoundMethod, Caller, Method, Unary
 from covey.wire.services import BackupsService, ControlService, all_methods
 
 OLD = OLDEST_LEVEL - 1
@@ -32,7 +32,7 @@ async def manager(folder: Path, level: int, served: list[str]) -> AsyncIterator[
         "ListNodes": {"nodes": [node]},
     }
 
-    def binding(method: Method[Any, Any]) -> Binding:
+    def binding(method: Method[Any, Any]) -> BoundMethod:
         async def one(request: Any, caller: Caller) -> Any:
             served.append(method.name)
             return method.response(**answers.get(method.name, {}))
@@ -40,7 +40,7 @@ async def manager(folder: Path, level: int, served: list[str]) -> AsyncIterator[
         async def many(request: Any, caller: Caller) -> AsyncIterator[Any]:
             yield await one(request, caller)
 
-        return Binding(method, one if isinstance(method, Unary) else many)
+        return BoundMethod(method, one if isinstance(method, Unary) else many)
 
     methods = [each for each in all_methods() if each.service in (ControlService.name, BackupsService.name)]
     serving = await server.serve_unix(folder / "s", [binding(each) for each in methods])
