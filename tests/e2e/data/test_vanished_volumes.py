@@ -101,7 +101,7 @@ def test_each_way_ends_the_wait_after_a_boot_without_the_volumes(dev: DevCluster
     assert "has no files" in dev.refused("volume", "use", "copied", "--node", "w1")
     shutil.copytree(away / "copied", top / "copied")
     listed = dev.covey("volume", "ls", "--filter", "name=copied")
-    assert "copied.1 (waits)" in listed
+    assert "data of copied.1" in listed
     assert "directory was replaced" in listed
     assert "Accepted" in dev.covey("volume", "use", "copied", "--node", "w1")
     (away / "back").rename(top / "back")

@@ -278,7 +278,7 @@ async def test_an_old_volume_goes_to_the_trash_after_its_container_and_before_it
     assert a.runtime.volumes.changed.is_set()
     await task(a, "test ! -e /db/f", volume_ids=("two",))
     report = await a.runtime.volumes.report()
-    assert (report.retired_ids, await mark(a)) == (("one",), mark_of(SUCCESSOR))
+    assert (report.retired_ids, await mark(a)) == (("one",), VolumeMark("two", 0, 1))
     (entry,) = await entries(a)
     assert (entry.volume_id, entry.files_ns, entry.is_permanent) == ("one", 7, True)
     assert await trashed(a) == [("remove-old-copy", {"f": "1"})]
