@@ -178,7 +178,9 @@ def test_only_down_and_renewing_give_new_volumes(dev: DevCluster, tmp_path: Path
     assert shop.rows() == 1000
     shop.compose("down", "-v", "--yes")
     assert not shop.volumes()
-    assert "as in Swarm" in shop.covey("stack", "deploy", "-c", "compose.yaml", "other").stderr
+    assert "as in Swarm" not in shop.covey("stack", "deploy", "-c", "compose.yaml", "other").stderr, (
+        "a database keeps its volume"
+    )
     assert not shop.volumes()
 
 
