@@ -199,7 +199,13 @@ def _remedy(change: Comparison, held: _Held, new: Storage | None, node: str) -> 
         "to keep the data, leave the mounts as they were",
         f"covey service stop {change.name}",
     )
-    if new is None or (new.volume and (new.volume == old.volume or _written(change.before, new.volume))):
+    if new is None or (new.volume and new.volume == old.volume):
+        return keep
+    filled = _written(change.before, new.volume) if new.volume else []
+    is_folder_copy = (
+        not old.volume or old.path != "/"
+    )  # its node refuses to copy over other files than an earlier copy
+    if filled and (not is_folder_copy or any(change.before.find(Binding, BY_BOUND, e.id) for e in filled)):
         return keep
     if new.volume and new.path == "/" and not old.server:
         copy = f"covey volume copy-folder --node {node} {shlex.quote(folder_text(old))} {new.volume}"

@@ -178,10 +178,8 @@ def test_only_down_and_renewing_give_new_volumes(dev: DevCluster, tmp_path: Path
     assert shop.rows() == 1000
     shop.compose("down", "-v", "--yes")
     assert not shop.volumes()
-    assert "as in Swarm" not in shop.covey("stack", "deploy", "-c", "compose.yaml", "other").stderr, (
-        "a database keeps its volume"
-    )
-    assert not shop.volumes()
+    assert "as in Swarm" not in shop.covey("stack", "deploy", "-c", "compose.yaml", "other").stderr
+    assert [each.startswith("other_db-") for each in shop.volumes()] == [True], "a database keeps its volume"
 
 
 @pytest.mark.campaign

@@ -22,6 +22,7 @@ from covey.errors import CoveyError, Refused
 from covey.model.objects import Binding
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ProxyProtocol, RouteSettings
 from covey.model.states import EndpointState, FileKind, TaskState
+from covey.model.volumes import is_folder
 from devcluster import cluster, cluster_config, members, nodes, queries
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric, default_publish
@@ -293,7 +294,10 @@ class DevCluster:
     def _remove_volumes(self) -> bool:
         """Whether none is left. One that stayed would decide where the tasks of a later test run."""
         found = (each for node in self.config.nodes for each in self.paths.state(node).glob("volumes/[!.]*"))
-        if names := sorted({each.name for each in found}):
+        stored = (
+            e.name for e in self.call(read_volumes).all(Binding) if not is_folder(e.name)
+        )  # also vanished ones
+        if names := sorted({*(each.name for each in found), *stored}):
             self.covey("volume", "rm", "--force", *names)
         return not names
 

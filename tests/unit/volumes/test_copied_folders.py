@@ -65,6 +65,9 @@ def test_the_risk_names_the_command() -> None:
     cluster = copied("")
     (risk,) = risks(cluster, lambda: cluster.update("svc-db", mounting(volume("new"))))
     assert "covey volume copy-folder --node c /srv/data new" in risk.text
+    outdated = copied("")
+    (risk,) = risks(outdated, lambda: outdated.update("svc-db", mounting(volume())))
+    assert "covey volume copy-folder --node c /srv/data data" in risk.text
 
 
 @pytest.mark.parametrize(
