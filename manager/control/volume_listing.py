@@ -18,7 +18,7 @@ from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_VOLUME
 from manager.volumes.upgrade import as_locations
 
-Named = TypeVar("Named", Volume, objects.BoundMethod)
+Named = TypeVar("Named", Volume, objects.Binding)
 
 
 class VolumeListing:
@@ -41,11 +41,11 @@ class VolumeListing:
         self, request: pb.ReadVolumesRequest, caller: Caller
     ) -> AsyncIterator[pb.ReadVolumesResponse]:
         volumes = list(self._named(Volume, request.name))
-        bindings = list(self._named(objects.BoundMethod, request.name))
+        bindings = list(self._named(objects.Binding, request.name))
         for page in split_pages(volumes):
             yield pb.ReadVolumesResponse(volumes=[to_message(e, objects_pb2.StoredVolume) for e in page])
         for bound in split_pages(bindings):
-            yield pb.ReadVolumesResponse(bindings=[to_message(e, objects_pb2.BoundMethod) for e in bound])
+            yield pb.ReadVolumesResponse(bindings=[to_message(e, objects_pb2.Binding) for e in bound])
 
     async def _list_locations(
         self, request: pb.ListVolumeLocationsRequest, caller: Caller
