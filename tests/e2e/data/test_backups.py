@@ -181,7 +181,9 @@ def test_a_series_follows_a_move_but_not_an_empty_start(dev: DevCluster, root: P
     dev.covey("service", "stop", "app")
     assert "--force replaces it" in dev.refused("backup", "restore", "app")
     dev.covey("volume", "rm", "--force", "--node", "w1", "--node", "w2", "saved")
-    dev.until_none("locations", lambda: dev.call(lambda client: client.list_volume_locations("saved")))
+    dev.until_none(
+        "directories", lambda: [e for e in dev.call(lambda c: c.list_volume_locations("saved")) if e.reported]
+    )
     dev.covey("service", "start", "app")
     empty = dev.covey("backup", "run", "app").partition(":")[0]
     assert empty != name
