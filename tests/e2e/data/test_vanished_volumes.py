@@ -103,7 +103,7 @@ def test_each_way_ends_the_wait_after_a_boot_without_the_volumes(dev: DevCluster
     listed = dev.covey("volume", "ls", "--filter", "name=copied")
     assert "data of copied.1" in listed
     assert "directory was replaced" in listed
-    assert "Accepted" in dev.covey("volume", "use", "copied", "--node", "w1")
+    assert "is now the active copy" in dev.covey("volume", "use", "copied", "--node", "w1")
     (away / "back").rename(top / "back")
     dev.covey("volume", "restore", "restored", archive)
     dev.covey("volume", "rm", "--force", "--node", "w1", "removed")
