@@ -44,6 +44,7 @@ from ..options import (
     stale,
 )
 from ..revocation import Holder, check_gone, find_holders, old_passwords_text, was_login
+from ..risk_option import accept_risk_option
 from ..show import files as show
 from ..show.docker_fields import FILE_HEADERS, file_fields
 from ..show.jsonable import json_array, jsonable
@@ -233,6 +234,7 @@ def _update(kind: FileKind, noun: str) -> click.Command:
     @click.argument("source", metavar="[FILE]", required=False)
     @click.option("--label-add", type=PAIR, multiple=True, metavar="KEY=VALUE", help=f"Set a {noun} label.")
     @click.option("--label-rm", multiple=True, metavar="KEY", help=f"Remove a {noun} label.")
+    @accept_risk_option
     @click.option("--no-roll", is_flag=True, help="Do not update services. They keep the version they have.")
     @click.option(
         "--revoke",

@@ -165,9 +165,8 @@ class DaemonClient:
             plain_networks=plain_networks,
             warn_of_risky_changes=warn_of_risky_changes,
         )
-        return from_message(
-            await self._channel.call(NodeDaemonService.init, request, _FOUNDING_S), Initialised
-        )
+        answer = await self._channel.call(NodeDaemonService.init, request, _FOUNDING_S)
+        return from_message(answer, Initialised)
 
     async def _require_options(self, *, encrypts_by_default: bool) -> None:
         """Refuse a coveyd that would ignore options of `init`."""

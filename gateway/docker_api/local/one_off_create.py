@@ -19,14 +19,16 @@ from covey.docker_json.parse import decode, no_effect
 from covey.docker_json.parse.one_off_wording import image_defaults, one_off_wording
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import AlreadyExists, InvalidArgument, NotFound
+from covey.model.binding_owners import CLUSTER
 from covey.model.cluster_images import as_tags, has_repo_digest, is_pinned_name
 from covey.model.containers.compose_client import project_of
 from covey.model.images.reference import parse
 from covey.model.names import default_name
-from covey.model.objects import Volume
+from covey.model.objects import Binding, Volume, binding_id
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, follows_docker, generated_name, on_node
 from covey.model.placement.sidecars import with_owner
 from covey.model.specs import ServiceSpec
+from covey.model.volumes import local_mounts
 from covey.v1.images_pb2 import Image
 
 from ..compose_guard import check_container, check_current_copies, check_project
@@ -73,6 +75,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
             volumes = {each.name: each.labels for each in await find_volumes(request)}
             check_container(tables, project, spec, volumes)
             check_current_copies(spec, status.answered_by, (await read_volumes(cluster)).all(Volume))
+        elsewhere = await _volumes_elsewhere(cluster, spec, status.answered_by)
         if spec.task.network_of:
             spec = with_owner(
                 spec, await _owners_id(request, OneOffs(cluster), spec.task.network_of, project)
@@ -81,8 +84,22 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
         container = replace(spec.task.container, image=image.name, image_digest=image.digest)
         spec = replace(spec, task=replace(spec.task, container=container))
         id, warnings = await _prepare(request, OneOffs(cluster), spec, wording, wanted.HostConfig.ConsoleSize)
-    warnings = (*image.warnings, *no_effect.of_container(body), *warnings)
+    warnings = (*image.warnings, *no_effect.of_container(body), *elsewhere, *warnings)
     return json_answer(201, {"Id": id, "Warnings": warnings})
+
+
+async def _volumes_elsewhere(cluster: ClusterClient, spec: ServiceSpec, node_id: str) -> list[str]:
+    """Warn of the names that mean another node's volume to services. A container gets its own node's directory."""
+    texts = list[str]()
+    for name in sorted({each.source for each in local_mounts(spec)}):
+        stored = await read_volumes(cluster, name)
+        binding = stored.get(Binding, binding_id(CLUSTER, name))
+        if binding and (volume := stored.get(Volume, binding.volume_id)) and volume.home != node_id:
+            texts.append(
+                f"volume {name} has its data on node {volume.home_name}, and this container gets other files; to reach "
+                "that data, use `covey run`, which goes to its node"
+            )
+    return texts
 
 
 async def _owners_id(request: LocalRequest, runs: OneOffs, name: str, project: str) -> str:

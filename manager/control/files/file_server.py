@@ -25,6 +25,7 @@ from manager.backups.destination import destination_in, is_destination, is_pause
 from manager.control.paging import split_pages
 from manager.control.services.details import author_of
 from manager.control.stacks.makers import check_member
+from manager.data_check.check import check_change
 from manager.store.draft import Draft
 from manager.store.lookup import find_file
 from manager.store.store import Store
@@ -110,6 +111,7 @@ class FileServer:
                 checked=checked,
                 author=author_of(draft, caller, self._node_id),
             )
+            check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code, plan=request.plan)
             draft.touch(file)  # also an update without changes raises the version, as with Docker
             return file, services
 

@@ -182,7 +182,8 @@ def _find_source(view: View, name: str, node_id: str) -> Volume:
             f"again: covey volume use {name} --node {node}"
         )
     bound = [each for each in current if view.find(Binding, BY_BOUND, each.id)]
-    best = bound or [each for each in current if each.is_written] or current
+    meant = [each for each in bound if not all(map(is_of_node, view.find(Binding, BY_BOUND, each.id)))]
+    best = meant or bound or [each for each in current if each.is_written] or current
     if len(best) > 1 and not all(each.is_remote for each in best):
         nodes = listed(sorted(each.home_name for each in best))
         raise InvalidArgument(f"{len(best)} nodes have a volume {name}: {nodes}; choose one with --from")

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.model.objects import MountInspection
+from covey.model.objects import MountInspection, Volume
 from covey.model.project_data import kept_volume_name, with_kept_volumes
 from covey.model.risks import RiskKind
 from covey.model.states import Availability
@@ -173,3 +173,18 @@ def test_the_commands_for_rabbitmq_keep_its_host_name() -> None:
     (task,) = cluster.running("svc-db")
     (risk,) = risks(cluster, lambda: cluster.update("svc-db", on("b")))
     assert f"target=/var/lib/rabbitmq --hostname {task.id[:12]} db && covey service start db`" in risk.text
+
+
+@pytest.mark.parametrize("outer", [HOME, "/backups"])
+def test_a_database_that_is_created_again_names_its_anonymous_volume_if_that_was_inside_a_named_one(
+    outer,
+) -> None:
+    spec = named(server("postgres:17", volume(target=outer)), PG)
+    cluster = DataCluster()
+    cluster.create(spec, "a" * 25)
+    cluster.run(3)
+    (kept,) = (each.name for each in cluster.tables.all(Volume) if each.name != "data")
+    cluster.remove("a" * 25)
+    cluster.wait(20)
+    texts = [each.text for each in risks(cluster, lambda: cluster.create(spec, "b" * 25))]
+    assert [f"(--mount source={kept},target={PG})" in each for each in texts] == [True] * (outer == HOME)

@@ -473,3 +473,11 @@ def test_a_global_service_between_two_attempts_prevents_a_move_too() -> None:
     cluster.run(1)
     cluster.move("a")
     assert cluster.where("svc-db") == ["a"]
+
+
+def test_a_move_takes_the_volume_of_the_services_and_not_a_nodes_own() -> None:
+    cluster = MovingCluster()
+    cluster.deploy_on_c()
+    cluster.deploy("stray", "mode=global constraint=node.hostname==b")
+    assert cluster.homes() == {"": "c", "@b": "b"}
+    assert cluster.begin("a").from_node_id == "c"
