@@ -95,10 +95,17 @@ def find_entry(items: Sequence[TrashItem], wanted: str, silent: Sequence[str] = 
 
 
 def find_to_restore(items: Sequence[TrashItem], wanted: str, silent: Sequence[str] = ()) -> TrashItem:
-    """As `find_entry`, but the name of a removed volume means that volume, not the files that it had earlier."""
+    """As `find_entry`, but the name of a removed volume means that volume, not the files that it had earlier.
+
+    An old copy that a user has given up does not compete with it either.
+    """
     removed = {e.node_id: e.removed_at_ns for e in items if (e.kind, e.name) == (TrashKind.VOLUME, wanted)}
 
     def is_earlier(item: TrashItem) -> bool:
+        if item.cause == OLD_COPY_CAUSE and item.expires_at_ns:
+            return any(
+                (e.kind, e.name) == (TrashKind.VOLUME, wanted) and e.cause != OLD_COPY_CAUSE for e in items
+            )
         return item.kind == TrashKind.REPLACED and item.removed_at_ns < removed.get(item.node_id, 0)
 
     return find_entry([each for each in items if not is_earlier(each)], wanted, silent)

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from covey.derived.doubts import rivals
 from covey.errors import InvalidArgument, Unavailable
+from covey.model.binding_owners import is_of_node
 from covey.model.names import listed, node_name
 from covey.model.node_names import NodeNames
 from covey.model.nodes.conditions import DISK_UNMOUNTED, in_effect
@@ -108,7 +109,8 @@ class VolumeCopies:
     def current(self, name: str) -> NodeVolume | None:
         """Choose the one copy of a volume that counts; None if there is no copy.
 
-        That is the bound one, else the one with data that is not old. Raises an error if that is not exactly one, or
+        That is the bound one, a node's own last, else the one with data that is not old.
+        Raises an error if that is not exactly one, or
         its node does not answer: an old copy must never stand in for it.
         """
         copies = self.named(name)
@@ -118,7 +120,11 @@ class VolumeCopies:
             raise InvalidArgument(f"{doubt}; or name a node with --node")
         empty = {id for (id, other), each in self.records.items() if other == name and not each.is_written}
         filled = [each for each in copies if not (each.superseded or each.node_id in empty)]
-        best = [each for each in copies if self.is_bound(each)] or filled or copies
+        meant = {each.volume_id for each in self.stored.all(Binding) if not is_of_node(each)}
+        of_services = [
+            each for each in copies if self.records.get((each.node_id, name), Volume()).id in meant
+        ]
+        best = of_services or [each for each in copies if self.is_bound(each)] or filled or copies
         if len(best) > 1:
             nodes = listed([each.node for each in copies])
             raise InvalidArgument(

@@ -29,7 +29,7 @@ def copy_notes(copy: KnownCopy, owner: str | None) -> Iterator[str]:
     if copy.is_pinned:
         yield "pinned"
     if copy.is_removed:
-        yield "removed by a user"
+        yield "removed or replaced by a user"
     if copy.is_doubtful:
         yield "may lack writes"
     if copy.also_takes:

@@ -68,6 +68,13 @@ def test_backup_and_restore_take_the_one_copy_that_counts(found: VolumeCopies) -
     assert found.current("data").node == "b"
 
 
+def test_the_directory_of_a_docker_container_does_not_compete_with_the_volume_of_the_services() -> None:
+    found = copies(
+        "ab", on("a"), on("b"), o.Binding("own", name="data", owner="@id-a", volume_id="a"), bound="b"
+    )
+    assert found.current("data").node == "b"
+
+
 @pytest.mark.parametrize(
     ("found", "message"),
     [

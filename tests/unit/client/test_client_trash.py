@@ -59,6 +59,8 @@ def test_a_name_means_the_removed_volume_and_not_its_earlier_files() -> None:
     assert find_to_restore([volume, earlier], "id0") == earlier
     with pytest.raises(FailedPrecondition):
         find_to_restore([later, volume], "data")
+    given_up = TrashItem("old", "w2", "n2", "volume", "data", cause="remove-old-copy", expires_at_ns=9)
+    assert [find_to_restore(each, "data") for each in ([given_up, volume], [given_up])] == [volume, given_up]
 
 
 def test_the_undo_has_the_steps_for_anonymous_volumes() -> None:

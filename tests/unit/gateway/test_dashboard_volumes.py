@@ -132,7 +132,7 @@ def test_the_list_has_volumes_of_which_only_copies_are_left(visit: Visit, names:
             r"ago.*1970-01-01 00:00:01 UTC.*Out of reach.*b is down",
         ),
         (KnownCopy(before_ns=SECOND), r"<td>unknown.*before 1970-01-01 00:00:01 UTC"),
-        (KnownCopy(is_pinned=True, is_removed=True), r">pinned<.*>removed by a user<"),
+        (KnownCopy(is_pinned=True, is_removed=True), r">pinned<.*>removed or replaced by a user<"),
         (
             KnownCopy(place="<i>", obstacle="<u>", command="a && <b>"),
             r"&lt;i&gt;.*&lt;u&gt;.*a &amp;&amp; &lt;b&gt;",
