@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey.model.objects import Advice, Service, Volume
-from covey.model.states import VolumeState
+from covey.model.states import VolumeFault, VolumeState
 from covey.model.stored_objects import StoredObjects
 
 from .known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
@@ -26,6 +26,10 @@ def survivors(known: KnownCopies, volume: Volume) -> list[KnownCopy]:
             for e in known.beside(volume)
             if not (e.node_id == volume.home and is_lost_node(known.view, volume.home))
         ]
+    if (
+        volume.fault is VolumeFault.GONE_BACK
+    ):  # even its present files are newer than those of an earlier volume
+        found = [e for e in found if e.owner_id == volume.id or e.latest_ns >= volume.meta.created_at_ns]
     own = [e for e in found if e.kind in BACKUP_KINDS and e.owner_id == volume.id and not e.obstacle]
     recovery = _recovery(known, volume) if own else None
     return [replace(each, advice=recovery) if recovery and each in own else each for each in found]

@@ -169,6 +169,18 @@ class KnownCopies:
         volumes = [each for each in self._volumes.get(name, ()) if each.state is not VolumeState.OLD]
         return [e for e in volumes if e.id in self._bindings] or [e for e in volumes if e.is_written]
 
+    def twin_of(self, volume: Volume) -> Volume | None:
+        """Find the directory of another node that has all that is known of a volume which is out of reach.
+
+        A host that has joined again is a new node with such directories.
+        """
+        others = self._volumes.get(volume.name, ()) if is_out_of_reach(self.view, volume) else ()
+        found = (
+            e for e in others if e.origin == volume.id and e.state is VolumeState.OLD and not e.retirement
+        )
+        as_new = (e for e in found if e.generation >= volume.generation and e.stamp >= volume.stamp)
+        return next((each for each in as_new if not is_out_of_reach(self.view, each)), None)
+
     def names(self) -> list[str]:
         """Name the volumes of which anything is stored."""
         return sorted({*self._volumes, *self._spares, *self._series})
@@ -208,14 +220,16 @@ class KnownCopies:
             found = replace(found, advice=replace(advice, stop=self._running(current, to)))
         else:
             found = replace(found, also_takes=self._left_behind(volume.home, current))
+        lost = next((each for each in current if self.twin_of(each) == volume), None)
+        at_ns = lost and (down_at_ns(self.view.get(Node, lost.home)) or volume.meta.created_at_ns)
         return replace(
             found,
-            at_ns=volume.left_ns,
+            at_ns=at_ns or volume.left_ns,
             before_ns=volume.meta.updated_at_ns,
             owner_id=self._owner(volume.id),
             is_pinned=retirement is not None and (retirement.is_permanent or bool(retirement.pinned_for)),
             # Without a moment, it was turned down, or has turned up, as on an old disk.
-            is_doubtful=bool(volume.fault) or not volume.left_ns,
+            is_doubtful=bool(volume.fault) or not (at_ns or volume.left_ns),
         )
 
     def _standby(self, volume: Volume) -> KnownCopy:
@@ -374,8 +388,10 @@ class KnownCopies:
 
     @cached_property
     def _spares(self) -> Mapping[str, Sequence[SpareCopy]]:
-        found = defaultdict[str, list[SpareCopy]](list)
-        for each in self.view.all(SpareCopy):
+        """By name. A host that has joined again reports the entries of its former node once more."""
+        found, spares = defaultdict[str, list[SpareCopy]](list), list(self.view.all(SpareCopy))
+        at_hand = {(each.entry_id, each.name) for each in spares if is_up(self.view, each.node_id)}
+        for each in (e for e in spares if (e.entry_id, e.name) not in at_hand or is_up(self.view, e.node_id)):
             found[each.name].append(each)
         return found
 

@@ -2,8 +2,8 @@
 
 Compose keeps a container's anonymous volumes when it replaces the container. So managers give those of a project names,
 one for each slot, and likewise those of database servers (`covey.derived.database_volumes`). From then on they are
-volumes like any other, and no prune takes them. The names have the id of the service, so a service that is removed and
-created again gets new ones.
+volumes like any other, and no prune takes them. Those of a project have the id of the service, so `down` and `up` give it
+new ones, as in Compose. A database server gets its own again.
 """
 
 import hashlib
@@ -24,7 +24,8 @@ GENERATION_LABEL = "covey.stack.anonymous-volumes"
 FIRST_GENERATION = "1"
 """The value at first. A deploy with it names the volumes that have no names yet, even if that replaces tasks."""
 _OF_IMAGE_LABEL = "covey.image-volume"
-_OF_SLOT = "-{{.Service.ID}}-{{.Task.Slot}}"
+_OF_SLOT = "-{{.Task.Slot}}"
+_NAMED_BY_MANAGERS = re.compile(r".+-[0-9a-f]{6}" + re.escape(_OF_SLOT))
 
 
 def can_keep_volumes(spec: ServiceSpec) -> bool:
@@ -53,7 +54,9 @@ def kept_volumes(spec: ServiceSpec) -> dict[str, str]:
 def is_kept(mount: Mount) -> bool:
     """Tell whether a mount is of an anonymous volume that managers have named."""
     is_project = maker_of(mount.labels) is StackMaker.COMPOSE
-    return ANONYMOUS_LABEL in mount.labels and (is_project or mount.source.endswith(_OF_SLOT))
+    return ANONYMOUS_LABEL in mount.labels and (
+        is_project or bool(_NAMED_BY_MANAGERS.fullmatch(mount.source))
+    )
 
 
 def as_given(mounts: Iterable[Mount]) -> tuple[Mount, ...]:
@@ -69,15 +72,15 @@ def as_given(mounts: Iterable[Mount]) -> tuple[Mount, ...]:
     return tuple(given(each) for each in mounts if _OF_IMAGE_LABEL not in each.labels)
 
 
-def kept_volume_name(service: str, target: str, generation: str) -> str:
-    """Return the template for the names of an anonymous volume: `shop_db-data-1f0c2a-SERVICE_ID-SLOT`."""
+def kept_volume_name(service: str, target: str, generation: str, *, is_project: bool = True) -> str:
+    """Return the template for the names of an anonymous volume: `shop_db-data-1f0c2a[-SERVICE_ID]-SLOT`."""
     word = re.sub("[^A-Za-z0-9_.-]", "", target.rpartition("/")[2])[:20]
     digest = hashlib.sha256(f"{generation}:{target}".encode()).hexdigest()[:6]
-    return "-".join(filter(None, (service, word, digest))) + _OF_SLOT
+    return "-".join(filter(None, (service, word, digest, "{{.Service.ID}}" * is_project))) + _OF_SLOT
 
 
 def is_kept_name(service: str, name: str) -> bool:
-    """Tell whether a volume is called like an anonymous one of a service with this name."""
+    """Tell whether a volume is called like an anonymous one of a project's service with this name."""
     return bool(re.fullmatch(rf"{re.escape(service)}-(.+-)?[0-9a-f]{{6}}-[0-9a-z]{{20,}}-[0-9a-z]+", name))
 
 

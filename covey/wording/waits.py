@@ -143,6 +143,9 @@ class WaitTexts:
 
     def _if_down(self, task: Task, wait: WaitForData, node: Node) -> str:
         volume, names, name = wait.volume, self._known.node_names, node_name(node)
+        if (twin := self._known.twin_of(volume)) is not None:
+            use = advice_text(Advice(AdviceKind.USE, volume=volume.name, node_id=twin.home), names)
+            return f"its latest files are on another node too, as after a host has joined again; {use}"
         start = f"upgrade {name}, whose release is too old" if is_refused(node) else f"start {name} again"
         lost = f"{start}, which loses nothing; if {name} is lost for good, "
         if is_folder(volume.name):

@@ -106,18 +106,10 @@ def _has_mount(view: View, task: Task, mount: Mount) -> bool:
 
 
 def _of_users(change: Comparison) -> Iterator[_Held]:
-    """Yield what an earlier service of this name has written. Its removal has renewed its anonymous volumes.
-
-    That does not hold for one inside a named volume: whoever has mounted that meant it to have these files.
-    """
-    own = [(e, user.target) for e in change.new.bindings for user in e.users if user.service == change.name]
-    named = [target for each, target in own if target and not is_kept_name(change.name, each.name)]
+    """Yield what an earlier service of this name has written. Its removal has renewed its anonymous volumes."""
     for binding in change.new.bindings:
         volume = change.before.get(Volume, binding.volume_id)
-        is_meant = any(
-            PurePosixPath(path).is_relative_to(e) for b, path in own if b is binding for e in named
-        )
-        if volume is None or not is_meant or not is_written(change.before, volume):
+        if volume is None or is_kept_name(change.name, volume.name) or not is_written(change.before, volume):
             continue
         kind = MountKind.BIND if is_folder(volume.name) else MountKind.VOLUME
         for user in (each for each in binding.users if each.service == change.name and each.target):
@@ -140,9 +132,7 @@ def _slot_of(change: Comparison, binding: Binding, volume: Volume) -> int:
 
 def _hidden(change: Comparison, held: list[_Held]) -> Iterator[_Held]:
     """Yield the parts of the data that are below a new volume. A new bind mount may be meant to replace some files."""
-    # After a removal, the anonymous volume of an image has hidden the same part before.
-    mounts = (each for each in writable_volumes(change.new.spec) if change.old or not is_kept(each))
-    for path in (mounted_at(each.target) for each in mounts):
+    for path in (mounted_at(each.target) for each in writable_volumes(change.new.spec)):
         around = [each for each in held if PurePosixPath(path).is_relative_to(each.path)]
         outer = change.old and mount_at(change.old.spec, path)
         inner = (
@@ -209,8 +199,6 @@ def _remedy(change: Comparison, held: _Held, new: Storage | None, node: str) -> 
         "to keep the data, leave the mounts as they were",
         f"covey service stop {change.name}",
     )
-    if change.old is None and is_kept_name(change.name, old.volume):
-        return f"to keep the data, mount that volume by its name (--mount source={old.volume},target={held.path})"
     if new is None or (new.volume and new.volume == old.volume):
         return keep
     filled = _written(change.before, new.volume) if new.volume else []

@@ -12,6 +12,7 @@ from covey.model.project_data import (
     with_kept_volumes,
 )
 from covey.model.specs import ServiceSpec
+from covey.model.stacks import StackMaker, maker_of
 from covey.model.states import MountKind
 from covey.model.templates.expansion import mounted_at
 from covey.model.updates.stable_revision import current_revision
@@ -37,7 +38,9 @@ def with_database_volumes(
         spec = with_kept_volumes(spec, _staying(spec, before))
     if not (targets := unnamed_data(spec, declared)) or (not force and keeps_tasks(view, service, spec)):
         return spec
-    return with_kept_volumes(spec, {each: kept_volume_name(spec.name, each, generation) for each in targets})
+    is_project = maker_of(spec.labels) is StackMaker.COMPOSE
+    names = {each: kept_volume_name(spec.name, each, generation, is_project=is_project) for each in targets}
+    return with_kept_volumes(spec, names)
 
 
 def _staying(spec: ServiceSpec, before: ServiceSpec) -> dict[str, str]:

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.model.objects import MountInspection, Volume
+from covey.model.objects import MountInspection
 from covey.model.project_data import kept_volume_name, with_kept_volumes
 from covey.model.risks import RiskKind
 from covey.model.states import Availability
@@ -37,7 +37,9 @@ def server(words: str, *mounts, **fields):
 
 
 def named(spec, *targets):
-    return with_kept_volumes(spec, {each: kept_volume_name(spec.name, each, "1") for each in targets})
+    return with_kept_volumes(
+        spec, {each: kept_volume_name(spec.name, each, "1", is_project=False) for each in targets}
+    )
 
 
 @pytest.mark.parametrize(
@@ -176,15 +178,13 @@ def test_the_commands_for_rabbitmq_keep_its_host_name() -> None:
 
 
 @pytest.mark.parametrize("outer", [HOME, "/backups"])
-def test_a_database_that_is_created_again_names_its_anonymous_volume_if_that_was_inside_a_named_one(
-    outer,
-) -> None:
+def test_a_database_that_is_created_again_gets_its_anonymous_volume(outer) -> None:
     spec = named(server("postgres:17", volume(target=outer)), PG)
     cluster = DataCluster()
-    cluster.create(spec, "a" * 25)
+    cluster.create(spec, "first")
     cluster.run(3)
-    (kept,) = (each.name for each in cluster.tables.all(Volume) if each.name != "data")
-    cluster.remove("a" * 25)
+    (had,) = (each.volume_ids for each in cluster.running("first"))
+    cluster.remove("first")
     cluster.wait(20)
-    texts = [each.text for each in risks(cluster, lambda: cluster.create(spec, "b" * 25))]
-    assert [f"(--mount source={kept},target={PG})" in each for each in texts] == [True] * (outer == HOME)
+    assert kinds(cluster, lambda: cluster.create(spec, "second")) == []
+    assert [each.volume_ids for each in cluster.running("second")] == [had]

@@ -58,7 +58,10 @@ def test_it_keeps_its_name_through_deploys(maker: StackMaker, declared) -> None:
     done = store.up(service("db", "postgres:17.2"), None, maker)
     assert (store.kept, done.warnings) == (kept, ())
     name = kept[PG].replace("{{.Service.ID}}", "x" * 25).replace("{{.Task.Slot}}", "1")
-    assert (is_kept_name("shop_db", name), is_kept_name("shop_db", "shop_db-data")) == (True, False)
+    assert (is_kept_name("shop_db", name), is_kept_name("shop_db", "shop_db-data")) == (
+        maker is StackMaker.COMPOSE,
+        False,
+    )
     store.up(with_mounts(service("db", "postgres:17.2"), volume(target=PG)), declared, maker)
     assert store.kept == {}
 

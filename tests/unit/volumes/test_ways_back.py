@@ -1,13 +1,17 @@
 """Which of many copies the advice names, and the command of each kind of advice."""
 
 import pytest
+from msgspec.structs import replace
 
-from covey.derived.copy_advice import best_ways
+from covey.derived.copy_advice import best_ways, ways_back
 from covey.derived.known_copies import CopyKind, KnownCopy
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.node_names import NodeNames
-from covey.model.objects import Advice
-from covey.model.states import AdviceKind
+from covey.model.objects import Advice, SpareCopy
+from covey.model.states import AdviceKind, NodeState, VolumeFault
 from covey.wording.advice import advice_command, advice_text
+from manager.store.draft import Draft
+from tests.support.planners.moving_cluster import MovingCluster
 
 BACKUP = KnownCopy(kind=CopyKind.BACKUP, at_ns=10**9, advice=Advice(AdviceKind.RESTORE_BACKUP, source="db"))
 
@@ -55,3 +59,33 @@ def test_the_command_of_an_advice(advice: Advice, command: str) -> None:
 @pytest.mark.parametrize("kind", AdviceKind)
 def test_each_kind_has_words(kind: AdviceKind) -> None:
     assert "{" not in advice_text(Advice(kind, "db", "1", "data", "a", "b"), NodeNames(()))
+
+
+def test_the_first_way_back_is_to_the_host_that_has_joined_again() -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy_on_c()
+    cluster.move("a")
+    cluster.write(
+        lambda draft: draft.put(SpareCopy("c.e", name="data", node_id="c", entry_id="e", files_ns=1))
+    )
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.node("new")
+    cluster.describe("new", feature_level=FEATURE_LEVEL)
+    cluster.disks["new"]["data"] = cluster.disks["a"]["data"]
+    cluster.wait(4)
+    best = ways_back(cluster.tables, cluster.location("a"))[0]
+    assert (best.kind, best.node_id) == (AdviceKind.USE, "new")
+    assert (
+        "joined again; use the files on node new (covey volume use data --node new)"
+        in cluster.waiting(id)[0].status.err
+    )
+
+
+def test_a_volume_that_has_gone_back_is_offered_no_copy_from_before_it_was_made() -> None:
+    cluster = MovingCluster()
+    cluster.deploy_on_c()
+    volume = replace(cluster.location("c"), fault=VolumeFault.GONE_BACK)
+    for at_ns, ways in ((volume.meta.created_at_ns - 1, 0), (volume.meta.created_at_ns + 1, 1)):
+        spare = SpareCopy("a.e", name="data", node_id="a", entry_id="e", files_ns=at_ns, volume_id="earlier")
+        (draft := Draft(cluster.tables)).put(spare)
+        assert len(ways_back(draft, volume)) == ways
