@@ -114,12 +114,8 @@ class Agent:
         self.auditor = Auditor(parts.runtime, parts.images, parts.networks, parts.names, known, parts.proxy)
         self._audits = AuditAnswerer(self.auditor, parts.describe_host, self._spawn, post)
         self.collector = ImageCollector(parts.images, parts.collection, self._needed_images)
-        parts.images.make_room = self._make_room
         self._events = NodeEvents()
-        parts.runtime.trash.on_evicted = self._events.trash_evicted
-        parts.runtime.trash.collect_images = self.collector.try_collect
-        parts.runtime.volumes.on_event = self._events.publish_volume
-        parts.runtime.volumes.told = lambda: tasks.assignments.told
+        self._connect_parts(tasks)
         self._observer = ContainerObserver(tasks, self._events)
         self._health_ports, self._active_tasks = HealthPortServer(), ActiveTasks(tasks.node.node_id)
         self._reporters = Reporters(
@@ -129,6 +125,15 @@ class Agent:
         self._cancellable: dict[str, asyncio.Task[None]] = {}  # what can be cancelled, by task id
         self._node_parts = self._parts_for_calls()
         self._kept = KeptCollector(self._node_parts, session.last_seen.epoch)
+
+    def _connect_parts(self, tasks: NodeTasks) -> None:
+        """Tell the parts below the agent what only it knows, and how to reach it."""
+        runtime = self._parts.runtime
+        self._parts.images.make_room = self._make_room
+        runtime.trash.on_evicted = self._events.trash_evicted
+        runtime.trash.collect_images = self.collector.try_collect
+        runtime.volumes.on_event = self._events.publish_volume
+        runtime.volumes.told = lambda: tasks.assignments.told
 
     async def run(self) -> None:
         """Take over what the previous agent left, then handle events until cancelled.

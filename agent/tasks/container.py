@@ -96,8 +96,7 @@ def build_container(
         has_standby=revision.spec.standby_ns > 0,
         strict_confinement=task.strict_confinement,
     )
-    origin = _log_origin(container, log, task, revision, node)
-    container = _with_dockers_hosts(replace(container, log_origin=origin), revision, node)
+    container = _with_dockers_hosts(_with_log_origin(container, log, task, revision, node), revision, node)
     return _with_owner(_joining(container, joined, node) if joined else container, revision)
 
 
@@ -158,11 +157,11 @@ def _with_owner(container: Container, revision: Revision) -> Container:
     )
 
 
-def _log_origin(
+def _with_log_origin(
     container: Container, log: LogConfig, task: Task, revision: Revision, node: NodeFacts
-) -> LogOrigin | None:
+) -> Container:
     if log.driver not in FORWARDING_DRIVERS:
-        return None
+        return container
     origin = LogOrigin(
         log=log,
         container_id=container_id(revision.spec, task),
@@ -173,7 +172,7 @@ def _log_origin(
         host=node.name,
     )
     labels = {**container.labels, **swarm_labels(revision.spec, task)}
-    return described(origin, labels, container.env)
+    return replace(container, log_origin=described(origin, labels, container.env))
 
 
 def _check_allowed(spec: ContainerSpec, node: NodeFacts) -> None:

@@ -3,8 +3,7 @@
 from collections.abc import Iterator
 
 from covey.derived.known_copies import PINNED_FOR_GOOD
-from covey.derived.migration import NO_VOLUME
-from covey.model.objects import BackupSeries, SpareCopy
+from covey.model.objects import BackupSeries, SpareCopy, Volume
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 
 from .facts import ProblemFacts
@@ -28,13 +27,15 @@ def unattached_data(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             )
     for series in facts.view.all(BackupSeries):
         is_recent = facts.now_ns - series.meta.updated_at_ns < _NAMED_NS
-        if series.has_ended and series.error == NO_VOLUME and series.good_id and is_recent:
+        has_volume = any(facts.view.get(Volume, id) for id in series.source.lineages)
+        is_cut_off = series.has_ended and series.error and not (has_volume or series.is_removed)
+        if is_cut_off and series.good_id and is_recent:
             yield ClusterProblem(
                 f"unattached:{series.id}",
                 ProblemKind.DATA_LEFT,
                 ProblemSeverity.ADVICE,
                 f"The backups {series.id} belong to no volume",
-                NO_VOLUME,
+                series.error,
                 "`covey backup ls` lists them, and `covey backup restore` can still restore them",
                 service=series.source.service,
             )

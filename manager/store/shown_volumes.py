@@ -32,7 +32,7 @@ from .kinds import ObjectKind, kind_name
 from .transaction import Change, ExpectedVersion, Key, Transaction
 
 SHOWN_KINDS: tuple[ObjectKind, ...] = (Volume, Binding, SpareCopy)
-Rows = Mapping[ObjectKind, Mapping[str, Object]]
+RowsByKind = Mapping[ObjectKind, Mapping[str, Object]]
 
 
 def shown_objects(stored: StoredObjects) -> dict[ObjectKind, Iterable[Object]]:
@@ -49,7 +49,7 @@ def may_change_result(stored: StoredObjects, change: Change) -> bool:
     return change.kind in (Cluster, Node, Service, Revision, VolumeLocation, SpareCopy)
 
 
-def differences(before: Rows, after: Rows) -> Iterator[Change]:
+def differences(before: RowsByKind, after: RowsByKind) -> Iterator[Change]:
     """Yield the changes between two states of the `SHOWN_KINDS`."""
     for kind in SHOWN_KINDS:
         old, new = before[kind], after[kind]

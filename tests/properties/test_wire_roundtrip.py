@@ -40,13 +40,17 @@ objects = st.one_of([values(kind) for kind in KINDS])
 WITH_CREDENTIALS = (RouteAuthority, RouteCertificate, NotificationReceiver)
 
 
+def message_of(kind: type) -> type | None:
+    return getattr(objects_pb2, {"Volume": "StoredVolume"}.get(kind.__name__, kind.__name__), None)
+
+
 def test_only_objects_with_keys_or_digests_of_credentials_have_no_message() -> None:
-    assert tuple(kind for kind in KINDS if not hasattr(objects_pb2, kind.__name__)) == WITH_CREDENTIALS
+    assert tuple(kind for kind in KINDS if message_of(kind) is None) == WITH_CREDENTIALS
 
 
 @given(st.one_of([values(kind) for kind in KINDS if kind not in WITH_CREDENTIALS]))
 def test_every_object_survives_the_conversion_to_messages(value: Object) -> None:
-    message = to_message(value, getattr(objects_pb2, type(value).__name__))
+    message = to_message(value, message_of(type(value)))
     again = type(message).FromString(message.SerializeToString())
     assert from_message(again, type(value)) == value
 

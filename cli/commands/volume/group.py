@@ -1,7 +1,7 @@
 """`covey volume`: the volumes of all nodes."""
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, TypeVar
 from uuid import uuid4
@@ -39,7 +39,7 @@ from covey.errors import NotFound, Unavailable
 from covey.gotemplate import Template
 from covey.model.backups import series_by_copy
 from covey.model.names import listed, node_name
-from covey.model.objects import location_id
+from covey.model.objects import BackupSeries, Volume, location_id
 from covey.model.quantity import data_size
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.parse.labelled_options import BACKUP_OPTIONS, misspelled_labels
@@ -199,8 +199,7 @@ def ls(
             series = await BackupClient(chosen.channel).known_series() if has_backups else []
             cluster = ClusterClient(chosen.channel)
             volumes = found.volumes if quiet else await _with_standbys(cluster, found.volumes)
-        by_id = series_by_copy(series, found.records.values())
-        backups = {location_id(*place): by_id[e.id] for place, e in found.records.items() if e.id in by_id}
+        backups = _series_by_place(series, found.records)
         saved_at = {id: each.good_at_ns for id, each in backups.items()}
         shown = [
             replace(each, last_backup_at_ns=saved_at.get(location_id(each.node_id, each.name), 0))
@@ -226,6 +225,13 @@ def ls(
         _warn(found.answers)
 
     run(work)
+
+
+def _series_by_place(
+    series: Sequence[BackupSeries], records: Mapping[tuple[str, str], Volume]
+) -> dict[str, BackupSeries]:
+    by_id = series_by_copy(series, records.values())
+    return {location_id(*place): by_id[each.id] for place, each in records.items() if each.id in by_id}
 
 
 def _wanted(item: NodeVolume, filters: Filters) -> bool:

@@ -12,7 +12,17 @@ from covey.model.cluster import bootstrap, recovery
 from covey.model.cluster.bootstrap import ClusterBootstrap, content_of
 from covey.model.cluster.recovery import RecoveryOrder
 from covey.model.nodes.node_config import NodeConfig
-from covey.model.objects import KINDS, Cluster, Network, Node, NodeDescription, Object, SwitchRecord, Task
+from covey.model.objects import (
+    KINDS,
+    Cluster,
+    Network,
+    Node,
+    NodeDescription,
+    Object,
+    SwitchRecord,
+    Task,
+    VolumeLocation,
+)
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
 from manager.group.bootstrap import ForceNewCluster, Join, Restart, StartNewCluster, start_mode
@@ -109,11 +119,11 @@ def test_a_restored_object_keeps_its_age_and_all_else() -> None:
     assert (task.slot, task.meta.created_at_ns, task.meta.updated_at_ns) == (3, 42, 1000)
 
 
-def test_content_has_a_place_for_every_kind_except_switches() -> None:
+def test_content_has_a_place_for_every_kind_except_switches_and_migrated_records() -> None:
     objects = [kind(id=kind.__name__) for kind in KINDS]
     content = content_of(Cluster(id="c"), objects)
-    assert {type(item) for item in content.objects()} == set(KINDS) - {SwitchRecord}
-    assert len(list(content.objects())) == len(KINDS) - 1
+    assert {type(item) for item in content.objects()} == set(KINDS) - {SwitchRecord, VolumeLocation}
+    assert len(list(content.objects())) == len(KINDS) - 2
 
 
 def test_batches_fit_and_keep_the_order() -> None:

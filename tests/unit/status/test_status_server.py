@@ -208,10 +208,9 @@ def test_without_a_group_the_nodes_are_the_managers() -> None:
     assert not told.advice
 
 
-def test_a_cluster_of_an_earlier_release_gets_a_note_and_no_advice() -> None:
+def test_a_cluster_without_a_stored_wait_gets_no_note_and_no_advice() -> None:
     told = ask(filled_log(), None, {})
-    assert "empty volume" in told.notes[0]
-    assert not told.advice
+    assert (list(told.notes), list(told.advice)) == ([], [])
 
 
 @pytest.mark.parametrize(

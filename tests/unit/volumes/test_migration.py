@@ -38,6 +38,8 @@ from covey.model.specs import ClusterSpec, DataWait, Mount, OneOff, Placement
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import MountKind, NodeState, ServiceModeKind, TaskState, VolumeFault, VolumeState
 from covey.model.volume_states import BUSY, IN_DOUBT, MISSING, NEW, OLD, READY
+from covey.problems.facts import ProblemFacts
+from covey.problems.unattached import unattached_data
 from tests.support.releases.old_records import DATA, OldRecords, homes, volume_on
 
 READ_ONLY = replace(DATA, read_only=True)
@@ -344,6 +346,7 @@ def test_what_has_no_volume_is_kept() -> None:
         (False, ""),
         (True, NO_VOLUME),
     ]
+    assert [each.cause for each in unattached_data(ProblemFacts(new, 0))] == [NO_VOLUME]
 
 
 @pytest.mark.parametrize(
