@@ -664,7 +664,7 @@ acme_order_interval_s = 60  # between orders, once the burst is used up
 
 # --- address records in DNS --------------------------------------------------------------------------
 dns_names_max = 10  # whose records the leader keeps; others can be CNAMEs of these
-dns_addresses_max = 32  # of each family; further nodes are not published
+dns_addresses_max = 32  # of each family, without those of lost nodes; further nodes are not published
 dns_ttl_s = 60  # of the records, unless their zone or its provider needs another
 dns_withdraw_ms = 30_000  # a node is down for so long before its addresses are removed
 dns_return_ms = 120_000  # and healthy for so long before they are added again

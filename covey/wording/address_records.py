@@ -28,6 +28,8 @@ _STATES: Mapping[str, str] = {
 
 def state_text(address: NodeAddress) -> str:
     """Say what the leader does with an address, and why."""
+    if address.state == AddressState.FORMER and address.error:
+        return f"withdrawn: {address.error}"
     return _STATES.get(address.state, address.state)
 
 

@@ -14,6 +14,7 @@ from covey.model.objects import AddressRecords, Node, NodeAddress
 from covey.model.routing.address_records import (
     NONE,
     AddressState,
+    Places,
     addresses_of,
     in_order,
     is_ipv6,
@@ -64,24 +65,32 @@ class AddressPlanner:
         self._observe(nodes, now_ms, now_ns)
         stored = {each.address: each for each in records.addresses}
         served = Counter(address for each in records.names for address in each.addresses)
-        places = Counter(is_ipv6(each.address) for each in records.addresses)
+        places = Places(records.addresses)
         is_silent, probers = is_mass_silence(nodes), _probers(nodes)
         ready = {node.id for node in nodes if node.status.state is NodeState.READY}
-        found = dict[str, NodeAddress]()
+        found, crowded_out = dict[str, NodeAddress](), set[str]()
         for node in nodes:
             for address in addresses_of(node):
-                if address not in stored and address not in served:
-                    is_offered = should_serve_routes(node) and node.spec.dns_address != NONE
-                    if not is_offered or places[is_ipv6(address)] >= limits.dns_addresses_max:
-                        continue
-                    places[is_ipv6(address)] += 1
+                is_new = address not in stored and address not in served
+                is_offered = should_serve_routes(node) and node.spec.dns_address != NONE
+                if is_new and not (is_offered and places.has_room_for(address)):
+                    continue
                 old = stored.get(address, NodeAddress(address, state=AddressState.UNTESTED))
+                if old.state == AddressState.FORMER:
+                    old = replace(old, error="")
                 new = self._with_probe(replace(old, node_id=node.id, node_name=node_name(node)))
                 # That the others are down does not undo a failed probe.
                 is_alone = len(nodes) == 1 or (probers == [node.id] and not new.error)
                 if is_alone or address in stated_addresses(node) or served[address] == len(records.names):
                     new = replace(new, is_tested=True, error="")
                 new = replace(new, state=self._state(node, new, is_silent))
+                if new.state in Places.STATES:
+                    if address in stored and not places.has_room_for(address):
+                        crowded_out.add(address)
+                        continue
+                    places.take(address)
+                elif is_new and max(len(stored), len(found)) >= limits.dns_addresses_max:
+                    continue  # there is nothing to withdraw, and the stored list stays short
                 # Nodes may share an address, as behind one router. The best of them counts.
                 found[address] = min(
                     found.get(address, new),
@@ -90,8 +99,9 @@ class AddressPlanner:
                 )
         _keep_one(found, [each for each in found if not is_ipv6(each)], ready)
         _keep_one(found, found, ready)
-        former = self._former(records, found)
-        found |= {each: replace(stored[each], state=AddressState.FORMER, error="") for each in former}
+        for each in self._former(records, found):
+            why = "the names have no room for it" if each in crowded_out else ""
+            found[each] = replace(stored[each], state=AddressState.FORMER, error=why)
         self._probes = {address: each for address, each in self._probes.items() if address in found}
         return replace(records, addresses=tuple(found[each] for each in in_order(found)))
 
@@ -132,7 +142,7 @@ class AddressPlanner:
         )
 
     def _former(self, records: AddressRecords, present: Iterable[str]) -> list[str]:
-        """Return the addresses that no node has, and whose removal is not confirmed yet."""
+        """Return the addresses that no node has or that have no place, and whose removal is not confirmed yet."""
         served = {address for each in records.names for address in each.addresses}
         former = sorted({each.address for each in records.addresses} - set(present))
         self._absent_ms = {

@@ -11,7 +11,7 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.names import listed, node_name
 from covey.model.nodes.conditions import should_serve_routes
-from covey.model.objects import AddressRecords, Node
+from covey.model.objects import AddressRecords, Node, NodeAddress
 from covey.model.states import NodeState
 
 AUTO, NONE = "auto", "none"
@@ -34,7 +34,34 @@ class AddressState(StrEnum):
     NO_ROUTES = "no-routes"
     KEPT_OUT = "kept-out"
     FORMER = "former"
-    """Its node was removed, or has another address now."""
+    """Its node was removed, or has another address now; or, as its `error` says, others have taken its place."""
+
+
+class Places:
+    """The addresses that count toward the limit of their family. One that is withdrawn for long gives up its place."""
+
+    STATES = (
+        AddressState.PUBLISHED,
+        AddressState.LAST,
+        AddressState.UNTESTED,
+        AddressState.RETURNING,
+        AddressState.REBOOTING,
+    )
+
+    def __init__(self, addresses: Iterable[NodeAddress]) -> None:
+        self._taken = defaultdict[bool, set[str]](set)
+        for each in addresses:
+            if each.state in self.STATES:
+                self.take(each.address)
+
+    def take(self, address: str) -> None:
+        """Give an address a place."""
+        self._taken[is_ipv6(address)].add(address)
+
+    def has_room_for(self, address: str) -> bool:
+        """Tell whether an address has a place, or can get one."""
+        taken = self._taken[is_ipv6(address)]
+        return address in taken or len(taken) < limits.dns_addresses_max
 
 
 class WantedAddresses(NamedTuple):
@@ -132,6 +159,7 @@ def _if_public(text: str) -> str:
 def unpublished_nodes(records: AddressRecords, nodes: Iterable[Node]) -> list[str]:
     """Name the ready nodes that serve routes, but lack a usable address; with the remedy."""
     stored, names = {each.address: each for each in records.addresses}, defaultdict[str, list[str]](list)
+    places = Places(records.addresses)
     for node in nodes:
         if (
             node.status.state is NodeState.READY
@@ -141,7 +169,7 @@ def unpublished_nodes(records: AddressRecords, nodes: Iterable[Node]) -> list[st
             found = [stored.get(each) for each in addresses_of(node)]
             if not found:
                 names["no public address is known; state one"].append(node_name(node))
-            elif not all(found) and len(stored) >= limits.dns_addresses_max:
+            elif not all(map(places.has_room_for, addresses_of(node))):
                 names[f"a name gets at most {limits.dns_addresses_max} addresses; choose"].append(
                     node_name(node)
                 )

@@ -1,5 +1,7 @@
 """Which addresses of nodes are published, and when people are told of faults."""
 
+from collections.abc import Callable
+
 import pytest
 from msgspec.structs import replace
 
@@ -17,7 +19,13 @@ from covey.model.routing.address_records import (
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeState
 from covey.problems.routes import address_records
-from covey.wording.address_records import fault_texts, foreign_texts, progress_text, served_state_text
+from covey.wording.address_records import (
+    fault_texts,
+    foreign_texts,
+    progress_text,
+    served_state_text,
+    state_text,
+)
 from manager.address_records.planner import AddressPlanner
 from manager.address_records.rounds import (
     AskServers,
@@ -154,6 +162,25 @@ def test_the_number_of_addresses_is_limited() -> None:
     leader = Leader(*map(serving_node, range(1, limits.dns_addresses_max + 2)))
     assert len(leader.after(1)) == limits.dns_addresses_max
     assert "h33: a name gets at most 32" in unpublished_nodes(leader.records, leader.nodes)[0]
+
+
+@pytest.mark.parametrize("leave", [down, lambda node: with_setting(node, "none")])
+@pytest.mark.parametrize("count", [1, limits.dns_addresses_max])
+def test_a_withdrawn_address_gives_up_its_place_and_returns_only_to_a_free_one(
+    leave: Callable[[Node], Node], count: int
+) -> None:
+    most = limits.dns_addresses_max
+    leader = Leader(*(nodes := [serving_node(each) for each in range(1, most + 2)]))
+    leader.nodes[:count] = map(leave, nodes[:count])
+    assert leader.after(40)[count:] == ["published"] * (most + 1 - count)
+    assert unpublished_nodes(leader.records, leader.nodes) == []
+    leader.nodes = nodes
+    assert leader.after(125).count("published") == most
+    assert state_text(leader.records.addresses[count - 1]) == "withdrawn: the names have no room for it"
+    assert f"h{count}: a name gets at most 32" in unpublished_nodes(leader.records, leader.nodes)[0]
+    leader.nodes[-1] = leave(nodes[-1])
+    assert leader.after(155)[:most] == ["published"] * most
+    assert unpublished_nodes(leader.records, leader.nodes) == []
 
 
 def test_a_last_address_that_should_go_is_a_problem() -> None:
