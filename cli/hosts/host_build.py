@@ -46,11 +46,12 @@ exit 1
 """
 # The unit has a user and a /var/tmp of its own, which systemd removes however the build ends. Its arguments are the
 # script, the size of the source and its time. A signal gives the exit code of a failed ssh.
+# After a library update, Ubuntu's needrestart restarts each unit that does not refuse it. The source is read by then.
 _IN_A_UNIT = f"""
 systemd-run --quiet --wait --pipe --collect --unit "covey-build-$$" --description "Build of Covey's package" \\
     -p DynamicUser=yes -p PrivateTmp=yes -p ExecPaths=/var/tmp -p EnvironmentFile=-/etc/environment \\
     -p OOMScoreAdjust=1000 -p OOMPolicy=continue -p RuntimeMaxSec={limits.host_build_timeout_s:g} \\
-    -- /bin/sh -ec "$1" sh "$2" "$3"
+    -p RefuseManualStop=yes -- /bin/sh -ec "$1" sh "$2" "$3"
 code=$?
 exit $((code == 255 ? {_KILLED} : code))
 """

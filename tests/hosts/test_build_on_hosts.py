@@ -65,13 +65,19 @@ def test_without_a_package_index_the_error_names_the_flag(hosts: Hosts, anna: Sh
 
 
 @pytest.mark.parametrize("signal", ["INT", "KILL"])
-def test_the_build_has_no_privileges_and_ends_with_the_command(
+def test_the_build_has_no_privileges_is_not_restarted_and_ends_with_the_command(
     hosts: Hosts, anna: Shell, signal: str
 ) -> None:
     use_index(hosts[1])
     pid = start_upgrade(anna, "h1: [1/5]")
     uid, score = hosts[1].run(f"cd /proc/$({BUILD}); ps -o uid= $({BUILD}); cat oom_score_adj").split()
     assert (uid != "0", score) == (True, "1000")
+    # needrestart asks for this property after a library update, and restarts the other units.
+    build = hosts[1].run(BUILD)
+    unit = hosts[1].run(f"ps -o unit= {build}")
+    assert hosts[1].run(f"systemctl show --value -p RefuseManualStop {unit}") == "yes"
+    assert hosts[1].attempt(f"systemctl restart {unit}").returncode
+    assert hosts[1].run(BUILD) == build
     anna.run(f"kill -{signal} {pid}")
     assert_untouched(hosts)
     assert "Traceback" not in anna.run("cat told")
