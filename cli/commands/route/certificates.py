@@ -66,9 +66,7 @@ def acme() -> None:
 
 @acme.command(
     "enable",
-    epilog=example(
-        "covey route acme enable --directory https://ca.example.com/directory --email ops@example.com --agree-tos"
-    ),
+    epilog=example("covey route acme enable --directory https://ca.example.com/directory --agree-tos"),
 )
 @click.option(
     "--directory",
@@ -79,7 +77,11 @@ def acme() -> None:
 @click.option(
     "--agree-tos", is_flag=True, help="Agree to the CA's terms. Without it, their address is shown."
 )
-@click.option("--email", default="", help="Address at which the CA can reach you.")
+@click.option(
+    "--email",
+    default="",
+    help="Contact of the account, for a CA that requires one. Let's Encrypt ignores it.",
+)
 @click.option(
     "--ca-file", type=_FILE, help="PEM file with the root of the CA's server. [default: the leader's roots]"
 )

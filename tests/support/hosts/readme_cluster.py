@@ -40,7 +40,7 @@ def readme_cluster(hosts: Hosts, package: Path, code: Path = ROOT) -> Iterator[N
             {add} --init {options} root@192.0.2.1
             {add} --role manager root@192.0.2.2
             {add} --role manager root@192.0.2.3
-            covey route acme enable --email you@example.com --agree-tos --directory {ca.directory} --ca-file {ca.ca_file}
+            covey route acme enable --agree-tos --directory {ca.directory} --ca-file {ca.ca_file}
             covey service create --name web --replicas 3 --route app.test=80 {WEB}
         """)
         until_all_serve(hosts, 3, https)
