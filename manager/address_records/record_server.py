@@ -21,7 +21,7 @@ from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import DnsRecordsService as Calls
 from covey.wording.address_records import error_text
-from manager.certificates.dns_zones import RFC_2136, DnsZone, writable_zone, zones_in
+from manager.certificates.dns_zones import DnsZone, writable_zone, zones_in
 from manager.control.files.changes import check_unused
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, get_cluster
@@ -73,7 +73,10 @@ class RecordServer:
         _, zones = _zones(self._store, request)
         try:
             async with asyncio.timeout(CHECKS_TIMEOUT_S):
-                answers = {name: await self._check(name, zones, writes=not request.plan) for name in zones}
+                answers = {
+                    name: await self._check(name, zone, writes=not request.plan)
+                    for name, zone in zones.items()
+                }
         except TimeoutError:
             raise FailedPrecondition(
                 f"nothing was changed, because DNS has not answered within {CHECKS_TIMEOUT_S} s; try again"
@@ -106,13 +109,11 @@ class RecordServer:
             records=to_message(records, objects_pb2.AddressRecords), ttls_s=ttls_s
         )
 
-    async def _check(self, name: str, zones: Mapping[str, DnsZone], *, writes: bool) -> Served:
+    async def _check(self, name: str, zone: DnsZone, *, writes: bool) -> Served:
         """Return what the name servers give, but not from a wildcard: the name's first record ends that.
 
-        Keys of RFC 2136 may be limited to some names, so each one is tested.
+        Keys may be limited to some names, so each one is tested.
         """
-        zone = zones[name]
-        is_first = name == next(each for each in zones if zones[each] == zone)
         kept = get_cluster(self._store).address_records or AddressRecords()
         is_changing = any(each.name == name and not each.is_settled for each in kept.names)
         lagging = {each.address for each in kept.addresses} if is_changing else None
@@ -120,7 +121,7 @@ class RecordServer:
         def steps() -> RecordSteps[Served]:
             served = yield from ask_servers(name)
             found = yield from checked_list(name, zone, served, lagging)
-            if writes and (is_first or zone.provider == RFC_2136):
+            if writes:
                 yield ConfirmLead()
                 yield from call_provider(CallProvider(name, "test"))
             return served if found else Served(ttl_s=served.ttl_s)

@@ -120,9 +120,17 @@ def checked_list(
     if own is not None and served.by_all & found:
         return found
     differing = served.by_any ^ found if own is None else served.by_any - found - own
-    if differing and not found and name != zone.name:
-        wildcard = yield from ask_servers(f"_covey-no-name.{name.partition('.')[2]}")
-        differing -= wildcard.by_any  # it answers until the name has a record of its own
+    # A wildcard answers until the name has a record of its own. For a wildcard, that is one further up.
+    if differing and not found and (base := name.removeprefix("*.")) != zone.name:
+        wildcard = yield from ask_servers(f"_covey-no-name.{base.partition('.')[2]}")
+        differing -= wildcard.by_any
+    if differing and not found and (name == zone.name or name.startswith("*.")):
+        raise RecordsFault(
+            f"its name servers give {_text(served.by_any)}, but the provider lists no address; wait if the records "
+            "have just changed; otherwise remove an alias of the name, and check that the zone is served by this "
+            "provider. If it is, dns-lexicon cannot find an apex or a wildcard there: leave the name out, or move "
+            "the zone to a tested provider"
+        )
     if differing:
         raise RecordsFault(
             f"its name servers give {_text(served.by_any, found)}, but the provider lists "

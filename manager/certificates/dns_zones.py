@@ -32,7 +32,8 @@ _LOGIN_KEY = re.compile("key|token|secret|pass|user")
 _KEY_OPTIONS = ("server", "key_name", "key_secret")
 # These run programs or write files on the leader; `ddns` takes a refused update for a success.
 _UNFIT_PROVIDERS = ("auto", "localzone", "ddns")
-_LEAST_TTLS_S = {"gandi": 300, "godaddy": 600, "desec": 3_600}
+_LEAST_TTLS_S = {"gandi": 300, "godaddy": 600, "porkbun": 600}
+_DESEC_TTL_S = 3_600  # its minimum, unless it has granted the domain a lower one
 
 
 class DnsZone(Struct, frozen=True):
@@ -107,9 +108,12 @@ def _zone(header: str, keys: dict[str, str]) -> DnsZone:
     try:
         provider = keys.pop("provider", "").lower()
         servers = tuple(keys.pop("name_servers", "").replace(",", " ").split())
-        address_ttl_s = _seconds(dict(keys), "ttl", _LEAST_TTLS_S.get(provider, limits.dns_ttl_s), 86_400)
+        address_ttl_s = max(
+            _seconds(dict(keys), "ttl", _DESEC_TTL_S if provider == "desec" else limits.dns_ttl_s, 86_400),
+            _LEAST_TTLS_S.get(provider, 0),
+        )
         # Many providers refuse a short TTL, and answer from many places under one address.
-        ttl_s = _seconds(keys, "ttl", {RFC_2136: 60, "desec": 3_600}.get(provider, 600), 86_400)
+        ttl_s = _seconds(keys, "ttl", {RFC_2136: 60, "desec": _DESEC_TTL_S}.get(provider, 600), 86_400)
         delay_s = _seconds(keys, "delay", 0 if provider == RFC_2136 else 30, DELAY_S_MAX)
         timeout_s = _seconds(keys, "timeout", TIMEOUT_S, TIMEOUT_S_MAX)
         _check_provider(provider, keys)

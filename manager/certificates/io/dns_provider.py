@@ -7,22 +7,36 @@ Lexicon's `Client` is not used. It guesses the zone, by the host's resolver or b
 """
 
 import json
+import logging
 import os
+import re
 import sys
+import sysconfig
 import threading
 import time
 from argparse import ArgumentParser
-from importlib import import_module
+from collections.abc import Set
+from importlib import import_module, metadata
 from ipaddress import ip_address
+from logging.handlers import BufferingHandler
+from pathlib import Path
 from typing import Any
 
 NOT_BEGUN = 3  # the exit code of a failure before any change was asked for
 FAILED = 4
-WRITE_TEST = "_covey-write-test"
+WRITE_TEST = "covey-write-test"  # some providers refuse an underscore in the name of an A record
+
+_TEST_ADDRESSES = ("192.0.2.1", "192.0.2.2")  # RFC 5737: no host has them
+_DEFAULTS = {"gandi": {"api_protocol": "rest"}}  # Lexicon's default, XML-RPC, does not reach LiveDNS
+_LOGGED = BufferingHandler(1_000)  # some providers do not raise a refusal, but log it
 
 
 class _Unfit(Exception):
-    """The provider cannot be used. The message is complete."""
+    """The provider cannot be used, or has not made a change. The message is complete."""
+
+
+def _logged_errors() -> str:
+    return "; ".join(each.getMessage() for each in _LOGGED.buffer)
 
 
 def _options(provider: Any, given: dict[str, str]) -> dict[str, Any]:
@@ -39,129 +53,235 @@ def _options(provider: Any, given: dict[str, str]) -> dict[str, Any]:
     return options
 
 
+def install_command(provider: str) -> str:
+    """An upgrade replaces the environment of the Debian package, but not the folder that extends it."""
+    extras = (
+        re.match(rf"([\w-]+).*extra == .{provider}.$", each)
+        for each in metadata.requires("dns-lexicon") or ()
+    )
+    extension = Path(sysconfig.get_path("purelib"), "covey-plugins.pth")
+    pip = (
+        f"pip install --target {extension.read_text().strip()}"
+        if extension.exists()
+        else f"pip --python {sys.executable} install"
+    )
+    return " ".join([pip, *(each[1] for each in extras if each)])
+
+
+def _check_hetzner_action(action: dict[str, Any]) -> bool:
+    """Lexicon would drop the reason."""
+    if action["status"] != "success":
+        raise _Unfit(f"its action has failed: {json.dumps(action.get('error'))}")
+    return True
+
+
 def _log_in(zone: dict[str, Any], ttl_s: int) -> Any:
     discovery, name = import_module("lexicon._private.discovery"), zone["provider"]
     is_usable = discovery.find_providers().get(name)
     if is_usable is None:
         raise _Unfit(f"dns-lexicon has no provider {name}")
     if not is_usable:
-        # The environment of the Debian package has no pip of its own.
-        raise _Unfit(
-            f"on all managers, run (with python3-pip): pip --python {sys.executable} install 'dns-lexicon[{name}]'"
-        )
+        raise _Unfit(f"on all managers, run (with python3-pip): {install_command(name)}")
     kind = discovery.load_provider_module(name).Provider
     settings = {
         "provider_name": name,
         "domain": zone["name"],
         "ttl": ttl_s,
-        name: _options(kind, zone["options"]),
+        name: _options(kind, _DEFAULTS.get(name, {}) | zone["options"]),
     }
     provider = kind(import_module("lexicon.config").ConfigResolver().with_dict(settings))
+    if name == "hetzner":
+        provider._hetzner_impl._was_action_successful = _check_hetzner_action
     provider.authenticate()
     return provider
 
 
-class _NameRecords:
-    """The A and AAAA records of one name."""
+class _Records:
+    """The A or the AAAA records of one name, at a provider where they are changed one by one."""
 
-    def __init__(self, provider: Any, zone: dict[str, Any], name: str) -> None:
-        self._provider, self._kind, self._ttl_s = provider, zone["provider"], zone["address_ttl_s"]
+    def __init__(self, provider: Any, zone: dict[str, Any], name: str, kind: str) -> None:
+        self._provider, self._zone, self._full_name, self._kind = provider, zone, name, kind
+        self._ttl_s: int = zone["address_ttl_s"]
         self._spellings = {name, *(("", "@", f"@.{name}") if name == zone["name"] else ())}
-        # Lexicon would send Hetzner an empty name for the apex.
-        self._name = "@" if (self._kind, name) == ("hetzner", zone["name"]) else name
+        # Lexicon finds a name only in the provider's spelling.
+        if name == zone["name"] and zone["provider"] in ("digitalocean", "gandi", "hetzner"):
+            name = "@"
+        self._name = name.replace("*", "\\052") if zone["provider"] == "route53" else name
+        self.found = self._read()
 
     def _is_own(self, name: str) -> bool:
         return name.lower().removesuffix(".").replace("\\052", "*") in self._spellings
 
-    def records(self, *types: str) -> dict[str, dict[str, Any]]:
+    def _read(self) -> dict[str, dict[str, Any]]:
         """Return the records by their addresses. Not all providers heed the filters."""
-        found = {
-            str(ip_address(each["content"])): each
-            for kind in types
-            for each in self._provider.list_records(kind, self._name)
-            if each["type"] == kind and self._is_own(each["name"])
-        }
-        sets = self._powerdns_sets(*types) if self._kind == "powerdns" else []
+        found = dict[str, dict[str, Any]]()
+        for each in self._provider.list_records(self._kind, self._name):
+            if each["type"] == self._kind and self._is_own(each["name"]):
+                try:
+                    found[str(ip_address(each["content"]))] = each
+                except ValueError:
+                    raise _Unfit(
+                        f"it is an alias of {each['content'].rstrip('.')}; replace that by addresses"
+                    ) from None
+        sets = self._powerdns_sets() if self._zone["provider"] == "powerdns" else []
         disabled = {str(ip_address(e["content"])) for each in sets for e in each["records"] if e["disabled"]}
         return {address: each for address, each in found.items() if address not in disabled}
 
-    def _powerdns_sets(self, *types: str) -> list[dict[str, Any]]:
+    def _powerdns_sets(self) -> list[dict[str, Any]]:
         sets = self._provider.zone_data()["rrsets"]
-        return [each for each in sets if each["type"] in types and self._is_own(each["name"])]
+        return [each for each in sets if each["type"] == self._kind and self._is_own(each["name"])]
 
-    def add(self, kind: str, addresses: list[str]) -> None:
-        """Add records."""
-        if self._kind == "hetzner":  # it refuses a record whose TTL is not that of its set
-            self.set_ttl(kind, addresses)
-        for each in addresses:
-            self._provider.create_record(kind, self._name, each)
+    def change(self, action: str, addresses: Set[str]) -> None:
+        """Add or remove addresses, or lower their TTL; and read the result back."""
+        before = set(self.found)
+        wanted = {"add": before | addresses, "remove": before - addresses, "ttl": before}[action]
+        self._write(wanted, addresses if action == "ttl" else set())
+        self.found = self._read()
+        if self.found.keys() != wanted or (action == "ttl" and _logged_errors()):
+            listed, asked = (", ".join(sorted(each)) or "nothing" for each in (self.found, wanted))
+            raise _Unfit(
+                _logged_errors()
+                or f"it gives no reason, but lists {listed} for {self._full_name}, not {asked}"
+            )
 
-    def remove(self, kind: str, addresses: list[str]) -> None:
-        """Remove records, each by its value: without one, providers remove all."""
-        for address, each in self.records(kind).items():
-            if address in addresses:
-                self._provider.delete_record(None, kind, self._name, each["content"])
+    def rewrite(self) -> None:
+        """Prove the right to change this very name, where that is possible without a change."""
 
-    def set_ttl(self, kind: str, addresses: list[str]) -> None:
-        """Give records the zone's TTL. `update_record` is avoided: for some providers it replaces the whole set."""
-        provider, found = self._provider, self.records(kind)
-        other = {address: each for address, each in found.items() if each.get("ttl") != self._ttl_s}
+    def _write(self, wanted: Set[str], to_lower: Set[str]) -> None:
+        missing = sorted(wanted - self.found.keys())
+        # Hetzner refuses a record whose TTL is not that of its set.
+        if to_lower or (missing and self._zone["provider"] == "hetzner"):
+            self._set_ttl(to_lower)
+        for address in missing:
+            self._provider.create_record(self._kind, self._name, address)
+        for address in sorted(
+            self.found.keys() - wanted
+        ):  # each by its value: without one, providers remove all
+            self._provider.delete_record(None, self._kind, self._name, self.found[address]["content"])
+
+    def _set_ttl(self, addresses: Set[str]) -> None:
+        """`update_record` is used only where it is known not to replace the whole set."""
+        provider, kind, name = self._provider, self._kind, self._name
+        other = {address: e for address, e in self.found.items() if str(e.get("ttl")) != str(self._ttl_s)}
         own = [each for address, each in other.items() if address in addresses]
         cloud: Any = getattr(provider, "_hetzner_impl", None)
         if hasattr(cloud, "_rrset_url"):
             if other:
-                url = f"{cloud._rrset_url(self._name, kind)}/actions/change_ttl"
+                url = f"{cloud._rrset_url(name, kind)}/actions/change_ttl"
                 cloud._wait_for_action(cloud._post(url, {"ttl": self._ttl_s})["action"])
-        elif self._kind == "powerdns":
+        elif self._zone["provider"] == "powerdns":
             if own:  # Lexicon writes the set back with the TTL that it has read
-                self._powerdns_sets(kind)[0]["ttl"] = self._ttl_s
-                provider.create_record(kind, self._name, own[0]["content"])
-        elif self._kind == "cloudflare":
+                self._powerdns_sets()[0]["ttl"] = self._ttl_s
+                provider.create_record(kind, name, own[0]["content"])
+        elif self._zone["provider"] in ("cloudflare", "digitalocean", "porkbun"):
             for each in own:
-                provider.update_record(each["id"], kind, self._name, each["content"])
-        elif len(found.keys() & addresses) > 1:  # one at a time, so another one is always there
+                provider.update_record(each["id"], kind, name, each["content"])
+        elif len(self.found.keys() & addresses) > 1:  # one at a time, so another one is always there
             for each in own:
-                provider.delete_record(None, kind, self._name, each["content"])
-                provider.create_record(kind, self._name, each["content"])
+                provider.delete_record(None, kind, name, each["content"])
+                provider.create_record(kind, name, each["content"])
 
 
-def _test_write(provider: Any, zone: dict[str, Any]) -> None:
-    """Prove that the provider adds and removes one value of a name, and leaves the others."""
-    name = f"{WRITE_TEST}.{zone['name']}"
+class _RecordSet(_Records):
+    """Records that one request writes together with their TTL.
 
-    def values() -> set[str]:
-        return {each["content"].strip('"') for each in provider.list_records("TXT", name)} & {"one", "two"}
+    Lexicon's methods would lose that TTL at Gandi, the apex at deSEC, and the reason of a refusal at Route 53.
+    """
 
-    for each in sorted({"one", "two"} - values()):  # a test that was interrupted has left the others
-        provider.create_record("TXT", name, each)
-    both = values()
-    for each in sorted(both)[:1]:
-        provider.delete_record(None, "TXT", name, each)
-    rest = values()
-    for each in rest:
-        provider.delete_record(None, "TXT", name, each)
-    if (both, rest) != ({"one", "two"}, {"two"}):
-        raise _Unfit(f"it does not add and remove single values of the TXT record {name}")
+    def rewrite(self) -> None:
+        if self.found:
+            self._put([each["content"] for each in self.found.values()], self._present_ttl_s())
+
+    def _present_ttl_s(self) -> int:
+        return next((int(each["ttl"]) for each in self.found.values()), self._ttl_s)
+
+    def _write(self, wanted: Set[str], to_lower: Set[str]) -> None:
+        if wanted or self.found:
+            self._put(sorted(wanted), min(self._present_ttl_s(), self._ttl_s))
+
+    def _put(self, values: list[str], ttl_s: int) -> None:
+        {"desec": self._put_desec, "gandi": self._put_gandi, "route53": self._put_route53}[
+            self._zone["provider"]
+        ](values, ttl_s)
+
+    def _put_desec(self, values: list[str], ttl_s: int) -> None:
+        provider = self._provider
+        change = {"subname": provider._relative_name(self._name), "type": self._kind, "records": values}
+        # A set of dynDNS has a TTL below the minimum, and keeps it only if none is given.
+        is_kept = self.found and ttl_s == self._present_ttl_s()
+        provider._session.patch(
+            f"{provider.api_endpoint}/domains/{provider.domain}/rrsets/",
+            json=[change if is_kept else change | {"ttl": ttl_s}],
+            headers={"Authorization": f"Token {provider._token}"},
+        ).raise_for_status()
+
+    def _put_gandi(self, values: list[str], ttl_s: int) -> None:
+        provider = self._provider
+        url = f"/domains/{provider.domain_id}/records/{provider._relative_name(self._name)}/{self._kind}"
+        if values:
+            provider._put(url, {"rrset_values": values, "rrset_ttl": ttl_s})
+        else:
+            provider._delete(url)
+
+    def _put_route53(self, values: list[str], ttl_s: int) -> None:
+        """A deletion must quote the set as it is."""
+        records = {
+            "Name": f"{self._name}.",
+            "Type": self._kind,
+            "TTL": ttl_s if values else self._present_ttl_s(),
+            "ResourceRecords": [{"Value": v} for v in values or (e["content"] for e in self.found.values())],
+        }
+        change = {"Action": "UPSERT" if values else "DELETE", "ResourceRecordSet": records}
+        self._provider.r53_client.change_resource_record_sets(
+            HostedZoneId=self._provider.domain_id, ChangeBatch={"Changes": [change]}
+        )
+
+
+def _records(provider: Any, zone: dict[str, Any], name: str, kind: str) -> _Records:
+    has_sets = zone["provider"] in ("desec", "route53") or (
+        zone["provider"] == "gandi" and provider.protocol == "rest"
+    )
+    return (_RecordSet if has_sets else _Records)(provider, zone, name, kind)
+
+
+def _test_write(provider: Any, zone: dict[str, Any], name: str) -> None:
+    """Prove on a scratch name of the same form that one address can be removed while another one stays."""
+    scratch = _records(provider, zone, f"{'*.' * name.startswith('*.')}{WRITE_TEST}.{zone['name']}", "A")
+    scratch.change("add", set(_TEST_ADDRESSES))  # a test that was interrupted has left some
+    for each in _TEST_ADDRESSES:
+        scratch.change("remove", {each})
+    for kind in ("A", "AAAA"):
+        _records(provider, zone, name, kind).rewrite()
 
 
 def _serve(provider: Any, request: dict[str, Any]) -> list[str]:
-    zone, action = request["zone"], request["action"]
+    zone, action, listed = request["zone"], request["action"], list[str]()
     if action == "test":
-        _test_write(provider, zone)
+        _test_write(provider, zone, request["name"])
     elif "addresses" in request:
-        records = _NameRecords(provider, zone, request["name"])
         for kind in ("A", "AAAA"):
-            if addresses := [each for each in request["addresses"] if (":" in each) == (kind == "AAAA")]:
-                {"add": records.add, "remove": records.remove, "ttl": records.set_ttl}[action](
-                    kind, addresses
-                )
-        return list(records.records("A", "AAAA"))
+            records = _records(provider, zone, request["name"], kind)
+            if addresses := {each for each in request["addresses"] if (":" in each) == (kind == "AAAA")}:
+                records.change(action, addresses)
+            listed += records.found
     # Providers disagree on what they return if there was nothing to do, so the name servers are asked afterwards.
     elif action == "add":
-        provider.create_record("TXT", request["name"], request["value"])
+        if not provider.create_record("TXT", request["name"], request["value"]) and _logged_errors():
+            raise _Unfit(_logged_errors())
     elif action == "remove":
         provider.delete_record(None, "TXT", request["name"], request["value"])
-    return []
+        if _logged_errors():
+            raise _Unfit(_logged_errors())
+    return listed
+
+
+def _reason(error: Exception) -> str:
+    """Some providers raise an error of their own in place of the one that has the answer."""
+    for each in (error, error.__context__):
+        response: Any = getattr(each, "response", None)
+        if hasattr(response, "status_code"):
+            return f"HTTP status {response.status_code} {response.text}"
+    return f"{type(error).__name__}: {error}"
 
 
 def _end_with(parent: int) -> None:
@@ -176,6 +296,8 @@ def main() -> None:
     request = json.load(sys.stdin)
     threading.Thread(target=_end_with, args=(request["parent"],), daemon=True).start()
     answer, sys.stdout = sys.stdout, sys.stderr
+    _LOGGED.setLevel(logging.ERROR)
+    logging.getLogger("lexicon").addHandler(_LOGGED)
     zone, code = request["zone"], NOT_BEGUN
     try:
         provider = _log_in(zone, zone["address_ttl_s" if "addresses" in request else "ttl_s"])
@@ -187,13 +309,9 @@ def main() -> None:
         answer.write(" ".join(listed))
         code = 0
     except _Unfit as error:
-        answer.write(str(error))
+        answer.write(str(error)[:10_000])
     except Exception as error:  # noqa: BLE001  providers raise anything
-        response = getattr(error, "response", None)
-        if hasattr(response, "status_code") and response is not None:
-            answer.write(f"HTTP status {response.status_code} {response.text[:10_000]}")
-        else:
-            answer.write(f"{type(error).__name__}: {error}"[:10_000])
+        answer.write(_reason(error)[:10_000])
     answer.flush()
     sys.exit(code)
 

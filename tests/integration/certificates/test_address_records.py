@@ -1,4 +1,4 @@
-"""Rounds for address records at a real name server: by RFC 2136, by its API, and by mocks of two providers."""
+"""Rounds for address records at a real name server: by RFC 2136, by its API, and by mocks of providers."""
 
 import asyncio
 import os
@@ -27,12 +27,14 @@ from manager.address_records.rounds import (
     checked_list,
 )
 from manager.certificates.dns_zones import DnsZone, read_zones
+from manager.certificates.io.dns_calls import call_provider as run_provider
 from tests.support.routes.name_server import NameServer, run_name_server
+from tests.support.routes.provider_apis import ZONE
 from tests.support.routes.provider_mocks import (
+    LOGINS,
     PROXY_ADDRESS,
     READ_TOKEN,
     WRITE_TOKEN,
-    ZONE,
     Providers,
     run_providers,
 )
@@ -43,7 +45,10 @@ T = TypeVar("T")
 HOST = f"127.54.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"
 A, B, C, SIX, FOREIGN = "192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::1", "198.51.100.9"
 LEXICON = ("powerdns", "cloudflare", "hetzner")
+TTLS_S = dict.fromkeys(LOGINS, 60) | {"desec": 3600, "gandi": 300, "porkbun": 600}
 SLOW = pytest.mark.campaign  # each call starts a process
+WILDCARD = f"*.{ZONE}"
+QUICK = {("route53", WILDCARD), ("desec", ZONE)}
 PROVIDERS = ["rfc2136", *(pytest.param(each, marks=SLOW) for each in LEXICON)]
 
 
@@ -59,13 +64,14 @@ def server(started: Providers, monkeypatch: pytest.MonkeyPatch) -> NameServer:
     started.server.sql("delete from records where type is not 'SOA'")
     started.requests.clear()
     started.proxied.clear()
+    started.denied = ""
     for name, value in started.environment.items():
         monkeypatch.setenv(name, value)
     return started.server
 
 
 def zone_at(server: NameServer, provider: str, **keys: str) -> DnsZone:
-    keys = ({"auth_token": WRITE_TOKEN} if provider in LEXICON[1:] else {}) | keys
+    keys = dict.fromkeys(LOGINS.get(provider, ()), WRITE_TOKEN) | keys
     return read_zones(StoredFileSpec(name="zones"), server.section(ZONE, provider, **keys).encode())[0]
 
 
@@ -134,16 +140,107 @@ def test_a_name_below_a_wildcard_gets_records_of_its_own(server: NameServer, pro
     assert server.addresses(f"*.{ZONE}") == [f"{A} 60", f"{FOREIGN} 60"]
 
 
-@pytest.mark.parametrize("provider", PROVIDERS)
+def write_test(zone: DnsZone, name: str = ZONE) -> None:
+    run(zone, call_provider(CallProvider(name, "test")))
+
+
+@pytest.mark.parametrize(
+    ("provider", "name"),
+    [
+        pytest.param(provider, name, marks=[SLOW] * ((provider, name) not in QUICK))
+        for provider in LOGINS
+        for name in (ZONE, WILDCARD)
+    ],
+)
+def test_one_of_two_hosts_is_lost_and_returns(server: NameServer, provider: str, name: str) -> None:
+    for each, address in ((name, A), (name, B), (name, SIX), (f"mail.{ZONE}", B)):
+        server.add(each, "AAAA" if address == SIX else "A", address, 7200)
+    zone, ttl_s = zone_at(server, provider), TTLS_S[provider]
+    assert check(zone, name) == {A, B, SIX}
+    write_test(zone, name)
+    assert server.addresses(name) == [f"{each} 7200" for each in (A, B, SIX)]
+    keeper = NameKeeper(stored := PublishedName(name), zone, 0)
+    for wanted in (wanting(A, B, SIX), wanting(A, absent=(B, SIX)), wanting(A, B, SIX)):
+        run(zone, keeper.round(wanted, 0), wanted)
+        stored = keeper.finish(stored, 0, 1)
+        assert server.addresses(name) == [f"{each} {ttl_s}" for each in sorted(wanted.present)]
+        assert (stored.is_settled, stored.error) == (True, "")
+    assert server.sql("select name || ' ' || ttl from records where name <> ? and type like 'A%'", name) == [
+        f"mail.{ZONE} 7200"
+    ]
+
+
+@pytest.mark.parametrize(
+    "provider", ["rfc2136", *(pytest.param(each, marks=SLOW) for each in ("powerdns", *LOGINS))]
+)
 def test_the_write_test_leaves_nothing_and_fails_without_rights(server: NameServer, provider: str) -> None:
-    server.add(ZONE, "A", A)
-    run(zone_at(server, provider), call_provider(CallProvider(ZONE, "test")))
-    assert (server.texts(), server.addresses(ZONE)) == ([], [f"{A} 60"])
-    keys = {"key_name": "stranger"} if provider == "rfc2136" else {"auth_token": READ_TOKEN}
+    server.add(ZONE, "A", A, 3600)
+    write_test(zone_at(server, provider))
+    assert server.sql("select content || ' ' || ttl from records where type in ('A', 'TXT')") == [f"{A} 3600"]
+    keys = dict.fromkeys(LOGINS.get(provider, ["auth_token"]), READ_TOKEN)
     with pytest.raises(RecordsFault, match="does not take a test change") as refused:
-        run(zone_at(server, provider, **keys), call_provider(CallProvider(ZONE, "test")))
-    assert refused.value.detail
+        write_test(zone_at(server, provider, **({"key_name": "stranger"} if provider == "rfc2136" else keys)))
+    assert "*** may not do that" in refused.value.detail if provider in LOGINS else refused.value.detail
     assert READ_TOKEN not in refused.value.detail
+
+
+@pytest.mark.parametrize(
+    ("provider", "denied", "reason"),
+    [
+        ("route53", "A+ .*", "(AccessDenied)"),  # a key for certificates
+        ("digitalocean", ".*", f"it gives no reason, but lists {A}, {B} for "),
+        pytest.param("route53", f"A {ZONE}", "(AccessDenied)", marks=SLOW),
+        pytest.param("desec", f"A {ZONE}", "Insufficient token permissions", marks=SLOW),
+        pytest.param("hetzner", ".*", "the zone is locked", marks=SLOW),
+    ],
+)
+def test_a_change_that_is_not_made_fails_with_its_reason(
+    server: NameServer, started: Providers, provider: str, denied: str, reason: str
+) -> None:
+    for each in (A, B):
+        server.add(ZONE, "A", each)
+    started.denied, zone = denied, zone_at(server, provider)
+    for call in (CallProvider(ZONE, "test"), CallProvider(ZONE, "remove", frozenset({A}))):
+        with pytest.raises(RecordsFault) as refused:
+            run(zone, call_provider(call))
+        assert reason in refused.value.detail
+    assert server.addresses(ZONE) == [f"{A} 60", f"{B} 60"]
+
+
+@SLOW
+def test_a_challenge_that_route_53_refuses_has_its_reason(server: NameServer, started: Providers) -> None:
+    started.denied = "TXT .*"
+    with pytest.raises(Unavailable, match="AccessDenied"):
+        asyncio.run(run_provider(zone_at(server, "route53"), action="add", name=f"_c.{ZONE}", value="v"))
+
+
+@SLOW
+@pytest.mark.parametrize("provider", ["desec", "hetzner"])
+def test_a_refused_login_has_its_reason(server: NameServer, provider: str) -> None:
+    with pytest.raises(RecordsFault) as refused:
+        check(zone_at(server, provider, auth_token="wrong"), ZONE)
+    assert "a stranger may not do that" in refused.value.detail
+
+
+@SLOW
+def test_an_alias_is_refused(server: NameServer) -> None:
+    server.add(ZONE, "ALIAS", "balancer.other.test")
+    with pytest.raises(Unavailable, match=r"alias of balancer\.other\.test; replace"):
+        asyncio.run(make_call(zone_at(server, "route53"), CallProvider(ZONE, "list")))
+
+
+@pytest.mark.parametrize("name", [ZONE, WILDCARD])
+def test_a_name_that_the_provider_does_not_list_is_refused(server: NameServer, name: str) -> None:
+    server.add(name, "A", A)
+    steps = checked_list(name, zone := zone_at(server, "rfc2136"), run(zone, ask_servers(name)), None)
+    next(steps)
+    with pytest.raises(RecordsFault, match="cannot find an apex or a wildcard there: leave the name out"):
+        steps.send(frozenset())
+
+
+def test_a_wildcard_below_a_wildcard_is_new(server: NameServer) -> None:
+    server.add(WILDCARD, "A", A)
+    assert check(zone_at(server, "rfc2136"), f"*.eu.{ZONE}") == frozenset()
 
 
 def test_a_name_behind_a_proxy_is_refused_and_never_written(server: NameServer, started: Providers) -> None:

@@ -2,7 +2,9 @@
 
 import asyncio
 import os
+import sysconfig
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -20,6 +22,7 @@ from manager.certificates.calls import (
 from manager.certificates.dns_zones import DnsZone, read_zones
 from manager.certificates.io.ca_calls import check_zones, make_call
 from manager.certificates.io.dns_calls import locate, without_credentials
+from manager.certificates.io.dns_provider import install_command
 from tests.support.routes.name_server import KEY, NameServer, run_name_server
 
 pytestmark = pytest.mark.programs
@@ -81,6 +84,7 @@ def test_all_name_servers_count(server: NameServer, tmp_path_factory: pytest.Tem
         ("shop.test", "rfc2136", {"key_secret": "hunter22"}, "zone shop.test: "),
         ("shop.test", "powerdns", {"auth_token": "hunter22"}, "HTTP status 401"),
         ("shop.test", "powerdns", {"hunter22": "x"}, "this provider takes auth_token, pdns_server"),
+        ("shop.test", "softlayer", {}, "install softlayer"),
         ("shop.test", "nobody", {}, "has no provider nobody"),
         ("www.shop.test", "rfc2136", {}, "has no zone www.shop.test"),
         ("third.test", "rfc2136", {}, "is not authoritative"),
@@ -93,6 +97,14 @@ def test_faults_show_before_any_order(
     assert failure is not None
     assert words in failure.detail
     assert "hunter22" not in failure.detail
+
+
+def test_with_the_package_an_extra_goes_where_upgrades_leave_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "covey-plugins.pth").write_text("/usr/local/lib/covey\n")
+    monkeypatch.setattr(sysconfig, "get_path", {"purelib": str(tmp_path)}.get)
+    assert install_command("route53") == "pip install --target /usr/local/lib/covey boto3"
 
 
 def test_a_cname_is_followed_unless_it_is_that_of_a_wildcard(server: NameServer) -> None:

@@ -1,7 +1,7 @@
-"""Mocks of the DNS APIs of Cloudflare (v4) and Hetzner Cloud (v1), for the zone shop.test.
+"""Serves mocks of the DNS APIs of Cloudflare (v4) and Hetzner Cloud (v1), and those of `provider_apis`.
 
-They follow the requests and fields that the providers describe in their own Python clients, `cloudflare` 5.11 and
-`hcloud` 2.27. Lexicon has fixed addresses for both, so the mock is an HTTPS proxy that answers all itself. The records
+The two follow the requests and fields that the providers describe in their own Python clients, `cloudflare` 5.11 and
+`hcloud` 2.27. Lexicon has fixed addresses for all, so this is an HTTPS proxy that answers all itself. The records
 are those of a real name server.
 """
 
@@ -18,29 +18,35 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from tests.support.routes.name_server import NameServer
+from tests.support.routes.provider_apis import (
+    ZONE,
+    Answer,
+    Zone,
+    desec,
+    digitalocean,
+    full,
+    gandi,
+    porkbun,
+    route53,
+    route53_error,
+)
 
-ZONE = "shop.test"
 WRITE_TOKEN, READ_TOKEN = "token-that-may-write", "token-that-only-reads"
 PROXY_ADDRESS = "203.0.113.80"
-Answer = tuple[int, dict[str, Any]]
+LOGINS = {
+    **dict.fromkeys(("cloudflare", "desec", "digitalocean", "gandi", "hetzner"), ("auth_token",)),
+    "porkbun": ("auth_key", "auth_secret"),
+    "route53": ("auth_access_key", "auth_access_secret"),
+}
 
 
 @dataclass
-class Providers:
+class Providers(Zone):
     """`proxied` has the address that Cloudflare lists for a name whose name servers give `PROXY_ADDRESS`."""
 
-    server: NameServer
     environment: dict[str, str] = field(default_factory=dict[str, str])
     requests: list[str] = field(default_factory=list[str])
     proxied: dict[str, str] = field(default_factory=dict[str, str])
-
-    def _rows(self, name: str | None, kind: str | None) -> list[dict[str, Any]]:
-        fields = "'id', 'r' || id, 'name', name, 'type', type, 'content', content, 'ttl', ttl"
-        rows = map(json.loads, self.server.sql(f"select json_object({fields}) from records where type <> ''"))
-        return [each for each in rows if name in (None, each["name"]) and kind in (None, each["type"])]
-
-    def _delete(self, row: dict[str, Any]) -> None:
-        self.server.sql("delete from records where 'r' || id = ?", row["id"])
 
     def cloudflare(self, method: str, path: list[str], query: dict[str, str], body: dict[str, Any]) -> Answer:
         def ok(result: object) -> Answer:
@@ -52,12 +58,12 @@ class Providers:
 
         if method in ("POST", "PUT") and body["ttl"] != 1 and not 60 <= body["ttl"] <= 86_400:
             return error(400, 9021, "invalid TTL")
-        found = [each for each in self._rows(None, None) if each["id"] == path[-1]]
+        found = [each for each in self.rows(None, None) if each["id"] == path[-1]]
         match method, path:
             case "GET", ["client", "v4", "zones"]:
                 return ok([{"id": "z0", "name": "else.test"}, {"id": "z1", "name": ZONE}])
             case "GET", ["client", "v4", "zones", "z1", "dns_records"]:
-                rows = self._rows(query.get("name"), query.get("type"))
+                rows = self.rows(query.get("name"), query.get("type"))
                 rows = [
                     each | {"content": self.proxied.get(each["name"], each["content"].strip('"'))}
                     for each in rows
@@ -65,31 +71,27 @@ class Providers:
                 return ok([each for each in rows if query.get("content") in (None, each["content"])])
             case "POST", ["client", "v4", "zones", "z1", "dns_records"]:
                 if any(
-                    e["content"].strip('"') == body["content"] for e in self._rows(body["name"], body["type"])
+                    e["content"].strip('"') == body["content"] for e in self.rows(body["name"], body["type"])
                 ):
                     return error(400, 81058, "the record exists")
                 content = json.dumps(body["content"]) if body["type"] == "TXT" else body["content"]
                 self.server.add(body["name"], body["type"], content, body["ttl"])
                 return ok(body)
             case "PUT", ["client", "v4", "zones", "z1", "dns_records", _] if found:
-                change = "update records set name = ?, type = ?, content = ?, ttl = ? where 'r' || id = ?"
-                self.server.sql(change, body["name"], body["type"], body["content"], body["ttl"], path[-1])
+                self.edit(path[-1], body["name"], body["type"], body["content"], body["ttl"])
                 return ok(body)
             case "DELETE", ["client", "v4", "zones", "z1", "dns_records", _] if found:
-                self._delete(found[0])
+                self.delete(path[-1])
                 return ok({"id": path[-1]})
             case _:
                 return error(404, 7003, "no such path")
 
     def hetzner(self, method: str, path: list[str], query: dict[str, str], body: dict[str, Any]) -> Answer:
-        def full(name: str) -> str:
-            return ZONE if name == "@" else f"{name}.{ZONE}"
-
         match method, path:
             case "GET", ["v1", "zones", "shop.test"]:
                 return 200, {"zone": {"id": 42, "name": ZONE, "ttl": 3600, "mode": "primary"}}
             case "GET", ["v1", "zones", "42", "rrsets"]:
-                rows = self._rows(full(query["name"]), query["type"])
+                rows = self.rows(full(query["name"]), query["type"])
                 records = [{"value": each["content"], "comment": ""} for each in rows]
                 sets = [query | {"ttl": each["ttl"], "records": records} for each in rows[:1]]
                 return 200, {"rrsets": sets, "meta": {"pagination": {"page": 1, "last_page": 1}}}
@@ -102,18 +104,32 @@ class Providers:
 
     def _hetzner_action(self, name: str, kind: str, action: str, body: dict[str, Any]) -> Answer:
         """A set has one TTL. Only `change_ttl` is still running when it is answered, which costs Lexicon a pause."""
-        rows, values = self._rows(name, kind), [each["value"] for each in body.get("records", ())]
+        rows, values = self.rows(name, kind), [each["value"] for each in body.get("records", ())]
+        if self.is_denied(name, kind):
+            error = {"code": "action_failed", "message": "the zone is locked"}
+            return 201, {"action": {"id": 8, "status": "error", "error": error}}
         if action == "add_records" and body["ttl"] >= 60 and all(each["ttl"] == body["ttl"] for each in rows):
             for each in values:
                 self.server.add(name, kind, each, body["ttl"])
         elif action == "remove_records" and rows:
             for row in (each for each in rows if each["content"] in values):
-                self._delete(row)
+                self.delete(row["id"])
         elif action == "change_ttl" and rows and body["ttl"] >= 60:
             self.server.sql("update records set ttl = ? where name = ? and type = ?", body["ttl"], name, kind)
         else:
             return 422, {"error": {"code": "invalid_input", "message": f"cannot {action}"}}
         return 201, {"action": {"id": 7, "status": "running" if action == "change_ttl" else "success"}}
+
+
+_APIS = {
+    "api.cloudflare.com": Providers.cloudflare,
+    "api.hetzner.cloud": Providers.hetzner,
+    "desec.io": desec,
+    "api.digitalocean.com": digitalocean,
+    "api.gandi.net": gandi,
+    "api.porkbun.com": porkbun,
+    "route53.amazonaws.com": route53,
+}
 
 
 def _handler(providers: Providers, tls: ssl.SSLContext) -> type[BaseHTTPRequestHandler]:
@@ -125,21 +141,26 @@ def _handler(providers: Providers, tls: ssl.SSLContext) -> type[BaseHTTPRequestH
                 Handler(inner, self.client_address, self.server)
 
         def do_GET(self) -> None:
-            url, token = urlsplit(self.path), self.headers["Authorization"].removeprefix("Bearer ")
-            body = json.loads(self.rfile.read(int(self.headers["Content-Length"] or 0)) or "{}")
+            url, api = urlsplit(self.path), _APIS[self.headers["Host"]]
+            text = self.rfile.read(int(self.headers["Content-Length"] or 0)).decode()
             providers.requests.append(f"{self.command} {url.path}")
-            api = {"api.cloudflare.com": providers.cloudflare, "api.hetzner.cloud": providers.hetzner}
+            login = f"{self.headers['Authorization']} {text}"  # Porkbun's is in the body
+            token = next((each for each in (WRITE_TOKEN, READ_TOKEN) if each in login), "a stranger")
+            only_reads = self.command == "GET" or "/ping" in url.path or "/retrieve/" in url.path
             answer: Answer = 403, {"errors": [{"code": 10000, "message": f"{token} may not do that"}]}
-            if token == WRITE_TOKEN or (token == READ_TOKEN and self.command == "GET"):
+            if token == WRITE_TOKEN or (token == READ_TOKEN and only_reads):
                 path, query = unquote(url.path).split("/")[1:], parse_qsl(url.query, keep_blank_values=True)
-                answer = api[self.headers["Host"]](self.command, path, dict(query), body)
-            data = json.dumps(answer[1]).encode()
+                body: Any = text if api is route53 else json.loads(text or "{}")
+                answer = api(providers, self.command, path, dict(query), body)
+            elif api is route53:
+                answer = route53_error(403, "AccessDenied", f"{token} may not do that")
+            data = (answer[1] if isinstance(answer[1], str) else json.dumps(answer[1])).encode()
             self.send_response(answer[0])
             self.send_header("Content-Length", str(len(data)))
             self.end_headers()
             self.wfile.write(data)
 
-        do_POST = do_PUT = do_DELETE = do_GET  # noqa: N815
+        do_POST = do_PUT = do_PATCH = do_DELETE = do_GET  # noqa: N815
 
         def log_message(self, format: str, *args: object) -> None:
             pass
@@ -152,7 +173,7 @@ def run_providers(folder: Path, server: NameServer) -> Iterator[Providers]:
     """Run the mocks on loopback. Their `environment` sends all HTTPS to them."""
     key, certificate = folder / "providers.key", folder / "providers.pem"
     make = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -subj /CN=mock -addext"
-    names = "subjectAltName=DNS:api.cloudflare.com,DNS:api.hetzner.cloud"
+    names = "subjectAltName=" + ",".join(f"DNS:{each}" for each in _APIS)
     argv = [*make.split(), names, "-keyout", str(key), "-out", str(certificate)]
     subprocess.run(argv, check=True, capture_output=True, timeout=60)
     tls, providers = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), Providers(server)
