@@ -28,7 +28,7 @@ SENT = UsageMetric("sent", "network out", "bytes/s")
 READ = UsageMetric("read", "disk read", "bytes/s")
 WRITTEN = UsageMetric("written", "disk written", "bytes/s")
 DISK_FREE = UsageMetric("disk_free", "free disk", "bytes", is_level=True)
-"""Its peak is its lowest sample."""
+"""Its peak is its lowest sample. A step whose sum is 0 has no reading of it."""
 REQUESTS = UsageMetric("requests", "requests", "1/s")
 SERVER_ERRORS = UsageMetric("server_errors", "server errors", "1/s")
 RESTARTS = UsageMetric("restarts", "restarts", "1/s")

@@ -6,7 +6,7 @@ import asyncio
 import os
 import time
 from collections.abc import AsyncGenerator, Iterator, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from functools import partial
 from pathlib import Path
 
@@ -98,13 +98,11 @@ def fullest_disk(images: Path) -> DiskSpace:
 
 
 def _host_usage(ticks: Sequence[int], images: Path) -> HostUsage:
-    fullest = fullest_disk(images)
-    return HostUsage(
-        busy_cpu_ns=busy_cpu_ns(ticks),
-        memory_used_bytes=memory_used_bytes(),
-        disk_bytes=fullest.total,
-        disk_free_bytes=fullest.free,
-    )
+    usage = HostUsage(busy_cpu_ns=busy_cpu_ns(ticks), memory_used_bytes=memory_used_bytes())
+    with suppress(OSError):  # the disk then has no figure; the usage history reports the error
+        fullest = fullest_disk(images)
+        usage.disk_bytes, usage.disk_free_bytes = fullest.total, fullest.free
+    return usage
 
 
 def _usage(about: ContainerUsage, pid: int, *, own_network: bool, details: bool) -> ContainerUsage:

@@ -31,10 +31,12 @@ _NO_DAMAGE = (
     *(sqlite3.SQLITE_READONLY, sqlite3.SQLITE_BUSY, sqlite3.SQLITE_NOMEM),
 )
 
+_LOWEST = f"""CASE WHEN {DISK_FREE.name}_sum = 0 THEN {{1}} WHEN excluded.{DISK_FREE.name}_sum = 0 THEN {{0}}
+    ELSE min({{0}}, {{1}}) END"""
 _MERGED_BY = {"sampled_ms": "{} + {}"} | {
     f"{metric.name}_{part}": merge
     for metric in METRICS
-    for part, merge in (("sum", "{} + {}"), ("peak", "min({}, {})" if metric is DISK_FREE else "max({}, {})"))
+    for part, merge in (("sum", "{} + {}"), ("peak", _LOWEST if metric is DISK_FREE else "max({}, {})"))
 }
 _CREATE = f"""CREATE TABLE IF NOT EXISTS steps (step_s, at_s, name, {", ".join(_MERGED_BY)},
     PRIMARY KEY (step_s, at_s, name)) WITHOUT ROWID"""

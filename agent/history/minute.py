@@ -30,11 +30,11 @@ class Minute:
                 row = self.rows[name] = [0] * (1 + 2 * len(METRICS))
             for metric, value in values.items():
                 place, is_level = _PLACES[metric]
-                row[place] += round(value * elapsed_s if is_level else value)
                 peak = round(value if is_level else value / periods)
                 if metric == DISK_FREE.name:
-                    row[place + 1] = min(peak, row[place + 1]) if row[0] else peak
+                    row[place + 1] = min(peak, row[place + 1]) if row[place] else peak
                 elif peak > row[place + 1]:
                     row[place + 1] = peak
+                row[place] += round(value * elapsed_s if is_level else value)
             if MEMORY.name in values:
                 row[0] += round(elapsed_s * 1000)

@@ -2,12 +2,12 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import NamedTuple
 
 from agent.metrics.container_usage import UsageReader
-from agent.metrics.host_usage import busy_cpu_ns, cpu_ticks, memory_used_bytes
+from agent.metrics.host_usage import busy_cpu_ns, cpu_ticks, disk_bytes, memory_used_bytes
 from covey import usage_metrics as metrics
 
 from .minute import NODE
@@ -20,6 +20,8 @@ _COUNTERS = (
     (metrics.READ.name, "read_bytes", 1),
     (metrics.WRITTEN.name, "written_bytes", 1),
 )
+_LEVELS = ((metrics.MEMORY.name, "memory_bytes"), (metrics.DISK_FREE.name, "free_bytes"))
+_NEW_TASK: Mapping[str, float] = {key: 0 for _, key, _ in _COUNTERS}
 
 Used = defaultdict[str, defaultdict[str, float]]
 
@@ -36,60 +38,77 @@ class SampledTask(NamedTuple):
 
 
 class Readings:
-    """`free_bytes` measures the node's disk."""
+    """`free_bytes` measures the node's disk. `problem` says what the last sample lacks."""
 
     def __init__(self, reader: UsageReader, free_bytes: Callable[[], int]) -> None:
-        self._reader, self._free_bytes = reader, free_bytes
+        self._reader, self.problem = reader, ""
+        self._of_node: Mapping[str, Callable[[], Mapping[str, float]]] = {
+            "the CPU time": lambda: {"cpu_s": busy_cpu_ns(cpu_ticks()) / 1e9},
+            "the memory": lambda: {"memory_bytes": memory_used_bytes()},
+            "the network's counters": _read_network,
+            "the disks' counters": _read_disks,
+            "the free disk space": lambda: {"free_bytes": max(free_bytes(), 1)},  # 0 is no reading
+        }
         self._last = dict[str, Mapping[str, float]]()  # by the id of the task
         self._number = 0
 
     def take(self, tasks: Sequence[SampledTask]) -> Used:
         """Return a `HistorySample`. The counters of a task that is new count from 0, so the first result is of no use."""
         used: Used = defaultdict(lambda: defaultdict(float))
-        node = _read_node()
-        before, self._last = self._last, dict[str, Mapping[str, float]]({NODE: node})
-        _add(used[NODE], before.get(NODE, node), node)
-        used[NODE][metrics.DISK_FREE.name] = self._free_bytes()
-        self._number += 1
+        self._number, self.problem = self._number + 1, ""
+        node = {key: n for what, read in self._of_node.items() for key, n in self._try(what, read).items()}
+        _add(used[NODE], self._last.get(NODE, {}), node)
+        taken = dict[str, Mapping[str, float]]({NODE: node})
         for task in tasks:
-            then = before.get(task.id, {})
-            now = self._read_task(task, then)
-            self._last[task.id] = now if now is then else {**then, **now}
+            then = self._last.get(task.id, _NEW_TASK)
+            taken[task.id] = now = self._try(f"task {task.id}", partial(self._read_task, task, then))
             if now:  # else it has just ended
                 _add(own := used[task.service], then, now)
                 if task.nano_cpus:
                     own[metrics.CPU_LIMIT.name] += task.nano_cpus
                 if task.memory_bytes:
                     own[metrics.MEMORY_LIMIT.name] += task.memory_bytes
+        self._last = taken
         return used
+
+    def _try(self, what: str, read: Callable[[], Mapping[str, float]]) -> Mapping[str, float]:
+        try:
+            return read()
+        except (OSError, ValueError, IndexError) as error:
+            self.problem = f"cannot read {what}: {error}"
+            return {}
 
     def _read_task(self, task: SampledTask, then: Mapping[str, float]) -> Mapping[str, float]:
         """For a task that has not run since the last sample, one file is read instead of up to eight."""
-        may_skip = then and (self._number + task.pid) % _IDLE_SAMPLES_MAX
-        if may_skip and self._reader.read_cpu_s(task.pid, task.id) == then.get("cpu_s"):
+        may_skip = (
+            "cpu_s" in then and "memory_bytes" in then and (self._number + task.pid) % _IDLE_SAMPLES_MAX
+        )
+        if may_skip and self._reader.read_cpu_s(task.pid, task.id) == then["cpu_s"]:
             return then
         return self._reader.read(task.pid, task.id, task.own_network)
 
 
 def _add(used: defaultdict[str, float], then: Mapping[str, float], now: Mapping[str, float]) -> None:
-    used[metrics.MEMORY.name] += now.get("memory_bytes", 0)
+    """A counter needs both readings, or two periods would count as one. The last level stands in for a missing one."""
+    used[metrics.MEMORY.name] += 0  # it marks the sample as taken
+    for metric, key in _LEVELS:
+        if level := now.get(key, then.get(key)):
+            used[metric] += level
     for metric, key, factor in () if now is then else _COUNTERS:
-        if (increase := now.get(key, 0) - then.get(key, 0)) > 0:  # it falls if an interface is removed
-            used[metric] += increase * factor
+        if key in then and now.get(key, 0) > then[key]:  # it falls if an interface is removed
+            used[metric] += (now[key] - then[key]) * factor
 
 
-def _read_node() -> dict[str, float]:
-    """Return the figures of the whole host, named like those of a container."""
-    pages = Path("/proc/vmstat").read_text()
-    read_kib, written_kib = (int(pages.split(f"\n{key} ")[1].split("\n")[0]) for key in ("pgpgin", "pgpgout"))
+def _read_disks() -> dict[str, float]:
+    read, written = disk_bytes(Path("/proc/diskstats").read_text())
+    return {"read_bytes": read, "written_bytes": written}
+
+
+def _read_network() -> dict[str, float]:
     traffic = list(_traffic())
     return {
-        "cpu_s": busy_cpu_ns(cpu_ticks()) / 1e9,
-        "memory_bytes": memory_used_bytes(),
         "received_bytes": sum(received for received, _ in traffic),
         "sent_bytes": sum(sent for _, sent in traffic),
-        "read_bytes": read_kib * 1024,
-        "written_bytes": written_kib * 1024,
     }
 
 

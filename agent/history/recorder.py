@@ -46,7 +46,7 @@ class HistoryRecorder:
         self._kills = dict[str, int]()  # that are counted, by task
         self._minute = Minute(0)
         self._sampled_s: float | None = None
-        self._problem, self._errors = "", RepeatFilter()
+        self._problem, self._errors, self._unread = "", RepeatFilter(), RepeatFilter()
 
     def take_over(self, saved: Mapping[str, SavedTaskState]) -> None:
         """Count the tasks that have ended while no agent ran, as in a power cut."""
@@ -68,7 +68,7 @@ class HistoryRecorder:
             self._count(each.service_name, SERVER_ERRORS, each.errors)
 
     async def run(self) -> None:
-        """Record until cancelled. All nodes sample at the same moments, so that their peaks can be added."""
+        """Record until cancelled. All nodes sample at the same moments, so that a task that moves counts once."""
         if not self._is_on:
             await self._try(self._file.remove)
             return
@@ -108,7 +108,7 @@ class HistoryRecorder:
         if asked.all_services:
             names, omitted = await _in_thread(lambda: file.services(since_s, until_s))
         own = await _in_thread(partial(file.series, NODE, since_s, until_s, step_s))
-        own.problem, own.omitted_services = self._problem, omitted
+        own.problem, own.omitted_services = self._problem or self._readings.problem, omitted
         yield own
         for name in names:
             series = await _in_thread(partial(file.series, name, since_s, until_s, step_s))
@@ -144,6 +144,8 @@ class HistoryRecorder:
         """Empties `events`, unless the sample is of no use."""
         now_s, clock_s = time.monotonic(), time.time()
         used = self._readings.take(running)
+        if (problem := self._readings.problem) and self._unread.is_new(problem):
+            log.warning("the usage history lacks a figure: %s", problem)
         before_s, self._sampled_s = self._sampled_s, now_s
         if (
             before_s is None or not 0 < now_s - before_s <= _MINUTE_S

@@ -11,6 +11,8 @@ from pathlib import Path
 
 from agent.runtime.oci.cgroups import CgroupHierarchy
 
+from .host_usage import is_disk
+
 METRICS_CGROUPS_CACHED = 5_000  # of the containers of a node
 
 _READ_BYTES = 16 * 1024
@@ -23,7 +25,7 @@ class UsageReader:
 
     def __init__(self, trees: Sequence[CgroupHierarchy], proc: Path = Path("/proc")) -> None:
         self._proc = proc
-        self._find_cgroup = lru_cache(METRICS_CGROUPS_CACHED)(self._read_cgroup)
+        self._known_cgroup = lru_cache(METRICS_CGROUPS_CACHED)(self._read_cgroup)
         self._readers = [(tree.mount, _read_v2) for tree in trees if tree.v2]
         self._detail_readers = [(tree.mount, _read_details_v2) for tree in trees if tree.v2]
         self._pids_mounts = [tree.mount for tree in trees if tree.v2 or "pids" in tree.controllers]
@@ -90,13 +92,19 @@ class UsageReader:
             _read(f"{self._cpu_mount}{self._find_cgroup(pid, container_id)}/cpu.stat"), "nr_throttled"
         )
 
+    def _find_cgroup(self, pid: int, container_id: str) -> str:
+        try:
+            return self._known_cgroup(pid, container_id)
+        except LookupError:  # which is not cached, so one failed reading does not hide the container for good
+            return _NO_CGROUP
+
     def _read_cgroup(self, pid: int, container_id: str) -> str:
         """Return the path of a container's cgroup. Its process may be in one below."""
         for line in _read(f"{self._proc}/{pid}/cgroup").splitlines():
             before, found, after = line.split(":", 2)[-1].partition(container_id)
             if found:
                 return before + found + after.partition("/")[0]
-        return _NO_CGROUP
+        raise LookupError(container_id)
 
 
 def _mount_of(trees: Sequence[CgroupHierarchy], controller: str) -> str:
@@ -112,8 +120,8 @@ def _read_v2(folder: str) -> Iterator[tuple[str, float]]:
         yield "throttled_s", _field(cpu, "throttled_usec") / 1e6
     if memory := _read(f"{folder}/memory.current"):
         yield "memory_bytes", max(int(memory) - _field(_read(f"{folder}/memory.stat"), "inactive_file"), 0)
-    if io := _read(f"{folder}/io.stat"):
-        counts = [word.partition("=") for word in io.split()]
+    if (io := _read_or_none(f"{folder}/io.stat")) is not None:  # it is empty before the first byte
+        counts = [word.partition("=") for words in _disk_rows(io) for word in words]
         yield "read_bytes", sum(int(value) for name, _, value in counts if name == "rbytes")
         yield "written_bytes", sum(int(value) for name, _, value in counts if name == "wbytes")
 
@@ -136,9 +144,14 @@ def _read_memory(folder: str) -> Iterator[tuple[str, float]]:
 
 def _read_blkio(folder: str) -> Iterator[tuple[str, float]]:
     if text := _read(f"{folder}/blkio.throttle.io_service_bytes"):
-        words = text.split()  # such as `8:0 Read 4096`
-        yield "read_bytes", sum(int(words[n + 1]) for n, word in enumerate(words) if word == "Read")
-        yield "written_bytes", sum(int(words[n + 1]) for n, word in enumerate(words) if word == "Write")
+        rows = _disk_rows(text)  # such as `8:0 Read 4096`
+        yield "read_bytes", sum(int(words[2]) for words in rows if words[1] == "Read")
+        yield "written_bytes", sum(int(words[2]) for words in rows if words[1] == "Write")
+
+
+def _disk_rows(text: str) -> list[list[str]]:
+    """Split the lines that begin with the number of a disk."""
+    return [words for words in map(str.split, text.splitlines()) if words and is_disk(words[0])]
 
 
 _V1 = {
@@ -190,17 +203,21 @@ def _field(text: str, name: str) -> int:
 
 
 def _read(path: str) -> str:
-    """Read a small file of the kernel, or return "". Python's own files take twice as long, and there are hundreds."""
+    return _read_or_none(path) or ""
+
+
+def _read_or_none(path: str) -> str | None:
+    """Read a small file of the kernel. Python's own files take twice as long, and there are hundreds."""
     try:
         file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except OSError:
-        return ""
+        return None
     try:
         text = part = os.read(file, _READ_BYTES)
         while len(part) > _PART_BYTES:
             text += (part := os.read(file, _READ_BYTES))
         return text.decode()
     except OSError:
-        return ""
+        return None
     finally:
         os.close(file)

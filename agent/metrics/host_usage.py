@@ -2,10 +2,14 @@
 
 import os
 from collections.abc import Sequence
+from functools import lru_cache
 from pathlib import Path
 
 TICK_NS = 1_000_000_000 // os.sysconf("SC_CLK_TCK")
 _IDLE_STATES = slice(3, 5)  # idle, and waiting for I/O
+_BLOCK_DEVICES = Path("/sys/dev/block")
+_STOLEN = 7  # the hypervisor has run other machines
+_SECTOR_BYTES = 512  # in /proc/diskstats, whatever the disk has
 _STATES = 8  # columns of /proc/stat before those of guests, which are part of others
 
 
@@ -15,8 +19,20 @@ def cpu_ticks() -> list[int]:
 
 
 def busy_cpu_ns(ticks: Sequence[int]) -> int:
-    """Return the time in which processors were not idle."""
-    return (sum(ticks) - sum(ticks[_IDLE_STATES])) * TICK_NS
+    """Return the time in which processors have worked for this host."""
+    return (sum(ticks) - sum(ticks[_IDLE_STATES]) - ticks[_STOLEN]) * TICK_NS
+
+
+@lru_cache(1_024)
+def is_disk(number: str) -> bool:
+    """Tell whether the block device `MAJOR:MINOR` is hardware. Partitions, LVM, RAID and loop files pass bytes on."""
+    return (_BLOCK_DEVICES / number / "device").exists()
+
+
+def disk_bytes(diskstats: str) -> tuple[int, int]:
+    """Return what was read from and written to disks, by the text of /proc/diskstats."""
+    rows = [words for words in map(str.split, diskstats.splitlines()) if is_disk(f"{words[0]}:{words[1]}")]
+    return sum(int(row[5]) for row in rows) * _SECTOR_BYTES, sum(int(row[9]) for row in rows) * _SECTOR_BYTES
 
 
 def memory_used_bytes() -> int:

@@ -43,6 +43,6 @@ def node_use(samples: Sequence[UsageSamples]) -> NodeUse:
     return NodeUse(
         UsedShare(now.cpus * busy_ns / passed_ns, now.cpus) if passed_ns > 0 else None,
         UsedShare(host.memory_used_bytes, now.memory_bytes),
-        UsedShare(host.disk_bytes - host.disk_free_bytes, host.disk_bytes),
+        UsedShare(host.disk_bytes - host.disk_free_bytes, host.disk_bytes) if host.disk_bytes else None,
         tasks=tasks,
     )

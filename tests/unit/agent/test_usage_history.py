@@ -20,10 +20,12 @@ from agent.runtime.oci.cgroups import hierarchies
 from agent.runtime.runtime import Exit
 from agent.tasks.events import AssignmentsReceived, ContainerExited, ProcessesKilled, SavedTaskState
 from covey import limits
+from covey.client.usage_history import Usage
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.io.thread_lanes import LaneExecutor
 from covey.model.states import TaskState
 from covey.model.updates.error_limits import RouteAnswers
+from covey.usage_metrics import DISK_FREE
 from covey.v1.usage_pb2 import ReadUsageHistory, UsageSeries
 from tests.support.agents.task_host import TaskHost, full, task
 
@@ -124,10 +126,15 @@ class Node:
 
     monotonic = time
 
+    def measure_disk(self) -> int:
+        if self.free_bytes < 0:
+            raise OSError(5, "Input/output error")
+        return self.free_bytes
+
     def start(self, *, is_on: bool = True) -> None:
         reader = UsageReader(hierarchies(f"1 0 0:1 / {self.folder}/v2 rw - cgroup2 cgroup2 rw"), self.folder)
         self.recorder = HistoryRecorder(
-            self.host.tasks, Readings(reader, lambda: self.free_bytes), self.file, is_on=is_on
+            self.host.tasks, Readings(reader, self.measure_disk), self.file, is_on=is_on
         )
 
     def assign(self, *ids: str, desired: TaskState = TaskState.RUNNING) -> None:
@@ -204,6 +211,30 @@ def test_an_agent_that_stood_still_leaves_a_gap_but_loses_no_kill(node: Node) ->
     node.sample(t1=(602, 100))
     assert node.total("oom_kills") == 2
     assert node.read()["web"].metrics["cpu"].sums == [10**6, 0, 0, 2 * 10**6]
+
+
+@pytest.mark.parametrize("failures", [1, 9])
+def test_a_disk_that_cannot_be_measured_costs_only_its_own_figure(node: Node, failures: int) -> None:
+    for number in range(1, 13):
+        node.free_bytes = -1 if number <= failures else 10**9
+        node.sample(t1=(500 + number, 100))
+        assert ("free disk space: [Errno 5]" in node.read()[NODE].problem) == (number <= failures)
+    assert node.total("cpu") == 12 * 10**6
+    own = node.read()[NODE]
+    points = list(Usage([own], own.sampled_ms).points(DISK_FREE))
+    assert [each.peak for each in points] == [10**9] * (3 if failures == 1 else 2)
+    assert own.sampled_ms == [60_000] * 3
+
+
+@pytest.mark.parametrize("text", ["", "usage_usec nonsense\n"])
+def test_a_failed_reading_of_a_task_makes_no_peak(node: Node, text: str) -> None:
+    node.sample(t1=(501, 100))
+    (node.folder / "v2/covey/t1/cpu.stat").write_text(text)
+    node.sample()
+    node.sample(t1=(503, 100))
+    node.sample(t1=(504, 100))
+    cpu = node.read()["web"].metrics["cpu"]
+    assert (cpu.sums, cpu.peaks) == ([2 * 10**6], [10**6])
 
 
 def test_kills_count_once_and_only_ends_that_nobody_asked_for_are_restarts(node: Node) -> None:

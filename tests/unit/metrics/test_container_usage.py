@@ -1,7 +1,11 @@
 """What a container uses, on hosts with cgroup v1 and v2."""
 
+from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
+from agent.metrics import host_usage
 from agent.metrics.container_usage import UsageReader
 from agent.runtime.oci.cgroups import CgroupHierarchy
 
@@ -15,14 +19,16 @@ V1 = {
     "cpu": {"cpu.stat": "nr_periods 9\nnr_throttled 1\nthrottled_time 500000000\n"},
     "memory": {"memory.usage_in_bytes": "3000\n", "memory.stat": "cache 9\ntotal_inactive_file 1000\n"},
     "pids": {"pids.current": "7\n"},
-    "blkio": {"blkio.throttle.io_service_bytes": "8:0 Read 10\n8:0 Write 20\n8:16 Read 1\nTotal 31\n"},
+    "blkio": {
+        "blkio.throttle.io_service_bytes": "8:0 Read 10\n8:0 Write 20\n8:16 Read 1\n253:0 Write 20\nTotal 51\n"
+    },
 }
 V2 = {
     "cpu.stat": "usage_usec 2500000\nuser_usec 2000000\nsystem_usec 500000\nnr_throttled 1\nthrottled_usec 500000\n",
     "memory.current": "3000\n",
     "pids.current": "7\n",
     "memory.stat": "anon 9\ninactive_file 1000\n",
-    "io.stat": "8:0 rbytes=10 wbytes=20 rios=1 wios=1 dbytes=0 dios=0\n8:16 rbytes=1 wbytes=0\n",
+    "io.stat": "8:0 rbytes=10 wbytes=20 rios=1 wios=1 dbytes=0 dios=0\n8:16 rbytes=1 wbytes=0\n7:0 rbytes=9 wbytes=20\n",
 }
 USED = {
     "cpu_s": 2.5,
@@ -44,6 +50,35 @@ def write(folder: Path, files: dict[str, str]) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     for name, text in files.items():
         (folder / name).write_text(text)
+
+
+@pytest.fixture(autouse=True)
+def disks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Two disks. The other devices lie on them."""
+    for number in ("8:0", "8:16"):
+        write(tmp_path / "block" / number, {"device": ""})
+    monkeypatch.setattr(host_usage, "_BLOCK_DEVICES", tmp_path / "block")
+    host_usage.is_disk.cache_clear()
+    yield
+    host_usage.is_disk.cache_clear()
+
+
+def test_bytes_on_partitions_volumes_and_loop_files_count_once_for_the_host() -> None:
+    devices = ("8 0 sda", "8 1 sda1", "253 0 dm-0", "7 0 loop0")
+    diskstats = "".join(f"  {each} 1 0 2 0 1 0 8 0 0 0 0\n" for each in devices)
+    assert host_usage.disk_bytes(diskstats) == (1_024, 4_096)
+
+
+def test_stolen_time_is_not_the_use_of_the_host() -> None:
+    assert host_usage.busy_cpu_ns([1, 1, 1, 500, 50, 1, 1, 70]) == 5 * host_usage.TICK_NS
+
+
+def test_a_container_is_found_after_a_reading_has_failed(tmp_path: Path) -> None:
+    write(tmp_path / "v2" / "covey" / ID, V2)
+    reader = UsageReader([CgroupHierarchy(f"{tmp_path}/v2", True)], tmp_path)
+    assert reader.read(7, ID, False) == {}
+    write(tmp_path / "7", {"cgroup": f"0::/covey/{ID}\n"})
+    assert reader.read(7, ID, False) == USED
 
 
 def test_both_versions_say_the_same(tmp_path: Path) -> None:
