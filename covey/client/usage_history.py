@@ -16,8 +16,6 @@ from covey.wire.channel import Channel
 
 from .all_nodes import NodeAnswer, ask_nodes
 
-_JITTER_MS = limits.usage_history_period_s * 1000 // 2  # less than a sample
-
 
 class UsagePoint(NamedTuple):
     """A metric from `at_s` on, in its unit. `total` is the increase of a counter: CPU seconds, bytes or events."""
@@ -31,7 +29,8 @@ class UsagePoint(NamedTuple):
 class Usage:
     """What a node, a service or the cluster has used: the sum of `parts`, which have the same steps.
 
-    `recorded_ms` says for how much of each step any node has recorded.
+    `recorded_ms` says for how much of each step any node has recorded. Nodes do not store when in a step their peak
+    was, so the peak of several is a lower bound: the highest of one node, or the mean of all, whichever is more.
     """
 
     def __init__(self, parts: Sequence[UsageSeries], recorded_ms: Sequence[int]) -> None:
@@ -40,8 +39,14 @@ class Usage:
 
     def has(self, metric: UsageMetric) -> bool:
         """Tell whether a metric was ever above 0. The free space of several disks is not added up."""
-        is_sum = metric is DISK_FREE and len(self._parts) > 1
-        return not is_sum and any(metric.name in each.metrics for each in self._parts)
+        return not (metric is DISK_FREE and self.is_sum) and any(
+            metric.name in each.metrics for each in self._parts
+        )
+
+    @property
+    def is_sum(self) -> bool:
+        """Whether several nodes have a part in it, so that its peaks may have been higher."""
+        return len(self._parts) > 1
 
     def summary(self, metric: UsageMetric) -> UsagePoint | None:
         """Return the figures of the whole range, with the time of the peak; None if nothing is recorded."""
@@ -81,31 +86,23 @@ class Usage:
         """Right for tasks that run side by side, and for one that moves to another node within a step."""
         return list(map(min, _added([each.sampled_ms for each in self._parts]), self._recorded_ms))
 
-    @cached_property
-    def _moves(self) -> list[int]:
-        """The steps in which a service that ran on one node has moved: together, its nodes have sampled one step."""
-        moves, was_on_one = list[int](), False
-        columns = zip(self._recorded_ms, *(each.sampled_ms[:] for each in self._parts), strict=True)
-        for place, (recorded_ms, *sampled_ms) in enumerate(columns):
-            if len(sampled_ms) - sampled_ms.count(0) <= 1:
-                was_on_one = sum(sampled_ms) > max(recorded_ms - _JITTER_MS, 0)
-            elif was_on_one := was_on_one and sum(sampled_ms) < recorded_ms + _JITTER_MS:
-                moves.append(place)
-        return moves
-
-    def _columns(self, metric: UsageMetric) -> tuple[Sequence[int], Sequence[int], Sequence[int]]:
+    def _columns(self, metric: UsageMetric) -> tuple[Sequence[int], Sequence[int], Sequence[float]]:
         times_ms = self._recorded_ms if metric in EVENTS else self._sampled_ms
         values = [each.metrics[metric.name] for each in self._parts if metric.name in each.metrics]
         if not values:
             return times_ms, [0] * len(times_ms), [0] * len(times_ms)
-        peaks = _added([each.peaks for each in values])
-        for place in self._moves if len(values) > 1 and metric not in EVENTS else ():
-            peaks[place] = max(each.peaks[place] for each in values)
-        return times_ms, _added([each.sums for each in values]), peaks
+        sums, peaks = _added([each.sums for each in values]), _added([each.peaks for each in values], max)
+        if metric is DISK_FREE:
+            return [ms if total else 0 for ms, total in zip(times_ms, sums, strict=True)], sums, peaks
+        if len(values) == 1:
+            return times_ms, sums, peaks
+        period_ms = 1000 * _period_s(metric)
+        means = [total * period_ms / ms if ms else 0 for total, ms in zip(sums, times_ms, strict=True)]
+        return times_ms, sums, list(map(max, peaks, means))
 
     @staticmethod
     def _point(
-        metric: UsageMetric, times_ms: Sequence[int], sums: Sequence[int], peaks: Sequence[int]
+        metric: UsageMetric, times_ms: Sequence[int], sums: Sequence[int], peaks: Sequence[float]
     ) -> UsagePoint | None:
         """Its `at_s` is the place of the peak in the lists."""
         if not (seconds := sum(times_ms) / 1000):
@@ -115,9 +112,14 @@ class Usage:
         else:
             peak = max(peaks)
             place = peaks.index(peak) if peak else next(place for place, ms in enumerate(times_ms) if ms)
-        total, period_s = sum(sums), 1 if metric.is_level else limits.usage_history_period_s
+        total, period_s = sum(sums), _period_s(metric)
         shown_total = 0 if metric.is_level else total / 1e6 if metric.unit == "percent" else total
         return UsagePoint(place, total / seconds / metric.scale, peak / period_s / metric.scale, shown_total)
+
+
+def _period_s(metric: UsageMetric) -> int:
+    """The time of which a stored peak is the sum."""
+    return 1 if metric.is_level else limits.usage_history_period_s
 
 
 def _added(columns: Sequence[Sequence[int]], add: Callable[[Iterable[int]], int] = sum) -> list[int]:
@@ -131,6 +133,7 @@ class UsageHistory(NamedTuple):
     """`total` is the sum of the nodes; None if none has answered. `problems` name those with missing figures.
 
     `nodes` are by id and `services` by name. `hosts` has for each service the ids of the nodes that ran its tasks.
+    `unread` names the nodes that have sent no history: what the others lack may be there.
     """
 
     total: Usage | None
@@ -138,18 +141,15 @@ class UsageHistory(NamedTuple):
     services: Mapping[str, Usage]
     hosts: Mapping[str, Sequence[str]]
     problems: Sequence[str]
+    unread: Sequence[str] = ()
 
 
 async def read_history(
-    channel: Channel,
-    nodes: Sequence[Node],
-    since_s: int,
-    until_s: int,
-    services: Sequence[str] | None,
-    points_max: int = limits.usage_history_points_max,
+    channel: Channel, nodes: Sequence[Node], since_s: int, until_s: int, services: Sequence[str] | None
 ) -> UsageHistory:
     """Ask for the history of some services, or with None of all, in the shortest steps that all nodes have."""
     since_s = max(since_s, until_s - limits.usage_history_range_s_max)
+    points_max = limits.usage_history_points_max
     step_s = next((each for each in STEPS_S if until_s - since_s <= each * points_max), STEPS_S[-1])
     asked = ReadUsageHistory(
         since_s=since_s, until_s=until_s, step_s=step_s, services=services, all_services=services is None
@@ -164,15 +164,33 @@ async def read_history(
         asked.step_s = max(steps.values(), default=0)
         left = [answers[id].node for id, step_s in steps.items() if step_s < asked.step_s]
     problems = [f"no usage history from node {node_name(n)}: {reasons[n.id]}" for n in nodes if reasons[n.id]]
-    return _merged([each for each in answers.values() if each.responses], problems)
+    history = _merged([each for each in answers.values() if each.responses], problems, until_s)
+    return history._replace(unread=[node_name(node) for node in nodes if reasons[node.id]])
 
 
-def _merged(answers: Sequence[NodeAnswer], problems: list[str]) -> UsageHistory:
+def _recorded_ms(nodes: Sequence[UsageSeries], until_s: int) -> list[int]:
+    """Return for how much of each step any node has recorded, at most.
+
+    Nodes that each lack a part of a step may have taken turns, as in a round of reboots. Only after a time without
+    any samples they are taken to have begun together.
+    """
+    columns, period_s = [each.sampled_ms for each in nodes], limits.usage_history_period_s
+    longest, found = _added(columns, max), list[int]()
+    for place, in_turns_ms in enumerate(_added(columns)):
+        passed_s = min(
+            until_s - until_s % period_s - nodes[0].start_s - place * nodes[0].step_s, nodes[0].step_s
+        )
+        is_first = place > 0 and not longest[place - 1]
+        found.append(max(longest[place], 0 if is_first else min(in_turns_ms, passed_s * 1000)))
+    return found
+
+
+def _merged(answers: Sequence[NodeAnswer], problems: list[str], until_s: int) -> UsageHistory:
     own = {each.node.id: each.responses[0].usage_series for each in answers}
     parts, hosts = dict[str, list[UsageSeries]](), dict[str, list[str]]()
     for answer in answers:
         if problem := own[answer.node.id].problem:
-            problems.append(f"node {answer.name} does not record its usage: {problem}")
+            problems.append(f"node {answer.name} does not record all its usage: {problem}")
         if omitted := own[answer.node.id].omitted_services:
             problems.append(f"node {answer.name} has left out the {omitted:,} services that used least")
         for series in (each.usage_series for each in answer.responses[1:]):
@@ -180,7 +198,7 @@ def _merged(answers: Sequence[NodeAnswer], problems: list[str]) -> UsageHistory:
             node_ids = hosts.setdefault(series.service_name, [])
             if any(series.sampled_ms):
                 node_ids.append(answer.node.id)
-    recorded_ms = _added([each.sampled_ms for each in own.values()], max)
+    recorded_ms = _recorded_ms(list(own.values()), until_s)
     return UsageHistory(
         Usage(list(own.values()), recorded_ms) if own else None,
         {id: Usage([each], each.sampled_ms[:]) for id, each in own.items()},

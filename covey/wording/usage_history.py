@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from covey.client.usage_history import Usage, UsageHistory
 from covey.model.names import node_name
 from covey.model.objects import Node
-from covey.model.quantity import counted, data_size, elapsed_text, memory_size
+from covey.model.quantity import counted, data_size, elapsed_text, first_few, memory_size
 from covey.usage_metrics import CPU, DISK_FREE, LIMITS, MEMORY, METRICS, OOM_KILLS, RESTARTS, UsageMetric
 
 FIELD_HEADERS: Mapping[str, str] = {
@@ -18,6 +18,7 @@ FIELD_HEADERS: Mapping[str, str] = {
     "PeakAt": "PEAK AT (UTC)",
     "Total": "TOTAL",
 }
+SUM_NOTE = "a peak of several nodes is the least that they used at once; it may have been higher"
 _GAP_NOTES = 5
 
 
@@ -58,13 +59,22 @@ def history_rows(kind: str, name: str, usage: Usage) -> Iterator[dict[str, str]]
             yield dict(zip(FIELD_HEADERS, (*cells, total_text(metric, point.total)), strict=True))
 
 
-def table_notes(total: Usage) -> Iterator[str]:
-    """Say where the table covers less than was asked for, or is less exact than it looks."""
+def among_read(history: UsageHistory) -> str:
+    """Return the end of a sentence that calls something missing, which nodes that were not read may have."""
+    return (
+        f", unless it is on {first_few(history.unread)}, whose history cannot be read"
+        if history.unread
+        else ""
+    )
+
+
+def table_notes(total: Usage, unless: str = "") -> Iterator[str]:
+    """Say where the table covers less than was asked for, or is less exact than it looks. See `among_read`."""
     first = next(total.points(CPU), None)
     if first is None:
-        yield "nothing is recorded in this range"
+        yield f"nothing is recorded in this range{unless}"
     elif first.at_s > total.start_s + total.step_s:
-        yield f"nothing is recorded in this range before {minute_text(first.at_s)}"
+        yield f"nothing is recorded in this range before {minute_text(first.at_s)}{unless}"
     if total.step_s > 60:
         yield f"PEAK AT is the beginning of a step of {total.step_s // 60} minutes"
 

@@ -87,7 +87,7 @@ def task_events(usage: Usage, services: Mapping[str, Usage], pause_s: int = 0) -
     """Yield the restarts and kills. Those of the same services count as one event if at most `pause_s` apart."""
     for metric, kind, words in (
         (metrics.RESTARTS, "restart", ("restart", "restarts")),
-        (metrics.OOM_KILLS, "kill", ("kill for memory", "kills for memory")),
+        (metrics.OOM_KILLS, "kill", ("process killed for memory", "processes killed for memory")),
     ):
         runs = dict[str, list[list[UsagePoint]]]()
         for point, names in _named_points(usage, services, metric):
@@ -104,15 +104,12 @@ def task_events(usage: Usage, services: Mapping[str, Usage], pause_s: int = 0) -
 def _named_points(
     usage: Usage, services: Mapping[str, Usage], metric: UsageMetric
 ) -> Iterator[tuple[UsagePoint, str]]:
-    """The `services` may have longer steps. Then it is not always known which of them a point is about."""
-    totals, step_s = dict[int, dict[str, float]](), max((e.step_s for e in services.values()), default=1)
+    names = dict[int, list[str]]()
     for name, each in services.items():
         for point in (e for e in each.points(metric) if e.total) if each.has(metric) else ():
-            totals.setdefault(point.at_s, {})[name] = point.total
+            names.setdefault(point.at_s, []).append(name)
     for point in (e for e in usage.points(metric) if e.total) if usage.has(metric) else ():
-        of = totals.get(point.at_s - point.at_s % step_s, {})
-        is_known = len(of) == 1 or sum(of.values()) == point.total
-        yield point, f"{':' if is_known else ' among'} {first_few(list(of))}" if of else ""
+        yield point, f": {first_few(names[point.at_s])}" if point.at_s in names else ""
 
 
 def event_marks(events: Iterable[UsageEvent], axis: TimeAxis) -> list[tuple[float, str, str]]:

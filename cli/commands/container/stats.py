@@ -105,12 +105,15 @@ async def _print_history(
     if history.total is None:
         raise Unavailable("\n".join(history.problems))
     print_warnings(history.problems)
+    unless = wording.among_read(history)
     if unknown := [target for target, name in names.items() if not name and target not in history.services]:
         raise NotFound(
-            f"there is no service {unknown[0]!r}, and no history of one in this range; "
+            f"there is no service {unknown[0]!r}, and no history of one in this range{unless}; "
             "--since takes services, not tasks"
         )
-    print_notes(f"{name} has no history in this range" for name in wanted if name not in history.services)
+    print_notes(
+        f"{name} has no history in this range{unless}" for name in wanted if name not in history.services
+    )
     shown = list[tuple[str, str, Usage]]()
     if not targets:
         shown.append(("cluster", "", history.total))
@@ -125,7 +128,8 @@ async def _print_history(
     else:
         click.echo(table(list(wording.FIELD_HEADERS.values()), (list(row.values()) for row in rows)))
     if form != "json":
-        print_notes(wording.table_notes(history.total))
+        print_notes(wording.table_notes(history.total, unless))
+        print_notes([wording.SUM_NOTE] * any(usage.is_sum for *_, usage in shown))
     hosts = {id for ids in history.hosts.values() for id in ids}
     print_notes(wording.gap_notes(history, [node for node in nodes if node.id in hosts or not targets]))
 

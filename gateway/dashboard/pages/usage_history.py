@@ -10,13 +10,13 @@ from covey import limits
 from covey import usage_metrics as metrics
 from covey.client.cluster import ClusterClient
 from covey.client.usage_history import Usage, UsageHistory, UsagePoint, read_history
-from covey.errors import CoveyError, InvalidArgument
+from covey.errors import CoveyError, InvalidArgument, NotFound
 from covey.model.names import node_name
 from covey.model.objects import Node, Release, Revision
 from covey.model.quantity import first_few
 from covey.model.stacks import stack_of
-from covey.model.states import ReleaseKind
-from covey.wording.usage_history import gap_text, minute_text, total_text, value_text
+from covey.model.states import NodeState, ReleaseKind
+from covey.wording.usage_history import SUM_NOTE, gap_text, minute_text, total_text, value_text
 
 from ..charts import TimeAxis
 from ..history_plots import HistoryPlot, UsageEvent, event_marks, history_plots, task_events
@@ -34,7 +34,6 @@ RANGES = {
 }
 """The seconds of each range, and of one step in its plots."""
 _DEFAULT = "24h"
-_TABLE_POINTS = 200  # for each service in a table; the plots have only one series, and get more
 _ROWS = 15  # of services, nodes and events
 _GAPS = 200
 # Restarts that follow each other so soon are one row, so that a crash loop hides no release.
@@ -46,6 +45,7 @@ _COLUMNS = {
     "network": (metrics.RECEIVED, metrics.SENT),
     "disk": (metrics.READ, metrics.WRITTEN),
     "restarts": (metrics.RESTARTS,),
+    "kills": (metrics.OOM_KILLS,),
 }
 _NOTHING = UsagePoint(0, 0, 0, 0)
 
@@ -60,9 +60,13 @@ class UsageRow(NamedTuple):
 
 
 class ShownHistory(NamedTuple):
-    """What the template needs. `gaps` are the place, the width and the text of each time that a node lacks."""
+    """What the template needs. `gaps` are the place, the width and the text of each time that a node lacks.
+
+    Without plots, `absence` has a title and a hint that say why. `stored_step_s` is the step of the times in tables.
+    """
 
     problems: Sequence[str] = ()
+    absence: tuple[str, str] = ("", "")
     step_s: int = 0
     plots: Sequence[HistoryPlot] = ()
     marks: Sequence[tuple[float, str, str]] = ()
@@ -70,13 +74,13 @@ class ShownHistory(NamedTuple):
     events: Sequence[tuple[str, UsageEvent]] = ()
     services: Sequence[UsageRow] = ()
     nodes: Sequence[UsageRow] = ()
-    services_step_s: int = 0
-    events_step_s: int = 0
+    stored_step_s: int = 0
+    note: str = ""
 
 
 async def cluster_usage(visit: Visit) -> Html:
     """Show the sums of all nodes, and the services and nodes that used most."""
-    return Html("usage.html", **await _values(visit, ordered_nodes(visit.tables)))
+    return Html("usage.html", removed="", **await _values(visit, ordered_nodes(visit.tables)))
 
 
 async def node_usage(visit: Visit) -> Html:
@@ -87,7 +91,12 @@ async def node_usage(visit: Visit) -> Html:
 
 async def service_usage(visit: Visit) -> Html:
     """Show the sums of a service's tasks. Any node may have had some."""
-    values = await _values(visit, ordered_nodes(visit.tables), visited_service(visit).name)
+    try:
+        name = visited_service(visit).name
+    except NotFound:  # the history outlasts its service
+        name = visit.match["name"]
+        return Html("usage.html", removed=name, **await _values(visit, ordered_nodes(visit.tables), name))
+    values = await _values(visit, ordered_nodes(visit.tables), name)
     return Html("service/usage_history.html", view=visited_service(visit), **values)
 
 
@@ -97,12 +106,12 @@ async def _values(visit: Visit, nodes: Sequence[Node], service: str = "") -> dic
     revisions = [each for each in visit.tables.revision.values() if service in ("", each.spec.name)]
     shown: ShownHistory | None
     if len(nodes) > limits.dashboard_page_rows:
-        shown = ShownHistory(
-            [f"the history of more than {limits.dashboard_page_rows} nodes is only shown node by node"]
-        )
+        hint = f"The history of more than {limits.dashboard_page_rows} nodes is only shown node by node."
+        shown = ShownHistory(absence=("Choose a node", hint))
     else:
         client, period_s = visit.client(), min(RANGES[chosen][1], 240) / 4
-        key = (visit.match.get("id"), service, chosen)
+        down = frozenset(node.id for node in nodes if node.status.state is NodeState.DOWN)
+        key = (visit.match.get("id"), service, chosen, down)
         shown = await visit.history.read(
             key, period_s, lambda: _read(client, nodes, service, revisions, visit.now_ns, *RANGES[chosen])
         )
@@ -132,23 +141,22 @@ async def _read(
 ) -> ShownHistory:
     until_s = now_ns // _SECOND
     since_s, axis = until_s - range_s, TimeAxis(now_ns - range_s * _SECOND, now_ns)
-    reads = [read_history(client.channel, nodes, since_s, until_s, [service] if service else [])]
-    if not service:
-        reads.append(read_history(client.channel, nodes, since_s, until_s, None, _TABLE_POINTS))
-    answers, (releases, unread) = await asyncio.gather(asyncio.gather(*reads), _releases(client, revisions))
-    own, others = answers[0], {} if service else answers[-1].services
-    problems = list(dict.fromkeys(problem for each in answers for problem in each.problems))
-    usage = own.services.get(service) if service else own.total
+    own, (releases, unread) = await asyncio.gather(
+        read_history(client.channel, nodes, since_s, until_s, [service] if service else None),
+        _releases(client, revisions),
+    )
+    usage, others = (own.services.get(service), {}) if service else (own.total, own.services)
     if usage is None or usage.summary(metrics.REQUESTS) is None:
-        return ShownHistory(problems)
-    marked = {service} if service else {name for name, ids in answers[-1].hosts.items() if ids}
+        return ShownHistory(own.problems, _absence(own))
+    marked = {service} if service else {name for name, ids in own.hosts.items() if ids}
     changes = [each for each in _release_events(releases, revisions, marked) if each.at_s >= usage.start_s]
     listed = [*changes, *task_events(usage, others, max(_LOOP_PAUSE_S, usage.step_s))]
     # A restart has the time of its step, but may be the result of a release in that.
     listed.sort(key=lambda e: (e.at_s + (e.kind != "release") * (usage.step_s - 1), e), reverse=True)
     names, step_s = {node.id: node_name(node) for node in nodes}, max(step_s, usage.step_s)
     return ShownHistory(
-        [*problems, *unread],
+        [*own.problems, *unread],
+        ("", ""),
         step_s,
         list(history_plots(usage, axis, step_s)),
         event_marks(sorted([*changes, *task_events(usage, others)], reverse=True), axis),
@@ -156,9 +164,16 @@ async def _read(
         [(minute_text(each.at_s), each) for each in listed[:_ROWS]],
         [_row(name, name, each) for name, each in others.items()],
         [_row(id, names[id], each) for id, each in own.nodes.items() if len(nodes) > 1 and not service],
-        max((each.step_s for each in others.values()), default=0),
         usage.step_s,
+        SUM_NOTE if usage.is_sum else "",
     )
+
+
+def _absence(history: UsageHistory) -> tuple[str, str]:
+    if not history.unread:
+        return "Nothing is recorded in this range", "Nodes take a sample every 15 seconds."
+    others = " The other nodes have nothing in this range." if history.nodes else ""
+    return f"The history on {first_few(history.unread)} cannot be read", f"Each node keeps its own.{others}"
 
 
 async def _releases(client: ClusterClient, revisions: Sequence[Revision]) -> tuple[list[Release], list[str]]:

@@ -143,7 +143,7 @@ def test_a_spike_and_its_cause_are_three_clicks_from_the_overview(
     first.get_by_role("link").click()
     for text in ("CPU: mean", "peak 180% at", "memory limit of all tasks: 512MiB"):
         expect(page.locator("#plots")).to_contain_text(text)
-    for text in ("1 kill for memory", "1 restart", "revision 1 of report"):
+    for text in ("1 process killed for memory", "1 restart", "revision 1 of report"):
         expect(page.locator("#marked")).to_contain_text(text)
     expect(page.locator("#plots .plot").first.locator(".gap")).to_contain_text(["no figures from w1"])
     page.get_by_role("link", name="7 days").click()

@@ -7,6 +7,7 @@ import pytest
 
 from cli.app import run_command
 from covey.errors import NotFound
+from covey.wording.usage_history import SUM_NOTE
 from tests.support.monitoring.dashboard_pages import START, NodesWithUsage, node
 
 STATS = "cli.commands.container.stats"
@@ -27,5 +28,6 @@ def test_notes_say_what_is_missing_in_each_format(
     assert run_command(words) == 0
     assert capsys.readouterr().err.splitlines() == [
         *["Note: nothing is recorded in this range before 2024-10-04 00:00"] * (form != "json"),
+        *[f"Note: {SUM_NOTE}"] * (form != "json"),
         "Note: node a has no figures from 2024-10-04 00:02 to 2024-10-04 00:05",
     ]

@@ -93,22 +93,6 @@ def usage_of(*nodes: Sequence[int], metric: str = "memory", step_s: int = 60) ->
 
 
 @pytest.mark.parametrize(
-    ("first", "second", "peaks"),
-    [
-        pytest.param([4, 1, 0], [0, 3, 4], [1, 1, 1], id="it moves"),
-        pytest.param([4, 1, 1], [0, 2, 3], [1, 1, 1], id="and back"),
-        pytest.param([4, 2, 0], [0, 3, 4], [1, 2, 1], id="the new task starts first"),
-        pytest.param([4, 4, 1], [0, 4, 1], [1, 2, 2], id="two tasks end early in a step"),
-        pytest.param([1, 1, 1], [0, 1, 1], [1, 2, 2], id="short jobs side by side"),
-    ],
-)
-def test_the_peak_of_a_service_that_moves_counts_once(
-    first: list[int], second: list[int], peaks: list[int]
-) -> None:
-    assert [each.peak for each in usage_of(first, second).points(metrics.MEMORY)] == peaks
-
-
-@pytest.mark.parametrize(
     ("samples", "joined_s", "minutes"),
     [
         pytest.param([0, 0, 4, 0], -600, [(0, 2)], id="off since before the range"),
@@ -132,16 +116,16 @@ def test_the_table_says_if_the_history_is_shorter_than_the_range() -> None:
 
 
 def test_a_crash_loop_is_one_event_and_no_service_is_blamed_for_the_restart_of_another() -> None:
-    def texts(total: list[int], pause_s: int, **services: int) -> list[str]:
-        named = {name: usage_of([n], metric="restarts", step_s=600) for name, n in services.items()}
+    def texts(total: list[int], pause_s: int, **services: list[int]) -> list[str]:
+        named = {name: usage_of(n, metric="restarts") for name, n in services.items()}
         return [each.text for each in task_events(usage_of(total, metric="restarts"), named, pause_s)]
 
-    assert texts([3, 0, 2, 0, 0, 1], 120, web=6) == [
+    assert texts([3, 0, 2, 0, 0, 1], 120, web=[3, 0, 2, 0, 0, 1]) == [
         "5 restarts: web (the last at 2024-10-04 00:02)",
         "1 restart: web",
     ]
-    assert texts([1, 0, 1], 0, db=1, web=1) == ["1 restart among db, web"] * 2
-    assert texts([2, 0, 0], 0, db=1, web=1) == ["2 restarts: db, web"]
+    assert texts([1, 0, 1], 0, db=[1, 0, 0], web=[0, 0, 1]) == ["1 restart: db", "1 restart: web"]
+    assert texts([2, 0, 0], 0, db=[1, 0, 0], web=[1, 0, 0]) == ["2 restarts: db, web"]
 
 
 def page(handler: Any, id: str = "", **query: str) -> str:
@@ -157,9 +141,10 @@ def test_an_outage_is_a_gap_and_the_page_names_services_restarts_and_silent_node
     text = page(usage_history.cluster_usage, range="1h", sort="-memory")
     assert "no figures from a from 2024-10-04 00:02 to 2024-10-04 00:05" in text
     assert all(each in text for each in ("1 restart: web", "from node hangs: it does not answer", "removed"))
+    assert all(each in text for each in (">Killed processes<", "Restarts: 1"))
     assert "Each peak was within" not in text
-    assert "Each peak was within 60 minutes" in page(usage_history.cluster_usage, range="7d")
-    assert "Nothing is recorded" in page(usage_history.node_usage, "off")
+    assert "Each peak was within 10 minutes" in page(usage_history.cluster_usage, range="7d")
+    assert "The history on off cannot be read" in page(usage_history.node_usage, "off")
 
 
 @pytest.mark.parametrize("range", usage_history.RANGES)
