@@ -640,10 +640,8 @@ dashboard_rest_s = 0.2  # an open page is made again at most this often
 dashboard_explain_s = 2.0  # how long a page waits for an explanation; then it comes without
 dashboard_usage_s = 300  # how far plots reach back
 dashboard_log_lines = 2_000  # that a page keeps
-dashboard_log_search_lines = (
-    100_000  # how many of a service's last lines a search reads, divided among its tasks
-)
-dashboard_log_line_bytes = 4_096  # longer lines are cut
+dashboard_log_line_bytes = 4_096  # a page shows so much of a line
+dashboard_log_searched_line_bytes = 1024 * 1024  # a search reads, and a download has, so much of a line
 dashboard_page_rows = 100  # of a list; the others are on further pages
 dashboard_overview_services = 6  # with problems, that the first page explains
 dashboard_map_nodes = 36  # on one page of the map

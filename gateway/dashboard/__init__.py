@@ -8,6 +8,7 @@ It is no part of coveyd. It listens on the caller's loopback, and calls a manage
 * `server`: answers requests, and sends an open page again whenever it has changed.
 * `page`: what a page gets and returns. `rendering` fills `templates/` with it. `static/` has the style sheet and scripts.
 * `charts` lays out plots, `usage_recorder` keeps their samples, and `log_lines` makes text of logs.
+* `typed_times` reads the fields Since and Until.
 * `history_reader` fetches the usage history that nodes keep, and `history_plots` draws it.
 * `node_readings` asks nodes how full they are while somebody looks, and `node_use` sums that up.
 * `pages`: one module for each kind of page, and the list of their paths.

@@ -2,7 +2,8 @@
 
 import re
 from collections import deque
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, field
 
 from covey import limits
 from covey.client.views import LogLine
@@ -10,6 +11,7 @@ from covey.client.views import LogLine
 _COLOURS = re.compile(r"\x1b\[[0-9;]*m")
 # Control characters but tab and newline, and those that turn the direction of the text around them.
 _INVISIBLE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]")
+_CONTEXT = 200  # characters before a match far into a line
 
 
 def visible(words: str) -> str:
@@ -31,16 +33,21 @@ class ShownLine:
 @dataclass(slots=True)
 class _Unfinished:
     first: LogLine
-    data: bytes = b""
+    data: bytearray = field(default_factory=bytearray)
     has_waited: bool = False
 
 
 class LineBuffer:
-    """Joins the parts of lines, and keeps the newest lines that have all words of `search`, until they are taken."""
+    """Joins the parts of lines, and keeps the newest lines that have all words of `search`, until they are taken.
+
+    `line_bytes` of each are shown. `read` and `matched` count lines, also those that were not kept.
+    """
 
     def __init__(self, search: str, line_bytes: int = limits.dashboard_log_line_bytes) -> None:
         self._line_bytes = line_bytes
         self._words = search.lower().split()
+        self._read_bytes = limits.dashboard_log_searched_line_bytes if self._words else line_bytes
+        self.read = self.matched = 0
         self._unfinished = dict[tuple[str, bool], _Unfinished]()
         self._lines = deque[ShownLine](maxlen=limits.dashboard_log_lines)
 
@@ -48,7 +55,8 @@ class LineBuffer:
         """Take a record."""
         source = record.task_id, record.stderr
         line = self._unfinished.setdefault(source, _Unfinished(record))
-        line.data, line.has_waited = (line.data + record.data)[: self._line_bytes + 1], False
+        line.data += record.data[: self._read_bytes + 1 - len(line.data)]
+        line.has_waited = False
         if not record.partial:
             self._finish(source)
 
@@ -67,9 +75,29 @@ class LineBuffer:
         return taken
 
     def _finish(self, source: tuple[str, bool]) -> None:
-        line, most = self._unfinished.pop(source), self._line_bytes
+        line, most = self._unfinished.pop(source), self._read_bytes
         text = _COLOURS.sub("", line.data[:most].removesuffix(b"\r").decode(errors="replace"))
         lowered, first = text.lower(), line.first
+        self.read += 1
         if all(word in lowered for word in self._words):
-            shown = visible(text) + (" … (cut)" if len(line.data) > most else "")
+            self.matched += 1
+            shown = self._excerpt(text, lowered) if len(line.data) > self._line_bytes else visible(text)
             self._lines.append(ShownLine(first.task_id, first.node_id, first.at_ns, first.stderr, shown))
+
+    def _excerpt(self, text: str, lowered: str) -> str:
+        """Cut a long line. Its beginning gives way if the first word of the search is not in that."""
+        kept = text.encode()[: self._line_bytes].decode(errors="ignore")
+        if not self._words or self._words[0] in kept.lower():
+            return f"{visible(kept)} … (cut)"
+        rest = text[max(lowered.index(self._words[0]) - _CONTEXT, 0) :]
+        return f"… {visible(rest.encode()[: self._line_bytes].decode(errors='ignore'))} … (cut)"
+
+
+def last_words(lines: Sequence[ShownLine]) -> list[str]:
+    """Return the last line of each stream that was written to in the last second of a log, in their order.
+
+    A program often flushes its stdout after it has told stderr why it ends.
+    """
+    ordered = sorted((each for each in lines if each.text.strip()), key=lambda each: each.at_ns)
+    last = {each.stderr: each for each in ordered if each.at_ns > ordered[-1].at_ns - 10**9}
+    return [each.text for each in sorted(last.values(), key=ordered.index)]

@@ -24,7 +24,7 @@ from covey.v1.images_pb2 import DiskUsage, ReadDiskUsage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.usage_pb2 import ReadUsage, UsageSamples
 
-from .log_lines import LineBuffer
+from .log_lines import LineBuffer, last_words
 from .node_use import NodeUse, node_use
 
 NODE_CALLS_PER_S = 20  # for how full nodes are, once each has sent two samples
@@ -61,7 +61,7 @@ class NodeReadings:
         self._work = set[asyncio.Task[None]]()
         self._sampled = dict[tuple[str, bool], _Sampled]()
         self._sampling = set[tuple[str, bool]]()
-        self._last_lines = dict[str, str]()
+        self._last_lines = dict[str, Sequence[str]]()
         self.disks = dict[str, MeasuredDisk]()
         """By the id of the node."""
 
@@ -121,15 +121,15 @@ class NodeReadings:
         request = NodeCallRequest(read_disk_usage=ReadDiskUsage())
         await ask_nodes(client.channel, nodes, request, take, 2 * limits.disk_usage_timeout_s)
 
-    async def last_lines(self, client: GetClient, task_ids: Collection[str]) -> dict[str, str]:
-        """Return the last line on stderr, or else on stdout, of tasks that have ended. Empty if it is not known."""
+    async def last_lines(self, client: GetClient, task_ids: Collection[str]) -> dict[str, Sequence[str]]:
+        """Return the `last_words` of tasks that have ended; none if they are not known."""
         new = [id for id in task_ids if id not in self._last_lines]
         if new and (connected := _connected(client)):
             self._last_lines = dict(list(self._last_lines.items())[-_LAST_LINES_KEPT:]) | dict.fromkeys(
-                new, ""
+                new, ()
             )
             await asyncio.gather(*(self._begin(self._read_last_line(connected, id)) for id in new))
-        return {id: self._last_lines.get(id, "") for id in task_ids}
+        return {id: self._last_lines.get(id, ()) for id in task_ids}
 
     async def _read_last_line(self, client: ClusterClient, task_id: str) -> None:
         buffer = LineBuffer("")
@@ -139,8 +139,7 @@ class NodeReadings:
                 async for record in records:
                     if not isinstance(record, str):
                         buffer.add(record)
-        lines = sorted((each for each in buffer.take(last=True) if each.text.strip()), key=lambda e: e.stderr)
-        self._last_lines[task_id] = lines[-1].text if lines else ""
+        self._last_lines[task_id] = last_words(buffer.take(last=True))
 
     async def _begin(self, work: Coroutine[None, None, None], *, wait: bool = True) -> None:
         ended = {each for each in self._work if each.done()}

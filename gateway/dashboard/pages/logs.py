@@ -13,29 +13,31 @@ from covey.client.cluster import ClusterClient
 from covey.client.views import LogLine, LogOptions
 from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.model.names import node_name
+from covey.model.quantity import plural
 from covey.model.states import TaskState
-from covey.parse.amounts import since_ns
 from covey.wording.text import date, short
 
 from ..log_lines import LineBuffer, ShownLine, visible
-from ..page import Html, Visit, url
+from ..page import Html, SeeOther, Visit, url
+from ..typed_times import time_range
 from .service_view import ServiceView, visited_service
 
 _BATCH_S = 0.2
 _TAIL_MIN = 10
 _STREAMS = ("", "stdout", "stderr")
 _CHOICES = ("q", "stream", "run", "since", "until")
-_FILE_LINE_BYTES = 1024 * 1024
 
 
-def logs(visit: Visit) -> Html:
+def logs(visit: Visit) -> Html | SeeOther:
     """Show the frame for the lines. It stays when its task is removed, because somebody may be reading them."""
     _stream_of(visit)
-    _time_range(visit)
+    faults = time_range(visit.query, visit.now_ns).faults
     chosen = {name: visit.query.get(name) for name in _CHOICES}
+    if "download" in visit.query and not faults:  # a button of the form, so it has what was just typed
+        return SeeOther(url(*visit.path, "download", **chosen))
     values = {
         "source": url(*visit.path, "lines", **chosen),
-        "download": url(*visit.path, "download", **chosen),
+        "faults": faults,
         "lines_max": limits.dashboard_log_lines,
         "run": visit.number("run", 0),
     }
@@ -49,7 +51,10 @@ def logs(visit: Visit) -> Html:
 
 
 async def lines(visit: Visit) -> AsyncGenerator[tuple[str, object], None]:
-    """Yield `begin`, and then batches of `lines` and `warnings`. A slow browser misses lines, and delays nobody."""
+    """Yield `begin`, and then batches of `lines` and `warnings`, and how far a search has got as `reach`.
+
+    A slow browser misses lines, and delays nobody.
+    """
     view, task_id = visited_service(visit), visit.match.get("task", "")
     client, options = visit.client(), _options(visit, view)
     buffer, warnings = LineBuffer(visit.query.get("q", "")), list[str]()
@@ -70,7 +75,8 @@ async def lines(visit: Visit) -> AsyncGenerator[tuple[str, object], None]:
     reading = asyncio.create_task(read())
     try:
         reach = f"Goes back up to {options.tail:,} lines{'' if task_id else ' in each task'}."
-        yield "begin", reach if options.tail >= 0 else ""
+        reach = reach if options.tail >= 0 else "Reading…"
+        yield "begin", reach
         ended = False
         while not ended:
             ended = bool((await asyncio.wait([reading], timeout=_BATCH_S))[0])
@@ -80,16 +86,31 @@ async def lines(visit: Visit) -> AsyncGenerator[tuple[str, object], None]:
                 yield "warnings", told
             if taken := buffer.take(last=ended):
                 yield "lines", [_fields(view, line) for line in taken]
+            if options.tail < 0 and reach != (reach := _progress(buffer, ended=ended)):
+                yield "reach", reach
         reading.result()
     finally:
         reading.cancel()
         await asyncio.wait([reading])
 
 
+def _progress(buffer: LineBuffer, *, ended: bool) -> str:
+    """Say how much of a whole log was read. Nothing tells where the old lines end and the new ones begin."""
+    read = f"Searched {buffer.read:,} {plural(buffer.read, 'line')}{'' if ended else ' so far'}."
+    return (
+        f"{read} Download has all {buffer.matched:,}."
+        if buffer.matched > limits.dashboard_log_lines
+        else read
+    )
+
+
 def download(visit: Visit) -> tuple[str, AsyncGenerator[str, None]]:
     """Return all lines that the page has chosen, however many, as a file."""
     view = visited_service(visit)
-    row, buffer = view.visited_row(visit), LineBuffer(visit.query.get("q", ""), _FILE_LINE_BYTES)
+    row, buffer = (
+        view.visited_row(visit),
+        LineBuffer(visit.query.get("q", ""), limits.dashboard_log_searched_line_bytes),
+    )
     options = replace(_options(visit, view), follow=False, tail=-1)
 
     def text(found: Iterable[ShownLine]) -> str:
@@ -125,10 +146,9 @@ async def _records(
 
 def _time_range(visit: Visit) -> tuple[int, int]:
     """Return `since` and `until`, or 0 for each that is not given."""
-    texts = [visit.query.get(name, "").strip() for name in ("since", "until")]
-    begin_ns, end_ns = (since_ns(text, visit.now_ns) if text else 0 for text in texts)
-    if 0 < end_ns < begin_ns:
-        raise InvalidArgument(f"until: {texts[1]!r} is earlier than since, {texts[0]!r}; swap them")
+    begin_ns, end_ns, faults = time_range(visit.query, visit.now_ns)
+    if faults:
+        raise InvalidArgument("; ".join(f"{name}: {fault}" for name, fault in faults.items()))
     return begin_ns, end_ns
 
 
@@ -144,13 +164,12 @@ def _check_connection(visit: Visit, client: ClusterClient) -> None:
 
 
 def _options(visit: Visit, view: ServiceView) -> LogOptions:
-    """Divide the lines that are read among the tasks. Where most are left out, more are read; up to a time, all."""
+    """Divide the lines that are read among the tasks. A search, or a choice of a run or an end, reads them all."""
     tasks = 1 if "task" in visit.match else len(view.current) + len(view.past)
     chooses = visit.query.get("q", "").strip() or visit.number("run", 0)
-    wanted = limits.dashboard_log_search_lines if chooses else limits.dashboard_log_lines
-    tail, stream = max(wanted // max(tasks, 1), _TAIL_MIN), _stream_of(visit)
+    tail, stream = max(limits.dashboard_log_lines // max(tasks, 1), _TAIL_MIN), _stream_of(visit)
     begin_ns, end_ns = _time_range(visit)
-    follow, tail = not 0 < end_ns <= visit.now_ns, -1 if end_ns else tail
+    follow, tail = not 0 < end_ns <= visit.now_ns, -1 if chooses or end_ns else tail
     return LogOptions(follow, tail, begin_ns, no_stdout=stream == "stderr", no_stderr=stream == "stdout")
 
 

@@ -82,7 +82,7 @@ def _ordered(visit: Visit, view: ServiceView) -> Sequence[Task]:
     )
 
 
-async def _last_lines(visit: Visit, tasks: Iterable[Task]) -> dict[str, str]:
+async def _last_lines(visit: Visit, tasks: Iterable[Task]) -> dict[str, Sequence[str]]:
     return await visit.readings.last_lines(visit.client, [task.id for task in tasks if has_logs(task)])
 
 

@@ -110,6 +110,10 @@
         [reach, trouble, waiting, outdated, dropped] = [text, "", [], true, false];
         tell();
       },
+      reach(text) {
+        reach = text;
+        tell();
+      },
       lines: (lines) => add(lines.map(row)),
       warnings: (texts) => add(texts.map(warning)),
       end(error) {

@@ -92,7 +92,7 @@ def test_a_failure_is_one_click_from_its_log_and_is_history_once_mended(
     dev.covey(*create, dev.tools, "sh", "-c", script)
     page.goto("services/api")
     expect(page.locator("h1")).to_contain_text("Failing")
-    expect(page.locator("#why .last-line")).to_have_text("URL is not set")
+    expect(page.locator("#why .last-line")).to_contain_text(["URL is not set"])
     page.locator("#failure-logs").click()
     expect(page.locator("#log-lines .stderr span")).to_have_text("URL is not set")
     expect(page.locator("#why")).to_contain_text("3")

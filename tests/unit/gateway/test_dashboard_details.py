@@ -219,13 +219,6 @@ def test_lists_are_sorted_before_they_are_paged() -> None:
         assert visit.ordered([None, 2, 0], x=lambda row: row) == expected
 
 
-def test_a_bad_range_of_time_is_refused() -> None:
-    with pytest.raises(InvalidArgument, match="'soon' is not a time"):
-        html(logs.logs, tables_with([]), OF_WEB, since="soon")
-    with pytest.raises(InvalidArgument, match="swap them"):
-        html(logs.logs, tables_with([]), OF_WEB, since="1m", until="2m")
-
-
 class ImagesChannel:
     """A manager that keeps one image."""
 

@@ -77,7 +77,7 @@ def page_with(standbys: Sequence[StandbyStatus] | None, standby_ns: int = SECOND
             r"bad.*late.*b is down",
         ),
         (StandbyStatus("data", "a", fault="add a node"), r'bad">Missing<.*add a node'),
-        (StandbyStatus("data", "b", "a", equal_at_ns=1), r'<td><span class="muted">none'),
+        (StandbyStatus("data", "b", "a", equal_at_ns=1), r'"Standby"><span class="muted">none'),
     ],
 )
 def test_a_copy_has_the_node_and_lag_of_its_standby(standby: StandbyStatus, shown: str) -> None:
