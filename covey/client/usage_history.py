@@ -55,11 +55,11 @@ class Usage:
 
     def points(self, metric: UsageMetric, step_s: int = 0) -> Iterator[UsagePoint]:
         """Yield the steps that are recorded, or longer ones."""
-        step_s, columns = max(step_s, self.step_s), self._columns(metric)
+        step_s, (times_ms, sums, peaks) = max(step_s, self.step_s), self._columns(metric)
         for at_s in range(self.start_s - self.start_s % step_s, self.end_s, step_s):
             first = (at_s - self.start_s) // self.step_s
             part = slice(max(first, 0), first + step_s // self.step_s)
-            if point := self._point(metric, *(each[part] for each in columns)):
+            if point := self._point(metric, times_ms[part], sums[part], peaks[part]):
                 yield UsagePoint(at_s, *point[1:])
 
     def gaps(self, joined_s: int = 0) -> list[tuple[int, int]]:
