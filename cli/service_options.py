@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 import click
 
+from covey.errors import InvalidArgument
 from covey.io import text_files
 from covey.model.quantity import duration_ns, size_bytes
 from covey.model.states import (
@@ -59,13 +60,29 @@ from .spec.fields import bounds_of, is_of_container
 
 F = TypeVar("F", bound=Callable[..., Any])
 
+
+class _Ports(ParsedType):
+    """Published ports. Those of a repeated flag are counted together, before further ranges are filled in."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        found = super().convert(value, param, ctx)
+        if ctx is not None and param is not None:
+            key = f"covey.ports.{param.name}"
+            ctx.meta[key] = ctx.meta.get(key, 0) + len(found)
+            try:
+                ports.check_count(ctx.meta[key])
+            except InvalidArgument as error:
+                self.fail(str(error), param, ctx)
+        return found
+
+
 DURATION = ParsedType("duration", duration_ns)
 SIZE = ParsedType("bytes", size_bytes)
 CPUS = ParsedType("cpus", amounts.nano_cpus)
 COUNT = BoundedInt(0, 1_000_000_000)
 RATIO = click.FloatRange(0, 1)
 PAIR = ParsedType("key=value", pairs.key_value)
-PORT = ParsedType("port", ports.publish)
+PORT = _Ports("port", ports.publish)
 VARIABLE = ParsedType("variable", lambda text: environment.variable(text, os.environ) or ())
 SECRET = ParsedType("secret", file_references.file_reference)
 CONFIG = ParsedType("config", file_references.file_reference)

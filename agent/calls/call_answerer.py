@@ -10,7 +10,7 @@ from contextlib import aclosing
 from agent.session.manager_streams import Spawn
 from agent.session.messages import IncomingCall
 from covey import limits
-from covey.errors import Corrupt, CoveyError, Interrupted, Unreachable
+from covey.errors import Corrupt, CoveyError, Interrupted, ResourceExhausted, Unreachable
 from covey.io import call_errors
 from covey.io.waiting import cancel_and_wait, within
 from covey.v1.node_calls_pb2 import CallEnd, NodeCallRequest, NodeCallResponse, WatchCallRequest
@@ -66,6 +66,7 @@ class CallAnswerer:
         try:
             async with aclosing(self._server.answer(received.read())) as responses:
                 async for response in responses:
+                    _check_size(response)
                     yield response
         except Corrupt as error:  # no status stands for it, and the leader acts on damaged backups
             end = CallEnd(error=Corrupt.__name__, message=str(error))
@@ -75,6 +76,15 @@ class CallAnswerer:
         finally:
             received.close()
         yield NodeCallResponse(end=end)
+
+
+def _check_size(response: NodeCallResponse) -> None:
+    """A larger message would break the call, and the manager would take the agent for gone."""
+    if (size := response.ByteSize()) > limits.request_bytes_max:
+        raise ResourceExhausted(
+            f"the answer of this node has {size} bytes, and the maximum is {limits.request_bytes_max}; "
+            "inspect objects by name, and remove those with very long labels one at a time"
+        )
 
 
 async def _unless_over(channel: Channel, call: IncomingCall, step: Awaitable[None]) -> None:

@@ -30,6 +30,7 @@ from .folder_copy import copy_folder
 from .node_parts import NodeParts
 from .received_call import Operation, Operations, ReceivedCall
 from .trash_operations import take_entries, trash_message
+from .volume_limits import check_new_volume
 from .volume_users import Users, kept_volumes, one_offs_among, volume_users
 
 _REMOVAL_WAIT_S = 2.0  # for this node to hear that a one-off task was removed just before its volume
@@ -120,6 +121,8 @@ class VolumeOperations:
         anonymous = {} if request.name else {ANONYMOUS_LABEL: ""}
         name = request.name or uuid4().hex * 2  # as long as Docker's
         volume = VolumeRecord(name, {**request.labels, **anonymous}, dict(request.options))
+        if not request.move_id:  # a move takes along whatever a volume has
+            await check_new_volume(volume, self._volumes)
         made = await self._volumes.create(volume)
         if request.accept_files:
             await self._volumes.accept_files(name)

@@ -207,6 +207,7 @@ def _data(loaded: LoadedStack, path: Path, kind: FileKind, file: ComposeFile, re
             )
         if not (least := 0 if loaded.is_project else 1) <= len(data) <= most:
             raise InvalidArgument(f"the data has {len(data)} bytes; it can have {least} to {most}")
+        loaded.problems.size_of_files.add(chars=len(data))
         return data
     return b""
 
@@ -234,10 +235,15 @@ def _network(network: ComposeNetwork, key: str, stack: str) -> model.NetworkSpec
 def _with_security(
     spec: model.ServiceSpec, stack: Stack, key: str, read: ReadFile, problems: Problems
 ) -> model.ServiceSpec:
+    def read_profile(file: str) -> str:
+        data = read(file) or b""
+        problems.size_of_files.add(chars=len(data))
+        return decode_text(data, file)
+
     container, path = spec.task.container, ("services", key, "security_opt")
     for option in stack.services[key].security_opt:
         with problems.collect(problems.place_of(path), path):
-            fields = security.security_option(option, lambda file: decode_text(read(file) or b"", file))
+            fields = security.security_option(option, read_profile)
             container = replace(container, **fields)
     return replace(spec, task=replace(spec.task, container=container))
 

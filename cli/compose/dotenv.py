@@ -10,7 +10,8 @@ from msgspec import Struct
 
 from covey.errors import InvalidArgument
 
-from .problems import LimitExceeded, Place, Problems, StackError
+from .problems import Place, Problems, StackError
+from .size import LimitExceeded
 from .tree import is_in_typographic_quotes
 from .variables import NamedValue, VariableLookup, bounded, substitute
 
@@ -54,12 +55,14 @@ def parse_dotenv(
     found, lines = dict(earlier), {} if lines is None else lines
     lookup = bounded(lambda key: found.get(key) if (known := outer(key)) is None else known)
     for place, key, template in _statements(text, name, problems):
+        problems.size_of_files.add(1)
         if template is None:
             if (inherited := outer(key)) is not None:
                 found[key] = inherited
             continue
         try:
             filled = substitute(template, lookup, as_compose=True)
+            problems.size_of_files.add(chars=max(len(filled.text) - len(template), 0))
         except LimitExceeded as error:
             raise StackError.at(place, (key,), str(error)) from None
         except InvalidArgument as error:

@@ -7,6 +7,7 @@ from typing import Protocol
 
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.io.text_files import read_at_most, read_bytes
 
 STANDARD_INPUT = "-"
 
@@ -24,10 +25,8 @@ def read_file(path: str, required: bool = True) -> bytes | None:
     most = limits.stack_file_bytes_max
     try:
         if path == STANDARD_INPUT:
-            data = sys.stdin.buffer.read(most + 1) if sys.stdin else b""
-        else:
-            with Path(path).open("rb") as file:
-                data = file.read(most + 1)
+            return read_at_most(sys.stdin.buffer, path, most) if sys.stdin else b""
+        return read_bytes(Path(path), most)
     except OSError as error:
         # `.env` can be a Python environment.
         if not required and isinstance(error, FileNotFoundError | IsADirectoryError):
@@ -35,6 +34,3 @@ def read_file(path: str, required: bool = True) -> bytes | None:
         if isinstance(error, FileNotFoundError):
             raise InvalidArgument(f"{path} does not exist; check the path") from None
         raise InvalidArgument(f"cannot read {path}: {os.strerror(error.errno or 0)}") from error
-    if len(data) > most:
-        raise InvalidArgument(f"{path} is larger than {most} bytes; is it the right file?")
-    return data

@@ -46,7 +46,10 @@ class Scope:
         """Return a path as seen from the folder of the stack file. An absolute one stays as it is; `~` is the home."""
         if path.startswith("~"):
             path = self.variables.shell.get("HOME", "~") + path[1:]
-        return path if path.startswith("/") else normpath(join(self.directory, path))
+        if path.startswith("/"):
+            return path
+        self.problems.size_of_stack.add(chars=len(self.directory))
+        return normpath(join(self.directory, path))
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,8 @@ from covey.parse.labelled_options import AUTOSCALE
 
 from .files import ReadFile
 from .items import Reader, Scope, StackItem, fields, text, texts
-from .problems import LimitExceeded, Path, Problems
+from .problems import Path, Problems
+from .size import LimitExceeded
 from .stray_limits import StrayKey, find_stray_keys
 from .tree import YamlNode, parse_yaml
 from .variable_sources import VariableSources
@@ -94,7 +95,7 @@ class Layers:
         self._problems = problems
         self._parsed = dict[tuple[str, str], YamlNode]()
         self._filled = dict[tuple[str, str, VariableSources], YamlNode]()
-        self._file_number = self._includes = self._values = 0
+        self._file_number = self._includes = 0
 
     def name_in(self, source: StackSource) -> str:
         """Return the `name` that a file has. It is needed before the other variables can be filled in."""
@@ -148,12 +149,8 @@ class Layers:
                 with self._problems.collect(extends.place, (*item.path, "extends")):
                     layers = self._with_bases(item, source)
             known.setdefault(name, []).extend(layers)
-            self._values += sum(layer.item.node.size for layer in layers)
-            if self._values > limits.stack_values_max:
-                raise LimitExceeded(
-                    f"with what it includes and extends, the stack has more than {limits.stack_values_max} values; "
-                    "split it"
-                )
+            for node in (layer.item.node for layer in layers):
+                self._problems.size_of_stack.add(node.size, len(name) + node.chars)
         if has_services and len(known) > limits.stack_services_max:
             raise LimitExceeded(
                 f"there are {len(known)} services; the maximum is {limits.stack_services_max}"
@@ -183,7 +180,8 @@ class Layers:
         """Return the tree of a file with its variables filled in."""
         key = (source.path, source.shown, source.variables)
         if key not in self._filled:
-            self._filled[key] = self._fill_in(self._parse(source), (), source)
+            self._filled[key] = tree = self._fill_in(self._parse(source), (), source)
+            self._problems.size_of_files.add(tree.size, tree.chars)
         return self._filled[key]
 
     def _fill_in(self, node: YamlNode, path: Path, source: StackSource) -> YamlNode:

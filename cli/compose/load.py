@@ -176,6 +176,7 @@ def _loaded(
         secrets=_objects(sections["secrets"], stack_file),
         configs=_objects(sections["configs"], stack_file),
     )
+    _count_uses(stack, problems)
     stack = with_links(with_usable_settings(with_owners_by_service(stack, problems), problems), problems)
     stack = with_bridge_options(stack, problems)
     report_stray_keys(layers.stray_keys, problems)
@@ -186,6 +187,24 @@ def _loaded(
     data = _file_data(stack, layers)
     used = sorted(variables.from_dotenv)
     return LoadedStack(stack, problems, tuple(used), data, tuple(left_out), variables=tuple(variables.used))
+
+
+def _count_uses(stack: Stack, problems: Problems) -> None:
+    """Count what the spec of each service repeats of the volumes, networks, secrets and configs that it uses."""
+    size = problems.size_of_stack
+    for key, each in stack.services.items():
+        with problems.collect(problems.place_of(("services", key)), ("services", key)):
+            volumes = [stack.volumes[mount.source] for mount in each.volumes if mount.source in stack.volumes]
+            for mounted in volumes:
+                size.add(chars=len(mounted.name) + len(mounted.driver))
+                size.add_pairs(mounted.labels)
+                size.add_pairs(mounted.driver_opts)
+            named = (
+                *(stack.networks.get(network) for network in each.networks or (DEFAULT_NETWORK,)),
+                *(stack.secrets.get(file.source) for file in each.secrets),
+                *(stack.configs.get(file.source) for file in each.configs),
+            )
+            size.add(chars=sum(len(used.name) for used in named if used is not None))
 
 
 def _objects(

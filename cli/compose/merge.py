@@ -93,6 +93,19 @@ def merge_services(
     )
 
 
+def _traits(entry: Any, key: str) -> tuple[object, ...]:
+    """Return what an entry may share with one that it replaces. Ranges of ports are too long to compare all pairs."""
+    match entry:
+        case ComposePort():
+            return (entry.published or entry,)
+        case ComposeServiceFile():
+            return entry.env or entry.source, entry.source, join(_FOLDERS[key], entry.target or entry.source)
+        case ComposeGenericResource():
+            return (entry.discrete_resource_spec.kind,)
+        case _:
+            return (entry.target,)
+
+
 class _Merge:
     def __init__(self, rules: MergeRules, problems: Problems, file: str) -> None:
         self._is_docker = rules is MergeRules.DOCKER
@@ -143,8 +156,18 @@ class _Merge:
             ComposeServiceFile,
             ComposeGenericResource,
         ):
-            return (*first, *(entry for entry in second if entry not in first))
-        return (*(old for old in first if not any(self._replaces(new, old, key) for new in second)), *second)
+            known = set(first) if isinstance(second[0], str) else first
+            return (*first, *(entry for entry in second if entry not in known))
+        by_trait = dict[object, list[Any]]()
+        for new in second:
+            for trait in _traits(new, key):
+                by_trait.setdefault(trait, []).append(new)
+
+        def is_replaced(old: Any) -> bool:
+            similar = (new for trait in _traits(old, key) for new in by_trait.get(trait, ()))
+            return any(self._replaces(new, old, key) for new in similar)
+
+        return (*(old for old in first if not is_replaced(old)), *second)
 
     def _replaces(self, new: Any, old: Any, key: str) -> bool:
         """Return whether an entry of a list takes the place of an earlier one."""

@@ -14,6 +14,8 @@ from msgspec import Struct
 from covey import limits
 from covey.errors import InvalidArgument, Refused
 
+from .size import LimitExceeded, StackSize
+
 Path = tuple[str, ...]
 """Where a value stands in the tree: `("services", "web", "ports", "0")`."""
 
@@ -60,10 +62,6 @@ def in_order(problems: Iterable[Problem]) -> tuple[Problem, ...]:
     )
 
 
-class LimitExceeded(InvalidArgument):
-    """A stack is larger than a limit allows. Reading stops at once, and no other problems are collected."""
-
-
 class StackError(InvalidArgument):
     """Stack files that cannot be used. The message has one line for each of `problems`; `warnings` can explain them."""
 
@@ -98,9 +96,12 @@ class Problems:
         """The sources of bind mounts that Compose makes if they are missing."""
         self.valueless = set[Place]()
         """The places of keys without a value."""
+        self.size_of_files = StackSize("counted at each use, the files of the stack have")
+        self.size_of_stack = StackSize("with all that its services repeat, the stack has")
         self._defers_refusals = defers_refusals
         self._refusals = list[tuple[Place, Path, str]]()
         self._ignored = dict[Path, Place]()
+        self._ignored_names = set[str]()
         self._of_ignored: Problem | None = None
         self._warned_once = dict[str, list[tuple[Place, Path]]]()
         self._wrong = set[Path]()
@@ -145,7 +146,8 @@ class Problems:
         """Note a key that has no effect, and needs no remedy. One warning names all of them."""
         self._ignored.setdefault(path, place)
         first, at = next(iter(self._ignored.items()))
-        names = ", ".join(sorted({".".join(each[2:]) for each in self._ignored}))
+        self._ignored_names.add(".".join(path[2:]))
+        names = ", ".join(sorted(self._ignored_names))
         if self._of_ignored is not None:
             del self.warnings[self._of_ignored]
         if len(self._ignored) == 1:

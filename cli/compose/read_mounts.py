@@ -23,6 +23,7 @@ _PROPAGATIONS = ("private", "rprivate", "shared", "rshared", "slave", "rslave")
 _OPTIONS = "ro, rw, nocopy and " + ", ".join(_PROPAGATIONS)
 _WINDOWS = re.compile(r"[A-Za-z]:[\\/]|\\\\")
 _NEEDLESS = ("", "z", "Z", "cached", "delegated", "consistent")  # for SELinux, and for Docker Desktop
+_VALUES_OF_PORT = 5  # in the long form
 _OF_EVERY_TMPFS = ("rw", "noexec", "nosuid", "nodev")
 
 
@@ -156,11 +157,13 @@ def tmpfs(item: StackItem) -> tuple[ComposeServiceVolume, ...]:
 
 def published(item: StackItem) -> tuple[ComposePort, ...]:
     """Read a service's `ports`. An entry can publish several."""
-    found = list[ComposePort]()
+    found = dict[ComposePort, None]()
     for entry in item.items():
         with item.problems.collect(entry.place, entry.path):
             new = _long_port(entry) if isinstance(entry.node.value, dict) else _short_port(text(entry))
-            found += (port for port in new if port not in found)
+            item.problems.size_of_stack.add(_VALUES_OF_PORT * len(new))
+            ports.check_count(len(found) + sum(port not in found for port in new))
+            found |= dict.fromkeys(new)
             for port in new:
                 if port.mode == "ingress":
                     item.problems.places[(*item.path, f"{port.published}/{port.protocol}")] = entry.place

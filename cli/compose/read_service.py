@@ -318,9 +318,11 @@ def _env_file(item: StackItem, own: Mapping[str, str | None]) -> dict[str, str |
             path = entry.scope.absolute(said.get("path", ""))
             required, raw = said.get("required", True), bool(said.get("format"))
             if variables.as_compose and not raw:
-                found |= variables.env_file_as_compose(path, found, own, required=required)
+                new = variables.env_file_as_compose(path, found, own, required=required)
             else:
-                found |= variables.env_file(path, required=required, raw=raw)
+                new = variables.env_file(path, required=required, raw=raw)
+            item.problems.size_of_stack.add_pairs(new)
+            found |= new
     return dict(found)
 
 
@@ -339,6 +341,8 @@ def _with_values(item: StackItem, variables: Mapping[str, str | None]) -> dict[s
             found[name] = shell[name]
         else:
             found[name] = item.scope.variables.lookup(name) if value is None else value
+        if not value:
+            item.problems.size_of_stack.add(chars=len(found[name] or ""))
     return found
 
 

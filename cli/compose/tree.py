@@ -2,7 +2,7 @@
 
 PyYAML delivers the events. The tree is built here, because of what PyYAML's own does: it keeps the last of two equal
 keys, nests without a limit, and reads words differently from Docker (`scalars`). An alias shares the node of its anchor;
-each node knows how many nodes it stands for, so that a small file cannot become a huge one.
+each node knows how much it stands for, so that a small file cannot become a huge one.
 """
 
 import re
@@ -21,6 +21,7 @@ from covey.io.text_files import not_text
 
 from .problems import Path, Place, Problems
 from .scalars import Scalar, resolve
+from .size import LimitExceeded, StackSize
 
 _MERGE = "<<"
 _RESET, _OVERRIDE = "!reset", "!override"
@@ -47,7 +48,8 @@ _LOADER: Any = getattr(yaml, "CLoader", yaml.Loader)  # its events only; nothing
 class YamlNode(Struct, gc=False):
     """A value of the file. `source` is the text of a scalar as written, and `quoted` whether it had quotes.
 
-    The entries of a map also have the places of their keys, in `keys`. `size` is the number of nodes in it.
+    The entries of a map also have the places of their keys, in `keys`. `size` is the number of nodes in it, and
+    `chars` the length of their keys and texts.
 
     `tag` is `!reset` or `!override`. `tagged` are the keys of a map whose values have one. A `!reset` has no entry.
     """
@@ -58,6 +60,7 @@ class YamlNode(Struct, gc=False):
     quoted: bool = False
     keys: dict[str, Place] = {}
     size: int = 1
+    chars: int = 0
     tag: str = ""
     tagged: tuple[str, ...] = ()
     has_anchor: bool = False
@@ -95,6 +98,13 @@ class YamlNode(Struct, gc=False):
 
     def _has_name(self, name: str) -> bool:
         return isinstance(self.value, str) and self.value.partition("=")[0] == name
+
+
+def chars_in(value: list[YamlNode] | dict[str, YamlNode]) -> int:
+    """Return the `chars` of a list or a map."""
+    if isinstance(value, list):
+        return sum(each.chars for each in value)
+    return sum(len(key) + each.chars for key, each in value.items())
 
 
 def is_in_typographic_quotes(text: str) -> bool:
@@ -164,17 +174,19 @@ class _Builder:
         self._file = file
         self._problems = problems
         self._anchors = dict[str, YamlNode | None]()  # None while the node itself is being built
-        self._built = 0
+        self._size = StackSize("with its aliases filled in, this has")
 
     def place(self, event: Any) -> Place:
         """Return the place where the event begins."""
         return Place(self._file, event.start_mark.line + 1, event.start_mark.column + 1)
 
-    def build(self, events: Iterator[Any], event: Any, depth: int) -> YamlNode:
+    def build(self, events: Iterator[Any], event: Any, depth: int, *, is_key: bool = False) -> YamlNode:
         """Build the node that begins with `event`."""
         place = self.place(event)
         if isinstance(event, yaml.AliasEvent):
-            return self._aliased(str(event.anchor), place)
+            node = self._aliased(str(event.anchor), place)
+            self._count(place, node.size, node.chars)
+            return node
         if depth > limits.stack_depth_max:
             raise InvalidArgument(f"{place}: this is nested deeper than {limits.stack_depth_max} levels")
         if event.anchor:
@@ -189,15 +201,16 @@ class _Builder:
             node = self._map(events, place, depth)
         if event.tag in (_RESET, _OVERRIDE):
             node.tag = event.tag
-        self._built += 1
-        if max(node.size, self._built) > limits.stack_values_max:
-            raise InvalidArgument(
-                f"{place}: with its aliases filled in, this has more than {limits.stack_values_max} values; "
-                "split the stack"
-            )
+        self._count(place, 0 if is_key else 1, len(node.source))
         if event.anchor:
             self._anchors[event.anchor], node.has_anchor = node, True
         return node
+
+    def _count(self, place: Place, values: int, chars: int) -> None:
+        try:
+            self._size.add(values, chars)
+        except LimitExceeded as error:
+            raise InvalidArgument(f"{place}: {error}") from None
 
     def _note_unknown_tag(self, tag: str, place: Place) -> None:
         """Without a tag that was meant to take back earlier values, ports would stay open. Other programs have others."""
@@ -223,7 +236,9 @@ class _Builder:
             self._problems.warn(
                 place, (), "the typographic quotes are a part of the value; write \" or ' around it"
             )
-        return YamlNode(place, text if is_text else resolve(text), source=text, quoted=is_text)
+        return YamlNode(
+            place, text if is_text else resolve(text), source=text, quoted=is_text, chars=len(text)
+        )
 
     def _list(self, events: Iterator[Any], place: Place, depth: int) -> YamlNode:
         items = list[YamlNode]()
@@ -237,14 +252,16 @@ class _Builder:
                 )
             if item.tag != _RESET:
                 items.append(item)
-        return YamlNode(place, items, size=1 + sum(item.size for item in items))
+        return YamlNode(place, items, size=1 + sum(item.size for item in items), chars=chars_in(items))
 
     def _map(self, events: Iterator[Any], place: Place, depth: int) -> YamlNode:
         entries, keys, merged = dict[str, YamlNode](), dict[str, Place](), list[YamlNode]()
         tagged = list[str]()
         while not isinstance(event := next(events), yaml.MappingEndEvent):
             at = self.place(event)
-            key = self.build(events, event, depth + 1)
+            key = self.build(events, event, depth + 1, is_key=True)
+            if key.chars > (most := limits.stack_key_chars_max):
+                raise InvalidArgument(f"{at}: this key has more than {most} characters; use a shorter one")
             value = self.build(events, next(events), depth + 1)
             name = key.value
             if not isinstance(name, str):
@@ -269,8 +286,8 @@ class _Builder:
             entries |= {name: value for name, value in other.value.items() if name in new}
             tagged += (name for name in other.tagged if name in new)
             keys |= new
-        size = 1 + sum(value.size for value in entries.values())
-        return YamlNode(place, entries, keys=keys, size=size, tagged=tuple(tagged))
+        size = 1 + len(tagged) + sum(value.size for value in entries.values())
+        return YamlNode(place, entries, keys=keys, size=size, chars=chars_in(entries), tagged=tuple(tagged))
 
     def _merged_maps(self, value: YamlNode) -> list[YamlNode]:
         maps = value.value if isinstance(value.value, list) else [value]

@@ -82,7 +82,7 @@ class VariableSources:
             return own.get(name) if (known := self._value(name)) is None else known
 
         for path in paths:
-            text = read_text(self._read, path, required=required)
+            text = self._text(path, required)
             own.update(parse_dotenv(text, path, outer, self._problems, lines=self.lines))
         new = {name: value for name, value in own.items() if self._value(name) is None}
         if not new:
@@ -96,7 +96,7 @@ class VariableSources:
         """Return the variables of a service's env file, as Docker's stacks read it: each value as it is written."""
         key = (path, required, raw)
         if key not in self._env_files:
-            text = read_text(self._read, path, required=required)
+            text = self._text(path, required)
             lines = (line.partition("=") for line in environment.env_file(text, path, self.shell))
             self._env_files[key] = {name: value for name, _, value in lines}
             if not raw:
@@ -111,7 +111,7 @@ class VariableSources:
         def outer(name: str) -> str | None:
             return own.get(name) if (known := self._value(name)) is None else known
 
-        text, lines = read_text(self._read, path, required=required), dict[NamedValue, VariableLine]()
+        text, lines = self._text(path, required), dict[NamedValue, VariableLine]()
         found = parse_dotenv(text, path, outer, self._problems, earlier, lines)
         for (name, value), line in lines.items():
             if value is None:  # the service would start without it
@@ -127,6 +127,11 @@ class VariableSources:
                 names.setdefault(place, []).append(variable[0])
         for place, own in names.items():
             self._warn_of_compose(place, f"reads other values for {listed(own, 20)}")
+
+    def _text(self, path: str, required: bool) -> str:
+        text = read_text(self._read, path, required=required)
+        self._problems.size_of_files.add(chars=len(text))
+        return text
 
     def _compare_with_compose(self, text: str, path: str, ours: Mapping[str, str]) -> None:
         try:

@@ -16,8 +16,9 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.templates.credentials import credentials_in, names_credential
 
-from .problems import LimitExceeded, Path, Problems
-from .tree import YamlNode
+from .problems import Path, Problems
+from .size import LimitExceeded
+from .tree import YamlNode, chars_in
 
 VariableLookup = Callable[[str], str | None]
 """Returns the value of a variable, or None if it is not set."""
@@ -97,16 +98,18 @@ def fill_in(
                     problems.unquotable[path] = filled.text
                 for name in filled.unset:
                     problems.warn_once(node.place, path, unset_warning(name))
-                return FilledNode(**asdict(replace(node, value=filled.text)), filled=filled)
+                return FilledNode(
+                    **asdict(replace(node, value=filled.text, chars=len(filled.text))), filled=filled
+                )
             return node
         case list() as items:
             new = [inner(str(number), item) for number, item in enumerate(items)]
             changed = any(after is not before for after, before in zip(new, items, strict=True))
-            return replace(node, value=new) if changed else node
+            return replace(node, value=new, chars=chars_in(new)) if changed else node
         case dict() as entries:
             values = {key: inner(key, value) for key, value in entries.items()}
             changed = any(values[key] is not value for key, value in entries.items())
-            return replace(node, value=values) if changed else node
+            return replace(node, value=values, chars=chars_in(values)) if changed else node
         case _:
             return node
 

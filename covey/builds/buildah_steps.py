@@ -29,7 +29,7 @@ from typing import Protocol
 from covey.errors import FailedPrecondition, InvalidArgument, Refused
 from covey.io.architecture import architecture
 from covey.model.names import listed
-from covey.parse.exposed_ports import single_ports
+from covey.parse.exposed_ports import names_ports, single_ports
 
 from .buildah_copies import PREPARED, PreparedFiles, take_sources, through_stage
 from .buildah_health import label_step, split_health_check
@@ -503,7 +503,7 @@ def _exposing(step: BuildStep, state: StageState) -> list[BuildStep]:
     is_plain = all(re.fullmatch(r"[1-9]\d*(/[a-z]+)?", each) for each in words) and len(words) == len(
         step.words()
     )
-    if is_plain or not all("$" not in each and single_ports([each]) for each in words):
+    if is_plain or not all("$" not in each and names_ports(each) for each in words):
         return [step]
     ports = single_ports(words)
     starts = range(0, len(ports), _PORTS_PER_STEP)

@@ -15,11 +15,12 @@ from functools import cache
 from pathlib import Path
 from typing import IO, Protocol
 
+from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.cleanup import temporary_directory
 from covey.io.process import open_pidfd, parent_of
 from covey.io.syscalls import pidfd_send_signal
-from covey.io.text_files import decode_text
+from covey.io.text_files import decode_text, read_at_most, read_bytes
 from covey.parse.build_options import is_remote
 
 STANDARD_INPUT = "-"
@@ -89,7 +90,10 @@ class Build:
         if self.dockerfile_text or not (path == STANDARD_INPUT or os.path.isdir(self.context)):
             return self.dockerfile_text
         try:
-            data = sys.stdin.buffer.read() if path == STANDARD_INPUT else Path(path).read_bytes()
+            if path == STANDARD_INPUT:
+                data = read_at_most(sys.stdin.buffer, "the Dockerfile", limits.build_file_bytes_max)
+            else:
+                data = read_bytes(Path(path), limits.build_file_bytes_max)
         except OSError as error:
             raise FailedPrecondition(f"cannot use {path}: {error.strerror}") from error
         return decode_text(data, "the Dockerfile", "surrogateescape")

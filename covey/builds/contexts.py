@@ -9,8 +9,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from covey import limits
 from covey.errors import FailedPrecondition
-from covey.io.text_files import decode_text
+from covey.io.text_files import decode_text, read_bytes
 
 from .patterns import IgnoreRules, has_wildcards, name_pattern, path_parts
 
@@ -40,7 +41,10 @@ def ignore_rules(context: str, dockerfile: str = "", *, only_dockers: bool = Fal
     paths += [Path(f"{dockerfile}.containerignore")] if dockerfile else []
     paths = paths[:1] if only_dockers else paths
     found = (path for path in paths if path.is_file())
-    return [IgnoreRules(decode_text(path.read_bytes(), path.name, "surrogateescape")) for path in found]
+    return [
+        IgnoreRules(decode_text(read_bytes(path, limits.build_file_bytes_max), path.name, "surrogateescape"))
+        for path in found
+    ]
 
 
 class ContextCopy:

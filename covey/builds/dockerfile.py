@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from difflib import get_close_matches
 from itertools import takewhile
 
+from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.names import listed
 
@@ -187,7 +188,7 @@ def read_steps(lines: Sequence[str], escape: str = "\\") -> Iterator[BuildStep]:
             joined += line.rstrip().removesuffix(escape)
             continue
         step, joined = _step(first, joined + line), ""
-        body = _here_documents(step, lines[at:])
+        body = _here_documents(step, lines[at:]) if "<<" in step.rest else ()
         at += len(body)
         yield replace(step, body=body)
     if joined.strip():
@@ -244,7 +245,16 @@ def expand(word: str, values: Mapping[str, str], pieces: re.Pattern[str] = _PIEC
     """Put in the variables of a word, and take away its quotes.
 
     Forms like `${A%b}` are not worked out. They leave a `$`, and a text that changes with their variables.
+    Raises `InvalidArgument` if they fill in too much.
     """
+    filled = 0
+
+    def counted(match: re.Match[str]) -> str:
+        nonlocal filled
+        text = piece(match)
+        filled += len(text) - len(match[0])
+        _check_filled(filled, word)
+        return text
 
     def piece(match: re.Match[str]) -> str:
         found = match.groupdict()
@@ -259,18 +269,30 @@ def expand(word: str, values: Mapping[str, str], pieces: re.Pattern[str] = _PIEC
         is_certain = sign in known and not (modifier and "$" in value)  # such a value may really be empty
         return known[sign] if is_certain else f"{match[0]}({value},{other})"
 
-    return pieces.sub(piece, word)
+    return pieces.sub(counted, word)
+
+
+def _check_filled(chars: int, word: str) -> None:
+    """Each step `ENV A=$A$A` doubles a value."""
+    if chars > (most := limits.build_variables_chars_max):
+        name = re.search(r"\$\{?(\w+)", word)  # the rest may be a password
+        raise InvalidArgument(
+            f"{f'with ${name[1][:40]}, ' if name else ''}the variables of the build have more than {most} characters; "
+            "check for variables that contain themselves, and put long texts into files"
+        )
 
 
 def expand_text(text: str, values: Mapping[str, str]) -> str | None:
     """Put in the variables of a here-document, in which quotes mean nothing; None if one of them is not certain."""
-    is_certain = True
+    is_certain, filled = True, 0
 
     def piece(match: re.Match[str]) -> str:
-        nonlocal is_certain
+        nonlocal is_certain, filled
         if match["escaped"] or match["special"]:
             return match["escaped"] or ""
         value = expand(re.sub(r"""(\\.)|["']""", lambda each: each[1] or f"\\{each[0]}", match[0]), values)
+        filled += len(value)
+        _check_filled(filled, match[0])
         is_required = (match["modifier"] or "").startswith(("?", ":?"))
         is_certain &= "$" not in value and (bool(value) or not is_required)
         return value
@@ -294,11 +316,13 @@ def declared(
     words, is_env = step.words(), step.instruction == "ENV"
     if is_env and words and "=" not in words[0]:  # ENV NAME some value
         words = [f"{words[0]}={step.rest.removeprefix(words[0]).lstrip()}"]
-    found = dict[str, str]()
+    found, chars = dict[str, str](), sum(map(len, values.values()))
     for written, has_value, value in (word.partition("=") for word in words):
         name = expand(written, values)
         if name in given:
             found[name] = given[name]
         elif has_value:
             found[name] = expand(value, values if is_env else {**values, **found}) + doubt(step.rest, escape)
+            chars += len(found[name])
+            _check_filled(chars, value)
     return found

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from msgspec import Struct
 
 from covey import limits
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.quantity import first_few
@@ -106,6 +106,8 @@ async def remove_volumes(
         raise InvalidArgument(f"names must be a list of volumes, such as [{names!r}]")
     chosen, parts = await ChosenNodes.of(cluster, nodes), list[VolumeRemoval]()
     copies = await chosen.copies()
+    if len(names) == 1 and any(isinstance(error, ResourceExhausted) for _, error in copies.answers.problems):
+        copies = await chosen.copies(*names)  # a node has too much to list
     for name in await removal_order(chosen, dict.fromkeys(names), checked(copies.answers)):
         found = copies.named(name)
         try:

@@ -26,9 +26,8 @@ def config_as_sent(own: DockerContainerConfig, revision: Revision) -> DockerCont
     inherited = (present[name] for name in wording.image_env if name in present and name not in names)
     shown = _with_fields(own, wording.config)
     # Docker keeps a number without a protocol as it was sent.
-    ports = (
-        port for key in shown.ExposedPorts for port in ([key] if key.isdecimal() else single_ports([key]))
-    )
+    numbers = [key for key in shown.ExposedPorts if key.isdecimal()]
+    ports = (*numbers, *single_ports(key for key in shown.ExposedPorts if not key.isdecimal()))
     return replace(shown, Env=(*sent, *inherited), ExposedPorts={each: {} for each in ports})
 
 

@@ -7,6 +7,7 @@ part of a value, though `str.splitlines` would cut there.
 import json
 import re
 from pathlib import Path
+from typing import BinaryIO
 
 from covey import limits
 from covey.errors import InvalidArgument
@@ -22,6 +23,20 @@ def read_text(path: Path) -> str:
 def read_stored_text(path: Path) -> str:
     """Like `read_text`, for a file that a host needs in order to start (see `stored_as_utf8`)."""
     return decode_text(stored_as_utf8(_read(path)), str(path))
+
+
+def read_at_most(file: BinaryIO, name: str, most: int) -> bytes:
+    """Read a file or a pipe to its end. Raises InvalidArgument as soon as it has more than `most` bytes."""
+    data = file.read(most + 1)
+    if len(data) > most:
+        raise InvalidArgument(f"{name} is larger than {most} bytes; is it the right file?")
+    return data
+
+
+def read_bytes(path: Path, most: int) -> bytes:
+    """Like `Path.read_bytes`, with the limit of `read_at_most`."""
+    with path.open("rb") as file:
+        return read_at_most(file, str(path), most)
 
 
 def decode_text(data: bytes, name: str, errors: str = "strict") -> str:
@@ -57,12 +72,6 @@ def not_text(name: str, before: bytes, reason: str) -> InvalidArgument:
 
 def _read(path: Path) -> bytes:
     try:
-        with path.open("rb") as file:  # the size of a pipe is known only after reading it
-            data = file.read(limits.text_file_bytes_max + 1)
+        return read_bytes(path, limits.text_file_bytes_max)
     except OSError as error:
         raise InvalidArgument(f"cannot read {path}: {error.strerror or error}") from error
-    if len(data) > limits.text_file_bytes_max:
-        raise InvalidArgument(
-            f"{path} is larger than {limits.text_file_bytes_max} bytes; is it the right file?"
-        )
-    return data

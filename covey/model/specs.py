@@ -527,12 +527,12 @@ class PortConfig(Spec, frozen=True):
 
 def published_twice(ports: Iterable[PortConfig]) -> PortConfig | None:
     """Return a port that uses the same number on the same address as an earlier one, if there is one."""
-    seen: dict[tuple[Protocol, int], list[PortConfig]] = {}
+    seen: dict[tuple[Protocol, int], set[str]] = {}
     for port in ports:
-        others = seen.setdefault((port.protocol, port.published_port), [])
-        if port.published_port and any(port.meets(other) for other in others):
+        taken, address = seen.setdefault((port.protocol, port.published_port), set()), port.published_address
+        if port.published_port and taken and (not address or address in taken or "" in taken):
             return port
-        others.append(port)
+        taken.add(address)
     return None
 
 

@@ -3,6 +3,8 @@
 import re
 from collections.abc import Iterable, Mapping
 
+from covey import limits
+
 from .objects import Node, Task
 from .specs import Mount, ServiceSpec
 from .states import MountKind, ServiceModeKind
@@ -156,6 +158,8 @@ def options_fault(options: Mapping[str, str]) -> tuple[str, str] | None:
     for option, value in options.items():
         if option not in ("type", "device", "o") or "\0" in value:
             return option, "is not a volume option; use type, device and o"
+        if len(value.encode()) > limits.volume_option_bytes_max:
+            return option, f"has more than {limits.volume_option_bytes_max} bytes; use a shorter value"
     for option in ("type", "device"):
         if options and not options.get(option):
             example = "type=nfs, device=:/export and o=addr=10.1.0.9"

@@ -8,6 +8,7 @@ from ipaddress import IPv6Address, ip_address
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.specs import PortConfig
 from covey.model.states import MeshMode, Protocol, PublishMode
@@ -23,11 +24,20 @@ _MODES = {"ingress": PublishMode.INGRESS, "host": PublishMode.HOST}
 _MESH = {"preserve": MeshMode.PRESERVE, "masquerade": MeshMode.MASQUERADE, "local": MeshMode.LOCAL}
 _PROTOCOLS = {"tcp": Protocol.TCP, "udp": Protocol.UDP}
 _PORT_MAX = 65535
+FEWER_PORTS = "publish fewer, or use the network host"
 
 
 def publish(text: str) -> tuple[PortConfig, ...]:
     """Parse the value of `--publish`, in its short or long form. A range becomes one entry per port."""
     return publish_fields(pairs(text), text) if "=" in text else _short(text)
+
+
+def check_count(count: int) -> None:
+    """Refuse more ports than a service can have. Whoever joins ranges calls this after each."""
+    if count > limits.service_ports_max:
+        raise InvalidArgument(
+            f"{count} published ports are more than the maximum of {limits.service_ports_max}; {FEWER_PORTS}"
+        )
 
 
 def _short(text: str) -> tuple[PortConfig, ...]:
@@ -102,6 +112,7 @@ def publish_fields(fields: Iterable[tuple[str, str | None]], text: str) -> tuple
 def _paired(published: str | None, target_ports: str, like: PortConfig, text: str) -> tuple[PortConfig, ...]:
     inside = _range(target_ports, text)
     outside = _range(published, text) if published else range(0)
+    check_count(max(len(inside), len(outside)))
     if len(outside) > 1 and len(inside) == 1:
         return tuple(replace(like, target_port=inside[0], published_port=seen) for seen in outside)
     if outside and len(outside) != len(inside):

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import msgspec
 
+from covey import limits
 from covey.errors import InvalidArgument
-from covey.io.text_files import decode_text
+from covey.io.text_files import decode_text, read_bytes
 from covey.model.containers.seccomp import parse_profile
 
 from .pairs import flag
@@ -40,7 +41,7 @@ def security_option(text: str, read: Callable[[str], str] | None = None) -> dict
 
 def _read_file(file: str) -> str:
     try:
-        return decode_text(Path(file).read_bytes(), file)
+        return decode_text(read_bytes(Path(file), limits.text_file_bytes_max), file)
     except OSError as error:
         raise InvalidArgument(f"the seccomp profile {file} cannot be read: {error}; check the path") from None
 

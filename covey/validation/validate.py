@@ -21,6 +21,7 @@ from covey.model.specs import (
 )
 from covey.model.stacks import GRANTS, stack_of
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
+from covey.parse.ports import FEWER_PORTS
 
 from .access import check_access
 from .autoscale import autoscale_doubts, check_autoscale
@@ -51,8 +52,11 @@ def check_service(
     """Check a service's spec, except for what needs the store, such as its networks and names that are in use."""
     size = len(msgspec.msgpack.encode(spec))  # first, as the other checks take longer for large specs
     if size > limits.spec_bytes_max:
-        problem = f"bytes are more than the maximum of {limits.spec_bytes_max}; move data into the image or a volume"
-        raise invalid("spec", size, problem)
+        problem = f"bytes are more than the maximum of {limits.spec_bytes_max}"
+        if len(msgspec.msgpack.encode(spec.endpoint.ports)) > size // 2:
+            problem = f"ports are too many for one service: its {size} {problem}; {FEWER_PORTS}"
+            raise invalid("publish", len(spec.endpoint.ports), problem)
+        raise invalid("spec", size, f"{problem}; move data into the image or a volume")
     if fault := (name_fault if spec.one_off is None else one_off_name_fault)(spec.name):
         raise invalid("name", spec.name, fault)
     check_labels("labels", spec.labels)

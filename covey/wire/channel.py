@@ -12,7 +12,7 @@ from typing import Any, Self
 from google.protobuf.message import Message
 
 from covey import limits
-from covey.errors import CoveyError, Interrupted
+from covey.errors import CoveyError, Interrupted, InvalidArgument
 from covey.feature_level import FEATURE_LEVEL
 
 from . import tls
@@ -149,7 +149,12 @@ class Channel:
         await self.close()
 
     def _channel_for(self, request: Message) -> Any:
-        return self._uploads if request.ByteSize() >= limits.upload_bytes_min else self._channel
+        if (size := request.ByteSize()) > limits.request_bytes_max:
+            raise InvalidArgument(
+                f"the request has {size} bytes, and the maximum is {limits.request_bytes_max}; "
+                "send less at once, for example by splitting a stack"
+            )
+        return self._uploads if size >= limits.upload_bytes_min else self._channel
 
     @property
     def _sent(self) -> tuple[tuple[str, str], ...]:

@@ -11,13 +11,14 @@ from typing import IO, Any
 
 import msgspec
 
+from covey import limits
 from covey.builds.builder_process import Build
 from covey.builds.dockerfile import mount_options, parse
 from covey.builds.named_paths import named_paths
 from covey.builds.patterns import name_pattern
 from covey.errors import InvalidArgument, Unavailable
 from covey.io.syscalls import memfd_create
-from covey.io.text_files import decode_text
+from covey.io.text_files import decode_text, read_bytes
 from covey.io.trees import remove_tree
 from covey.model.specs import RegistryAuth
 from covey.parse.build_options import familiar_name
@@ -61,7 +62,9 @@ class ClientInputs:
         if self._session.upload:
             unpack_folder(self._ask(AskUpload("build context", self._session.upload)), context)
         dockerfile = self._dockerfile(context)
-        text = decode_text(dockerfile.read_bytes(), dockerfile.name, "surrogateescape")
+        text = decode_text(
+            read_bytes(dockerfile, limits.build_file_bytes_max), dockerfile.name, "surrogateescape"
+        )
         contexts = self._contexts(text)
         if not self._session.upload:
             target = "".join(build.values("target"))
@@ -125,7 +128,7 @@ class ClientInputs:
             beside = folder.with_suffix(".ignore")
             unpack_folder(self._ask(AskFolder(_IGNORE_FILE, name, (_IGNORE_FILE,))), beside)
             ignore_file = check_inside(beside, _IGNORE_FILE)
-        data = ignore_file.read_bytes() if ignore_file.is_file() else b""
+        data = read_bytes(ignore_file, limits.build_file_bytes_max) if ignore_file.is_file() else b""
         ignored = ignore_patterns(decode_text(data, ignore_file.name, "replace"))
         unpack_folder(self._ask(AskFolder(what, name, tuple(paths or ()), ignored)), folder)
         for each in (_IGNORE_FILE, ".containerignore"):

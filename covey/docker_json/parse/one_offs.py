@@ -378,4 +378,5 @@ def _ports(wanted: DockerContainerCreate, exposed: Sequence[str]) -> tuple[PortC
             found += ports.publish_fields(
                 [pair for pair in given.items() if pair[1]], f"{each.HostPort}:{port}"
             )
+            ports.check_count(len(found))
     return tuple(found)

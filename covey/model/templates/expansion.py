@@ -7,11 +7,12 @@ volume labels and options of mounts. Pure.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.names import container_id
 from covey.model.objects import Node, NodeDescription, Task
@@ -97,6 +98,8 @@ def check_container(spec: ServiceSpec) -> None:
     Templates without node labels are expanded with sample values, to check their results.
     """
     container = spec.task.container
+    if has_templates(container):
+        _check_size(container, _sample(spec))
     if container.hostname:
         with checking("hostname"):
             _check(spec, "hostname", container.hostname, hostname_fault, hostname_fault)
@@ -128,6 +131,16 @@ def _check(spec: ServiceSpec, field: str, text: str, plain: Fault, filled: Fault
         _filled(field, text, _sample(spec), filled)
 
 
+def _check_size(container: ContainerSpec, facts: Facts) -> None:
+    """Refuse templates that repeat long labels too often, before they are filled in."""
+    chars = sum(template.filled_chars(text, facts) for text in _templates(container))
+    if chars > (most := limits.filled_spec_chars_max):
+        raise InvalidArgument(
+            f"templates fill {chars} characters into the variables and mounts, and the maximum is {most}; "
+            "use fewer templates, or shorter labels"
+        )
+
+
 def _sample(spec: ServiceSpec) -> Facts:
     """Return sample values for a task of the service, with the longest possible name."""
     most = extent(spec.mode)[0] if spec.mode.kind.job else spec.mode.replicas
@@ -141,12 +154,17 @@ def _sample(spec: ServiceSpec) -> Facts:
 
 def has_templates(container: ContainerSpec) -> bool:
     """Return whether the container has templates. Most have none."""
+    return any(_templates(container))
+
+
+def _templates(container: ContainerSpec) -> Iterator[str]:
     mounts = (
         text
         for m in container.mounts
         for text in (m.source, m.target, *m.labels.values(), *m.volume_options.values())
     )
-    return any(_OPEN in text for text in (container.hostname, *container.env, *mounts))
+    values = (variable.partition("=")[2] for variable in container.env)
+    return (text for text in (container.hostname, *values, *mounts) if _OPEN in text)
 
 
 def expanded(container: ContainerSpec, facts: Facts) -> ContainerSpec:
@@ -155,6 +173,7 @@ def expanded(container: ContainerSpec, facts: Facts) -> ContainerSpec:
     Raises:
         InvalidArgument: the result of a template is invalid. The message has the field, the template and the result.
     """
+    _check_size(container, facts)
     mounts = tuple(_mounted(mount, facts) for mount in container.mounts)
     seen = set[str]()
     for mount, requested in zip(mounts, container.mounts, strict=True):

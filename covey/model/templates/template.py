@@ -117,6 +117,14 @@ def expand(field: str, text: str, facts: Facts) -> str:
     return "".join(_value(part, facts) for part in parts(field, text))
 
 
+def filled_chars(text: str, facts: Facts) -> int:
+    """Return how many characters `expand` would fill in, without making the text. An invalid template has none."""
+    try:
+        return sum(len(_value(part, facts)) for part in parts("", text) if not isinstance(part, str))
+    except InvalidArgument:
+        return 0
+
+
 def escaped(text: str) -> str:
     """Return the template that expands to exactly this text."""
     return text.replace("{{", _BRACES)

@@ -2,7 +2,7 @@
 
 import posixpath
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -14,6 +14,7 @@ from covey.docker_json.parse import decode
 from covey.errors import InvalidArgument
 from covey.model.containers.signals import signal_number
 from covey.model.quantity import duration_ns
+from covey.parse.exposed_ports import single_ports
 
 JsonObject = dict[str, Any]
 
@@ -63,11 +64,14 @@ def committed_settings(
 
 def with_changes(settings: JsonObject, changes: Sequence[str]) -> JsonObject:
     """Apply the Dockerfile instructions of `--change`."""
+    exposed = list[str]()
     for step in read_steps(changes):
         try:
-            settings = settings | _changed(step, settings, _environment(settings))
+            settings = settings | _changed(step, settings, _environment(settings), exposed)
         except InvalidArgument as error:
             raise InvalidArgument(f"invalid change {step.instruction[:40]}: {error}") from None
+    if ports := {port: JsonObject() for port in single_ports(exposed)}:
+        return settings | {"ExposedPorts": (settings.get("ExposedPorts") or {}) | ports}
     return settings
 
 
@@ -86,12 +90,15 @@ def with_layer(base: JsonObject, diff_id: str, step: Mapping[str, str]) -> bytes
     )
 
 
-def _changed(step: BuildStep, settings: JsonObject, variables: Mapping[str, str]) -> JsonObject:
+def _changed(
+    step: BuildStep, settings: JsonObject, variables: Mapping[str, str], exposed: list[str]
+) -> JsonObject:
+    """Return the settings that a step changes. Its ports are added to `exposed`, with their ranges as they are."""
     if not step.rest:
         raise InvalidArgument("it needs an argument")
     if step.flags and step.instruction != "HEALTHCHECK":
         raise InvalidArgument(f"unknown flag {step.flags[0]}")
-    words, text = [expand(each, variables) for each in step.words()], expand(step.rest, variables)
+    text, words = expand(step.rest, variables), [expand(each, variables) for each in step.words()]
     found: JsonObject
     match step.instruction:
         case "CMD" | "ENTRYPOINT":
@@ -104,10 +111,8 @@ def _changed(step: BuildStep, settings: JsonObject, variables: Mapping[str, str]
         case "LABEL":
             found = {"Labels": (settings.get("Labels") or {}) | _pairs(step, variables)}
         case "EXPOSE":
-            found = {
-                "ExposedPorts": (settings.get("ExposedPorts") or {})
-                | {port: {} for each in words for port in _ports(each)}
-            }
+            exposed.extend(map(_checked_ports, words))
+            found = {}
         case "VOLUME":
             found = {"Volumes": (settings.get("Volumes") or {}) | {each: {} for each in words}}
         case "WORKDIR":
@@ -147,11 +152,11 @@ def _pairs(step: BuildStep, variables: Mapping[str, str]) -> dict[str, str]:
     return declared(BuildStep(step.line, "ENV", rest=step.rest), {}, variables, "\\")
 
 
-def _ports(text: str) -> Iterator[str]:
+def _checked_ports(text: str) -> str:
     match = re.fullmatch(r"(\d{1,5})(?:-(\d{1,5}))?(?:/(tcp|udp|sctp))?", text.lower())
     if match is None or not int(match[1]) <= int(match[2] or match[1]) <= 0xFFFF:
         raise InvalidArgument(f"{text!r} is not a port; write it like 80, 53/udp or 8000-8010")
-    return (f"{port}/{match[3] or 'tcp'}" for port in range(int(match[1]), int(match[2] or match[1]) + 1))
+    return text
 
 
 def _health_check(step: BuildStep) -> JsonObject:

@@ -16,9 +16,18 @@ from agent.calls.volume_operations import VolumeOperations
 from agent.runtime.runtime import Container
 from agent.tasks.events import AssignmentsReceived
 from agent.volumes.node_trash import TrashPolicy
+from covey import limits
 from covey.client.volume_restores import not_kept_warnings
 from covey.client.volumes import volume_from
-from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.errors import (
+    AlreadyExists,
+    Conflict,
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    ResourceExhausted,
+    Unavailable,
+)
 from covey.model.objects import Node
 from covey.model.one_offs import as_one_off
 from covey.model.released_texts import OLD_COPY
@@ -344,3 +353,30 @@ def test_a_folder_is_not_copied_while_a_task_can_write_to_it(tmp_path: Path, way
         with pytest.raises(FailedPrecondition, match="covey service stop web"):
             node.call(copy)
     assert ("copy" in node.names()) == (way in ("read-only", "beside"))
+
+
+@pytest.mark.parametrize(
+    ("settings", "said"),
+    [
+        ({"labels": {"a": "x" * limits.label_length_bytes_max}}, "'a' has more than 4096 bytes"),
+        ({"labels": {f"a{n}": "" for n in range(limits.label_count_max + 1)}}, "257 labels are more"),
+        ({"options": {"type": "nfs", "device": "x" * 8193}}, "'device' has more than 8192 bytes"),
+    ],
+)
+def test_a_volume_with_too_much_is_not_created(settings: dict[str, Any], said: str) -> None:
+    node = VolumesOfNode()
+    with pytest.raises(InvalidArgument, match=said):
+        node.create("data", **settings)
+    assert not node.names()
+
+
+def test_the_labels_of_all_volumes_fit_into_one_list() -> None:
+    node = VolumesOfNode()
+    most = {f"{n:03}": "x" * (limits.label_length_bytes_max - 3) for n in range(limits.label_count_max)}
+    for name in ("a", "b", "c", "d", "d"):
+        node.create(name, labels=most)
+    with pytest.raises(ResourceExhausted, match="remove volumes with long ones, such as a"):
+        node.create("e", labels=most)
+    node.create("small", labels={"tier": "db"})
+    node.create("moved", labels={"a": "x" * 10_000}, move_id="m1")
+    assert sorted(node.names()) == ["a", "b", "c", "d", "moved", "small"]

@@ -1,0 +1,124 @@
+"""Short inputs that stand for very much are refused at once, and pass just below their limits."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import click
+import pytest
+from click.testing import CliRunner
+
+from cli.service_options import PORT
+from covey import limits
+from covey.builds.builder_process import Build
+from covey.builds.contexts import ignore_rules
+from covey.builds.dockerfile import expand_text, parse
+from covey.docker_json.parse import decode
+from covey.docker_json.parse.one_offs import DockerContainerCreate, one_off_spec
+from covey.errors import InvalidArgument
+from covey.model.specs import ContainerSpec, ServiceSpec, TaskSpec
+from covey.parse.exposed_ports import single_ports
+from covey.parse.security import security_option
+from covey.validation.validate import check_service
+from gateway.docker_api.local.image_config import with_changes
+from tests.support.runs.caps import capped
+from tests.support.stacks.stack_files import load, problems, refusals, specs, web
+
+
+@pytest.fixture(autouse=True)
+def cap() -> Iterator[None]:
+    with capped():
+        yield
+
+
+@pytest.mark.parametrize("ranges", ["1-65535:1-65535", "10001-25000:80, 30001-35001:80"])
+def test_too_many_ports_in_a_stack_file(ranges: str) -> None:
+    (problem,) = problems(web(f"ports: [{ranges}]"))
+    assert "published ports are more than the maximum of 20000; publish fewer" in problem
+
+
+def test_ports_that_do_not_fit_into_a_spec_are_named() -> None:
+    (refusal,) = refusals(load(web("ports: [10001-30000:10001-30000]")))
+    assert "services.web.ports: 20000 ports are too many for one service" in refusal
+
+
+def test_long_ranges_of_two_files_are_merged() -> None:
+    files = (web(f"ports: [10000-20000:{target}/udp]") for target in ("80", "10000-20000"))
+    ports = specs(load(*files)).services[1].endpoint.ports
+    assert [port.target_port for port in ports] == list(range(10_000, 20_001))
+
+
+@pytest.mark.parametrize(("more", "code"), [(0, 0), (2_000, 2)])
+def test_the_ports_of_all_flags_count_together(more: int, code: int) -> None:
+    command = click.Command("create", params=[click.Option(["-p"], type=PORT, multiple=True)])
+    result = CliRunner().invoke(command, ["-p", "1-10000:80"] * (2 + more))
+    assert result.exit_code == code
+    assert ("30000 published ports are more" in result.output) == bool(more)
+
+
+def test_the_bindings_of_a_container_count_together() -> None:
+    def ports(count: int) -> int:
+        bindings = ",".join(['{"HostPort": "1-10000"}'] * count)
+        body = f'{{"Image": "a", "HostConfig": {{"PortBindings": {{"80/tcp": [{bindings}]}}}}}}'
+        return len(one_off_spec(decode(body.encode(), DockerContainerCreate), "a", []).endpoint.ports)
+
+    assert ports(2) == limits.service_ports_max
+    with pytest.raises(InvalidArgument, match="30000 published ports"):
+        ports(5_000)
+
+
+def test_exposed_ranges_cost_no_more_than_all_ports() -> None:
+    invented = [f"1-65535/{'a' * n}" for n in range(1, 500)]
+    assert len(single_ports([*invented, *(f"{n}-65535" for n in range(1, 5_000))])) == 65_535
+    assert len(with_changes({}, ["EXPOSE 1-65535"] * 5_000)["ExposedPorts"]) == 65_535
+
+
+def test_merged_maps_are_counted_as_they_are_made() -> None:
+    base = ", ".join(f"k{n}: a" for n in range(5_000))
+    (problem,) = problems(f"x-a: &a {{{base}}}\nx-b: [{'{<<: *a}, ' * 50_000}]")
+    assert "more than 1000000 values" in problem
+
+
+def test_a_long_key() -> None:
+    def with_key(length: int) -> list[str]:
+        return problems(web(f"environment: {{? {'A' * length} : a}}"))
+
+    assert not with_key(limits.stack_key_chars_max)
+    assert "this key has more than 4096 characters" in with_key(limits.stack_key_chars_max + 1)[0]
+
+
+def test_variables_of_a_dockerfile_that_double() -> None:
+    assert len(parse("ARG A=x\n" + "ARG A=$A$A\n" * 21).global_arguments({})["A"]) == 2**21
+    refused = r"with \$A, the variables of the build have more than"
+    with pytest.raises(InvalidArgument, match=refused):
+        parse("ARG A=x\n" + "ARG A=$A$A\n" * 40).global_arguments({})
+    with pytest.raises(InvalidArgument, match=refused):
+        with_changes({"Env": ["A=" + "x" * 10**6]}, [f"ENV B{n}=y$A" for n in range(5_000)])
+    with pytest.raises(InvalidArgument, match=refused):
+        expand_text("$A" * 5_000, {"A": "x" * 10**6})
+
+
+def test_templates_that_repeat_a_label() -> None:
+    def check(times: int) -> None:
+        container = ContainerSpec(image="a", env=("A=" + "{{.Service.Labels.a}}" * times,))
+        check_service(ServiceSpec(name="a", labels={"a": "x" * 4_000}, task=TaskSpec(container=container)))
+
+    check(limits.filled_spec_chars_max // 4_000)
+    with pytest.raises(InvalidArgument, match="templates fill 80000000 characters"):
+        check(20_000)
+
+
+def test_huge_files_are_not_read_to_their_end(tmp_path: Path) -> None:
+    def resize(size: int) -> None:
+        for name in ("Dockerfile", ".dockerignore"):
+            with (tmp_path / name).open("ab") as file:
+                file.truncate(size)
+
+    (tmp_path / "Dockerfile").write_bytes(b"#" * limits.build_file_bytes_max)
+    assert len(Build(context=str(tmp_path)).read_dockerfile()) == limits.build_file_bytes_max
+    resize(2**32)
+    with pytest.raises(InvalidArgument, match="Dockerfile is larger than"):
+        Build(context=str(tmp_path)).read_dockerfile()
+    with pytest.raises(InvalidArgument, match="dockerignore is larger than"):
+        ignore_rules(str(tmp_path))
+    with pytest.raises(InvalidArgument, match="Dockerfile is larger than"):
+        security_option(f"seccomp={tmp_path}/Dockerfile")
