@@ -1,5 +1,7 @@
 """Keeps the descriptions of a node's volumes small enough for one answer to list them all."""
 
+# shell: asks the runtime for its volumes
+
 from agent.volumes.node_volumes import NodeVolumes, VolumeRecord
 from covey import limits
 from covey.errors import ResourceExhausted

@@ -14,6 +14,7 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.localhost import is_dev_cluster
 from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment, StackStep
+from covey.model.port_index import PortIndex
 from covey.model.routing.routes import route_key
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, StackSpecs, stack_of
@@ -148,13 +149,11 @@ def _without_moved_endpoints(
     name: str, specs: StackSpecs, present: Sequence[ServiceDetail]
 ) -> Iterator[ServiceSpec]:
     """Yield the services that will be pruned later, but must give up ports or routes now, without these."""
-    asked = [port for spec in specs.services for port in spec.endpoint.ports if port.published_port]
+    asked = PortIndex(port for spec in specs.services for port in spec.endpoint.ports if port.published_port)
     keys = {route_key(route) for spec in specs.services for route in spec.endpoint.routes}
     for spec in _leaving(name, specs, present):
         ports = spec.endpoint.ports
-        kept = tuple(
-            port for port in ports if not any(own.meets(each) for own in port.opened() for each in asked)
-        )
+        kept = tuple(port for port in ports if not any(map(asked.meets, port.opened())))
         routes = tuple(route for route in spec.endpoint.routes if route_key(route) not in keys)
         if (endpoint := replace(spec.endpoint, ports=kept, routes=routes)) != spec.endpoint:
             can_count_errors = any(not route.redirect_host for route in routes)

@@ -1,6 +1,7 @@
 """Applies options to the spec of a service."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import islice
 from typing import Any, TypeVar
 
 import msgspec
@@ -23,6 +24,8 @@ GivenOptions = Mapping[str, Any]
 ADD, REMOVE = "_add", "_rm"
 
 _NO_CHECK = ("NONE",)
+
+_NAMED_MAX = 50  # of the entries that a service has, in each note about a missing one
 
 
 def create_spec(given: GivenOptions, base: ServiceSpec | None = None) -> ServiceSpec:
@@ -141,8 +144,8 @@ def _entries(option: str, listed: ListField, present: Iterable[Any], given: Give
 
 def _ports(present: Iterable[PortConfig], given: GivenOptions) -> tuple[PortConfig, ...]:
     """Remove and add published ports. A new one only replaces one that differs in nothing but its settings."""
-    removed, added = given.get("publish_rm", ()), dict.fromkeys(given.get("publish_add", ()))
-    kept = [port for port in present if not any(_leads_through(port, gone) for gone in removed)]
+    removed, added = _by_ends(given.get("publish_rm", ())), dict.fromkeys(given.get("publish_add", ()))
+    kept = [port for port in present if not _removals_of(port, removed)]
     changed = {(port.target_port, port.protocol, port.published_port): port for port in added}
     kept = [
         port
@@ -151,7 +154,21 @@ def _ports(present: Iterable[PortConfig], given: GivenOptions) -> tuple[PortConf
         or (new := changed.get((port.target_port, port.protocol, port.published_port))) is None
         or not port.meets(new)
     ]
-    return (*kept, *(port for port in added if port not in kept))
+    known = set(kept)
+    return (*kept, *(port for port in added if port not in known))
+
+
+def _by_ends(removals: Iterable[PortConfig]) -> dict[tuple[int, int], list[PortConfig]]:
+    """Group removals by their two numbers. Ranges are too long to compare all pairs."""
+    found = dict[tuple[int, int], list[PortConfig]]()
+    for each in removals:
+        found.setdefault((each.published_port, each.target_port), []).append(each)
+    return found
+
+
+def _removals_of(port: PortConfig, removals: dict[tuple[int, int], list[PortConfig]]) -> list[PortConfig]:
+    similar = (each for at in (port.published_port, 0) for each in removals.get((at, port.target_port), ()))
+    return [each for each in similar if _leads_through(port, each)]
 
 
 def _leads_through(port: PortConfig, removal: PortConfig) -> bool:
@@ -177,8 +194,10 @@ def missing_removals(spec: ServiceSpec, given: GivenOptions) -> Iterator[str]:
         for name in given.get(option + REMOVE, ()):
             if (key := listed.key_of_removal(name)) not in present:
                 yield _not_there(option, str(key), map(str, map(listed.key, entries)))
+    removals = _by_ends(given.get("publish_rm", ()))
+    used = {gone for port in spec.endpoint.ports for gone in _removals_of(port, removals)}
     for gone in given.get("publish_rm", ()):
-        if not any(_leads_through(port, gone) for port in spec.endpoint.ports):
+        if gone not in used:
             yield _not_there("publish", _port_text(gone), map(_port_text, spec.endpoint.ports))
 
 
@@ -200,7 +219,8 @@ def _with_capabilities(spec: ServiceSpec, given: GivenOptions) -> ServiceSpec:
 
 def _not_there(option: str, name: str, present: Iterable[str], whose: str = "the service") -> str:
     noun = option.replace("_", "-")
-    known = ", ".join(present)
+    first = list(islice(present, _NAMED_MAX + 1))
+    known = ", ".join(first[:_NAMED_MAX]) + (" and more" if len(first) > _NAMED_MAX else "")
     has = f"{whose} has {known}" if known else f"{whose} has none"
     return f"--{noun}-rm {name}: not found; {has}"
 

@@ -15,6 +15,7 @@ from covey import limits
 from covey.errors import ResourceExhausted
 from covey.model.objects import Revision, Service, Task
 from covey.model.one_offs import follows_docker
+from covey.model.port_index import PortIndex
 from covey.model.reasons import UNTIL_REMOVED
 from covey.model.specs import PortConfig
 from covey.model.states import Protocol, PublishMode
@@ -68,8 +69,8 @@ def ports_still_used(
         and _identity(port) in asked
         and (_identity(port), port.published_port) not in chosen
     ]
-    now = tuple(ports)
-    return tuple(port for port in left if not any(port.meets(each) for each in now))
+    now = PortIndex(ports)
+    return tuple(port for port in left if not now.meets(port))
 
 
 def older_revisions(view: View, service: Service) -> list[Revision]:
@@ -113,8 +114,9 @@ def claimed_ports(view: View, service: Service) -> list[PortConfig]:
     if set(service.ports) - set(ports):
         ports += ports_still_used(service, wanted, ports, older_revisions(view, service))
     if not (service.unstarted or service.ended):
+        known = set(wanted)
         ports += tuple(
-            port for port in current_revision(view, service).spec.endpoint.ports if port not in wanted
+            port for port in current_revision(view, service).spec.endpoint.ports if port not in known
         )
     return [each for port in ports for each in port.opened() if each.published_port]
 
@@ -131,6 +133,7 @@ def services_naming(view: View, numbers: Iterable[int]) -> list[Service]:
 def without_moved_ports(view: View, services: Sequence[Service]) -> Iterator[Service]:
     """Yield the services that no longer ask for a port which another of them wants, with that port released."""
     claims = {service.id: claimed_ports(view, service) for service in services}
+    indexes = {id: PortIndex(ports) for id, ports in claims.items()}
     for service in services:
         own = set(map(_place, claims[service.id]))
         held = (each for port in service.ports for each in port.opened())
@@ -138,9 +141,7 @@ def without_moved_ports(view: View, services: Sequence[Service]) -> Iterator[Ser
             port
             for port in held
             if _place(port) not in own
-            and any(
-                port.excludes(each) for id, theirs in claims.items() if id != service.id for each in theirs
-            )
+            and any(theirs.excludes(port) for id, theirs in indexes.items() if id != service.id)
         }
         if moved:
             kept = (port for port in service.ports if port not in moved)
@@ -180,6 +181,7 @@ class PublishedPorts:
         self._ingress: dict[PortNumber, set[str]] = {}
         self._host: dict[PortNumber, set[str]] = {}
         self._by_service: dict[str, tuple[PortConfig, ...]] = {}
+        self._indexes: dict[str, PortIndex] = {}
         self._services: dict[str, Service] = {}
         self._last_given = limits.published_port_last
 
@@ -201,7 +203,9 @@ class PublishedPorts:
             self._holders_by_number(port).setdefault((port.protocol, port.published_port), set()).add(id)
         if service is not None and ports:
             self._by_service[id], self._services[id] = ports, service
+            self._indexes[id] = PortIndex(ports)
         else:
+            self._indexes.pop(id, None)
             self._services.pop(id, None)
 
     def differences(self, right: "PublishedPorts") -> Iterator[str]:
@@ -271,9 +275,7 @@ class PublishedPorts:
             holders |= self._host.get(key, set())
         asked = replace(port, published_port=number)
         others = (id for id in sorted(holders) if id != service_id)
-        return next(
-            (self._services[id] for id in others if any(map(asked.excludes, self._by_service[id]))), None
-        )
+        return next((self._services[id] for id in others if self._indexes[id].excludes(asked)), None)
 
     def _dynamic(self, service_id: str, port: PortConfig, taken: set[PortNumber]) -> int:
         for number in self._dynamic_range():

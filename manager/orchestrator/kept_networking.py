@@ -87,7 +87,7 @@ def _with_closed_ports(spec: ServiceSpec, present: ServiceSpec) -> ServiceSpec:
 def kept_networking(restored: ServiceSpec, target: ServiceSpec) -> Iterator[str]:
     """Say what `with_networking_kept` has changed. Each text follows the name of the service."""
     if closed := sorted(
-        {each.target_port for each in target.endpoint.ports if each not in restored.endpoint.ports}
+        {each.target_port for each in set(target.endpoint.ports).difference(restored.endpoint.ports)}
     ):
         yield f"does not publish container port {listed(list(map(str, closed)))} again, which would bypass its login"
     if restored.task.network_of != target.task.network_of:

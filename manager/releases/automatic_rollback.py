@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Refused
 from covey.model.objects import ErrorWatch, Release, Revision, Service, SkippedRollback, Task
+from covey.model.port_index import PortIndex
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseKind, ReleaseOutcome, TaskState
 from covey.model.updates.error_limits import judged_revisions
@@ -169,6 +170,6 @@ def _write(draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, message: 
         claim_addresses(draft, spec, each.current.spec)
         ports = [one for port in spec.endpoint.ports for one in port.opened() if one.published_port]
         for other in services_naming(draft, {port.published_port for port in ports}):
-            is_taken = any(port.excludes(own) for port in claimed_ports(draft, other) for own in ports)
+            is_taken = any(map(PortIndex(ports).excludes, claimed_ports(draft, other)))
             if is_taken and other.name not in together and not other.pending_delete:
                 raise FailedPrecondition(f"service {other.name} has taken a port of {spec.name}")

@@ -1,24 +1,38 @@
 """Short inputs that stand for very much are refused at once, and pass just below their limits."""
 
+import asyncio
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import click
 import pytest
 from click.testing import CliRunner
 
 from cli.service_options import PORT
+from cli.spec.apply_options import create_spec, missing_removals, update_spec
 from covey import limits
 from covey.builds.builder_process import Build
 from covey.builds.contexts import ignore_rules
 from covey.builds.dockerfile import expand_text, parse
+from covey.client import volume_removal
+from covey.client.chosen_nodes import ChosenNodes
+from covey.client.volume_copies import VolumeCopies
+from covey.client.volumes import NodeAnswers
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.one_offs import DockerContainerCreate, one_off_spec
-from covey.errors import InvalidArgument
+from covey.errors import InvalidArgument, ResourceExhausted
+from covey.model.objects import Node
 from covey.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from covey.parse.exposed_ports import single_ports
+from covey.parse.ports import publish
 from covey.parse.security import security_option
+from covey.v1.control_pb2 import DeployStackRequest
+from covey.v1.node_calls_pb2 import NodeCallResponse
+from covey.v1.volumes_pb2 import Removed, Volume, VolumeList
 from covey.validation.validate import check_service
+from covey.wire.channel import Channel
+from covey.wire.control_service import ControlService
 from gateway.docker_api.local.image_config import with_changes
 from tests.support.runs.caps import capped
 from tests.support.stacks.stack_files import load, problems, refusals, specs, web
@@ -122,3 +136,36 @@ def test_huge_files_are_not_read_to_their_end(tmp_path: Path) -> None:
         ignore_rules(str(tmp_path))
     with pytest.raises(InvalidArgument, match="Dockerfile is larger than"):
         security_option(f"seccomp={tmp_path}/Dockerfile")
+
+
+def test_long_ranges_are_removed_and_added_by_flags() -> None:
+    spec = create_spec({"image": "a", "publish": publish("10001-20000:80")})
+    given = {"publish_rm": publish("15001-25000:80"), "publish_add": publish("30001-35000:80")}
+    notes = list(missing_removals(spec, given))
+    assert len(notes) == 5_000
+    assert notes[0].endswith(" and more")
+    assert update_spec(spec, given).endpoint.ports == publish("10001-15000:80") + given["publish_add"]
+
+
+def test_a_request_that_no_server_takes_is_not_sent() -> None:
+    connection, request = Mock(), DeployStackRequest(name="x" * limits.request_bytes_max)
+    with pytest.raises(InvalidArgument, match="the maximum is 16777216; send less"):
+        asyncio.run(Channel("m1", connection).call(ControlService.deploy_stack, request))
+    assert not connection.mock_calls
+
+
+def test_a_volume_is_removed_from_a_node_that_has_too_much_to_list(monkeypatch: pytest.MonkeyPatch) -> None:
+    node, stored = Node(id="n1"), Mock(all=lambda kind: (), find=lambda *_: ())
+
+    async def copies(_: ChosenNodes, name: str = "") -> VolumeCopies:
+        one = NodeAnswers([(node, NodeCallResponse(volumes=VolumeList(volumes=[Volume(name=name)])))], [])
+        return VolumeCopies(
+            one if name else NodeAnswers([], [(node, ResourceExhausted("too much"))]), stored, {}
+        )
+
+    removed = NodeAnswers([(node, NodeCallResponse(removed=Removed(names=["data"])))], [])
+    monkeypatch.setattr(ChosenNodes, "copies", copies)
+    monkeypatch.setattr(volume_removal, "ask_nodes", AsyncMock(return_value=removed))
+    cluster = Mock(nodes=AsyncMock(return_value=[node]))
+    outcome = asyncio.run(volume_removal.remove_volumes(cluster, ["data"]))
+    assert [each.name for each in outcome.removed] == ["data"]

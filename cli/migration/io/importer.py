@@ -21,6 +21,7 @@ from covey.io.own_thread import run_to_end
 from covey.model.cluster_images import ClusterImage
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Volume
+from covey.model.port_index import PortIndex
 from covey.model.states import FileKind, NodeState
 from covey.model.volume_states import has_directory
 
@@ -189,8 +190,9 @@ class _Importer:
     def _taken_ports(self) -> Iterator[str]:
         for name in (each for each in self._wanted.services if each not in self._services):
             for other, detail in self._services.items():
+                taken = PortIndex(detail.service.ports)
                 for port in self._wanted.services[name].endpoint.ports:
-                    if port.published_port and any(port.excludes(each) for each in detail.service.ports):
+                    if port.published_port and taken.excludes(port):
                         yield (
                             f"service {name} publishes port {port.published_port}; remove that "
                             f"port from service {other}"

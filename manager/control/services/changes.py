@@ -479,7 +479,8 @@ def check_ports(
 
     The allocator has the last word: it also notices services that ask for the same port at the same time.
     """
-    new = (port for port in spec.endpoint.ports if before is None or port not in before.endpoint.ports)
+    had = set(before.endpoint.ports if before is not None else ())
+    new = (port for port in spec.endpoint.ports if port not in had)
     numbered = [each for port in new for each in port.opened() if each.published_port]
     for other in services_naming(view, {port.published_port for port in numbered}):
         if (

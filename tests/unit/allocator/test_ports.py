@@ -9,6 +9,7 @@ from covey.model.objects import Service
 from covey.model.specs import PortConfig
 from covey.model.states import MeshMode, Protocol, PublishMode
 from manager.allocator.ports import PublishedPorts, with_numbers
+from tests.support.runs.caps import capped
 
 
 class Book:
@@ -142,3 +143,10 @@ def test_each_port_that_asks_for_no_number_has_its_own() -> None:
         -1
     ] == 30001
     assert [each.published_port for each in with_numbers((port(), port()), None)] == [0, 0]
+
+
+def test_long_ranges_on_two_addresses_are_not_compared_in_pairs() -> None:
+    book, numbers = Book(), range(10_000, 30_000)
+    with capped(cpu_s=10):
+        for address in ("192.0.2.1", "192.0.2.2"):
+            assert book.give(address, *(port(n, published_address=address) for n in numbers)) == list(numbers)
