@@ -333,7 +333,7 @@ def test_a_pin_names_a_volume_only_if_that_has_the_same_files(pin: str, expected
 def test_what_has_no_volume_is_kept() -> None:
     old = OldRecords()
     old.standby("a", "b", equal_at_ns=8)
-    old.put(SERIES)
+    old.put(replace(SERIES, good_id="last"))
     old.put(BackupSeries("dumps", source=BackupSource("db", "1", "", "task")))
     (spare,) = (new := old.result()).all(SpareCopy)
     assert (spare.node_id, spare.files_ns, spare.is_standby, spare.pinned_for) == (
@@ -346,7 +346,8 @@ def test_what_has_no_volume_is_kept() -> None:
         (False, ""),
         (True, NO_VOLUME),
     ]
-    assert [each.cause for each in unattached_data(ProblemFacts(new, 0))] == [NO_VOLUME]
+    of_spare, of_series = unattached_data(ProblemFacts(new, 0))
+    assert (of_spare.node_id, of_series.cause) == ("b", NO_VOLUME)
 
 
 @pytest.mark.parametrize(
