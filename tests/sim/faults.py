@@ -247,8 +247,9 @@ class Faults:
             agent.feed(ConditionsChanged(reported if agent.name in others else ()))
 
     def _restart_after(self, pauses_ms: tuple[int, ...], agent: "Agent") -> None:
+        """Boot the agent after a pause, unless the faults have ended: a node that is off then is off on purpose."""
         self.world.clock.after(
-            self.rng.choice(pauses_ms), lambda: agent.boot() if not agent.running else None
+            self.rng.choice(pauses_ms), lambda: self.world.faults_stopped or agent.running or agent.boot()
         )
 
     def heal(self) -> None:
