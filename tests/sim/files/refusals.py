@@ -12,6 +12,7 @@ from covey.model.risks import Risk
 from covey.model.specs import Mount, ServiceSpec
 from tests.sim.checkers import InvariantViolation
 from tests.sim.files import stack
+from tests.sim.files.places import Rows
 from tests.sim.files.writes import Data
 
 if TYPE_CHECKING:
@@ -26,6 +27,7 @@ class Refusals:
         self._asked: dict[str, ServiceSpec] = {}  # by name, also of removed services
         self._harms: list[tuple[str, str]] = []  # service, and what its change does
         self._are_ordinary: list[bool] = []
+        self._left: set[tuple[str, Data, Rows]] = set()  # by which service, and after which writes
 
     def on_change(self, spec: ServiceSpec, *, is_new: bool) -> None:
         before, self._asked[spec.name] = self._asked.get(spec.name), spec
@@ -34,6 +36,8 @@ class Refusals:
             if is_new and self.world.is_on_server(mount.source):
                 continue  # by ADR 79, only its bindings outlive a service, and a file server's volume has none
             for data in self._written(before, mount):
+                if is_new and (spec.name, data, data.writes) in self._left:
+                    continue  # it was told so once, and has not written since
                 self._harms += ((spec.name, each) for each in self._find_harms(before, spec, mount, data))
 
     def _written(self, spec: ServiceSpec, mount: Mount) -> list[Data]:
@@ -55,6 +59,7 @@ class Refusals:
     def _find_harms(self, before: ServiceSpec, spec: ServiceSpec, mount: Mount, data: Data) -> Iterator[str]:
         sources = {each.target: each.source for each in spec.task.container.mounts}
         if sources.get(mount.target) != mount.source:
+            self._left.add((spec.name, data, data.writes))
             yield f"leaves {data.place} at {mount.target}"
         elif data.place.is_on_server or data.place.is_folder:
             return

@@ -16,6 +16,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
+from covey.model.objects import Task
 from covey.model.specs import ServiceSpec
 from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
@@ -70,10 +71,10 @@ class Ledger:
     # --- tasks ---
 
     def on_change(self, spec: ServiceSpec) -> None:
-        """Declaring `separate` gives the existing slots their data for themselves, and new ones may begin anew."""
-        slots = {
-            each.slot for each in self.world.wanted_tasks() if self.world.name_of(each) == spec.name
-        } or {1}
+        """Declaring `separate` gives the slots that have had a node their data, or else the first. Others begin anew."""
+        own = [each for each in self.world.tables.all(Task) if self.world.name_of(each) == spec.name]
+        slots = {each.slot for each in self.world.wanted_tasks() if each in own} or {1}
+        slots = slots & {each.slot for each in own if each.node_id} or {min(slots)}
         for key, held in [each for each in self.held.items() if each[0].service == spec.name]:
             if held.is_shared and stack.is_separate(spec) and key.slot not in slots:
                 del self.held[key]
@@ -102,7 +103,10 @@ class Ledger:
         for path, at in self.world.mounted(container).items():
             key = Mount(container.revision.spec.name, container.task.slot, at.place.source)
             data = self._meant[container.task.id, key.name]
-            if data.writes and not at.rows and data.place == at.place and self._choice(key, data, at.place):
+            is_chosen = self._choice(key, data, at.place) or (
+                data.may_leave and not at.writes
+            )  # readers follow
+            if data.writes and not at.rows and data.place == at.place and is_chosen:
                 self.seen["an empty start in place"] += 1
                 data.writes, data.is_reported, data.may_leave = Rows(), False, {}
             if at.rows != data.writes:
@@ -198,6 +202,8 @@ class Ledger:
             each.slot or each.node_id for each in world.waiting_tasks() if world.name_of(each) == service
         }
         running = (e for e in world.serving() if world.name_of(e.task) == service)
+        specs = [each for each in world.asked_specs() if each.name == service]
+        running = (e for e in running if all(stack.allows(spec, world.host_of(e.node)) for spec in specs))
         kept = (e for e in running if (e.task.slot or e.node) not in waiting)
         has = {at.place for each in kept for at in world.mounted(each).values()}
         has -= {
@@ -298,9 +304,14 @@ class Ledger:
         data = self.homes.pop(place, None)
         self.held = {key: each for key, each in self.held.items() if each.data is not data}
 
-    def on_node_removal(self, host: str) -> None:
-        """Only the slots that had the data of a node miss it once that is removed."""
-        self.homes = {place: data for place, data in self.homes.items() if place.host != host}
+    def on_node_removal(self, host: str, *, has_joined_again: bool) -> None:
+        """Only the slots that had the data of a removed node miss it. Its successor has what is on the disk."""
+        self.homes = {
+            place: data
+            for place, data in self.homes.items()
+            if place.host != host
+            or (has_joined_again and (not data.is_set_aside or self.world.rows_at(place)))
+        }
 
     def on_join_again(self, host: str) -> None:
         for data in self.homes.values():
