@@ -7,6 +7,8 @@ import re
 from collections.abc import Collection
 from pathlib import PurePosixPath
 
+from msgspec.structs import replace
+
 from covey.model.project_data import anonymous_targets, can_keep_volumes
 from covey.model.specs import ServiceSpec
 from covey.model.storage import may_hold_data, mount_at
@@ -64,7 +66,7 @@ def unnamed_data(spec: ServiceSpec, declared: Collection[str] = ()) -> list[str]
     That is the anonymous volume around its data directory. An image that has none there keeps its files elsewhere:
     in its other volumes, or else in a mount. With no mount that could have them, they are in the usual place.
     """
-    if not (title := kept_server(spec)):
+    if not (title := kept_server(replace(spec, canary=None))):  # canaries prevent a name, but not the loss
         return []
     directory, anonymous = server_directory(title, spec, declared), anonymous_targets(spec, declared)
     mount = mount_at(spec, directory) if directory else None

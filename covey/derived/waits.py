@@ -127,11 +127,19 @@ class Waits(WantedVolumes):
         if any(map(_is_waited_out, filter(None, homes))):
             return wait
         limit_ns = max(map(self._limit_ns, wait.wants), default=self._own_wait_ns)
-        is_drained = (
-            home_of(self.view, wait.volume).spec.availability is Availability.DRAIN
-        )  # its tasks will stop
-        is_kept = limit_ns == FOREVER_NS or (not is_drained and self.still_runs(wait))
-        return wait if is_kept else wait._replace(limit_ns=limit_ns)
+        return wait if limit_ns == FOREVER_NS or self._stays_used(wait) else wait._replace(limit_ns=limit_ns)
+
+    def _stays_used(self, wait: WaitForData) -> bool:
+        is_drained = home_of(self.view, wait.volume).spec.availability is Availability.DRAIN
+        return not is_drained and self.still_runs(wait)
+
+    def is_served(self, wait: WaitForData) -> bool:
+        """Tell whether an empty start would take a sound volume from tasks that run with it, as on a full node."""
+        return (
+            wait.cause is WaitCause.HOME
+            and all(map(self.can_take, wait.wants[0].volumes))
+            and self._stays_used(wait)
+        )
 
     def still_runs(self, wait: WaitForData) -> bool:
         """Tell whether a task that is meant to run has an awaited binding, on a node that is up.
@@ -344,7 +352,7 @@ def older_advice(waits: Waits, wait: WaitForData) -> list[Advice]:
 def empty_advice(waits: Waits, wait: WaitForData) -> list[Advice]:
     """Return the empty starts that would end a wait: of the task's service, or of those that write its files."""
     others = sorted({name for each in wait.wants for name in waits.decided_by(each)})
-    services = () if wait.cause in ENDS_BY_ITSELF else others or [waits.spec.name]
+    services = () if wait.cause in ENDS_BY_ITSELF or waits.is_served(wait) else others or [waits.spec.name]
     return [Advice(AdviceKind.START_EMPTY, each) for each in services]
 
 

@@ -22,7 +22,7 @@ class RiskKind(StrEnum):
     OTHER_DIRECTORY = "other-directory"
     """A database on written files gets another data directory."""
     ANONYMOUS_DATA = "anonymous-data"
-    """A change or drain replaces a database's task whose volume has no name."""
+    """A change or drain replaces a database's task whose volume has no name, or a deploy renames such a service."""
     OFF_HOME = "off-home"
     """New constraints or mounts keep a service off the home of a written volume that it gets."""
     OTHER_SCOPE = "other-scope"

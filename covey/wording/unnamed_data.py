@@ -2,7 +2,7 @@
 
 import shlex
 
-from covey.derived.database_volumes import kept_server
+from covey.derived.server_programs import database_of_image
 from covey.model.node_names import NodeNames
 from covey.model.objects import Node, Task
 from covey.model.specs import ServiceSpec
@@ -17,7 +17,8 @@ def unnamed_data_text(view: StoredObjects, spec: ServiceSpec, task: Task, path: 
     is_given = any(mounted_at(each.target) == path for each in spec.task.container.mounts)
     options = ["--mount-rm", path] if is_given else []
     options += ["--mount-add", f"type=volume,source={volume},target={path}"]
-    if kept_server(spec) == "RabbitMQ":  # it finds its files by that
+    options += ["--update-canary", "0"] if spec.canary else []
+    if database_of_image(spec.task.container.image) == "RabbitMQ":  # it finds its files by that
         options += ["--hostname", hostname_of(spec, task, node)]
     entry, typed = shlex.quote(f"{spec.name}:{path}"), NodeNames(view.all(Node)).typed(node.id)
     commands = (

@@ -14,6 +14,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
 from manager.volumes import records
 from manager.volumes.binding_upkeep import note_dropped_mounts
+from manager.volumes.homes import Indexed
 from manager.volumes.upgrade import is_migrated, require_migrated
 
 from . import databases, nodes, paths, placement
@@ -71,10 +72,13 @@ def judge(
         )
     way_out = (
         f"This change is risky, so it was not made. To go on anyway, repeat it with --accept-risk. Docker's clients "
-        f"accept these risks by the service label {ACCEPT_RISK_LABEL}={needed}, or with "
-        f"DOCKER_CUSTOM_HEADERS={ACCEPT_RISK_HEADER}={needed}. If `docker stack deploy` has stopped here, repeating it "
-        "is safe"
+        f"accept these risks with DOCKER_CUSTOM_HEADERS={ACCEPT_RISK_HEADER}={needed}"
     )
+    if any(_changed(draft)):
+        way_out += (
+            f", or by the service label {ACCEPT_RISK_LABEL}={needed}. If `docker stack deploy` has stopped here, "
+            "repeating it is safe"
+        )
     raise FailedPrecondition("\n".join([*_that_fit(texts, limits.status_message_chars_max // 2), way_out]))
 
 
@@ -86,6 +90,9 @@ def find_risks(draft: Draft) -> list[Risk]:
         risks += unnamed or paths.path_risks(each)
         risks += (*placement.off_home(each), *placement.other_scope(each), *placement.begins_empty(each))
         risks += (*databases.cannot_share(each), *databases.second_server(each))
+    for sidecar in (each for service in _changed(draft) for each in Indexed(draft).sidecars_of(service.name)):
+        risks += (risk for each in comparisons(draft, sidecar) for risk in placement.off_home(each))
+    risks += databases.renamed_database(draft)
     risks += (*databases.drained_data(draft), *nodes.node_removed(draft), *nodes.folder_left(draft))
     return list({each.key: each for each in risks}.values())
 

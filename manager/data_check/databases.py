@@ -4,10 +4,10 @@ from collections.abc import Iterator
 
 from covey.derived.bindings import split_names
 from covey.derived.database_servers import OWN_VOLUMES
-from covey.derived.database_volumes import unnamed_data
+from covey.derived.database_volumes import kept_server, unnamed_data
 from covey.model.binding_owners import owning_slot
 from covey.model.objects import Node, Revision, Service, Storage, Task, Volume
-from covey.model.project_data import kept_volumes
+from covey.model.project_data import is_kept, kept_volumes
 from covey.model.risks import Risk, RiskKind
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import Availability, TaskState
@@ -21,7 +21,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_NODE, BY_VOLUME, View
 from manager.volumes.homes import Indexed, allowed_nodes, satisfied
 
-from .comparison import Comparison, Side
+from .comparison import Comparison, Side, is_written, volume_text
 
 
 def cannot_share(change: Comparison) -> Iterator[Risk]:
@@ -176,6 +176,34 @@ def drained_data(draft: Draft) -> Iterator[Risk]:
             leaves = drains or satisfied(wanted, before) == wanted != satisfied(wanted, node)
             if leaves and service and (paths := unnamed_data(spec)) and Side(draft, service, spec).server:
                 yield _unnamed_risk(draft, spec, task, paths[0])
+
+
+def renamed_database(draft: Draft) -> Iterator[Risk]:
+    """Yield the anonymous volumes of a removed database, if the change creates another such server with new ones."""
+    created, removed = dict[str, str](), list[Side]()
+    for change in draft.changes():
+        match change.before, change.after:
+            case None, Service() as new if kept_volumes(spec := current_revision(draft, new).spec):
+                created[kept_server(spec)] = new.name
+            case Service(pending_delete=False) as old, Service(pending_delete=True):
+                removed.append(Side(draft.base, old, current_revision(draft.base, old).spec))
+            case _:
+                pass
+    for side in (each for each in removed if (title := kept_server(each.spec)) and title in created):
+        name = created[kept_server(side.spec)]
+        kept = (
+            (want.mounts[0].target, e)
+            for _, want in side.wants
+            if is_kept(want.mounts[0])
+            for e in want.volumes
+        )
+        for path, volume in (each for each in kept if is_written(side.view, each[1])):
+            text = (
+                f"service {name} starts with an empty database, and {side.spec.name} is removed, whose database is in "
+                f"{volume_text(side.view, volume)}; if you have renamed the service, mount that volume at {path}, as "
+                "an external one"
+            )
+            yield Risk(RiskKind.ANONYMOUS_DATA, name, path, volume.name, text)
 
 
 def _has_run(task: Task) -> bool:

@@ -194,11 +194,8 @@ def _is_prepared(change: Comparison, held: _Held, new: Storage) -> bool:
 
 def _remedy(change: Comparison, held: _Held, new: Storage | None, node: str) -> str:
     """Say how to keep the data. It is never to be copied over a volume that has some."""
-    old, keep, stop = (
-        held.storage,
-        "to keep the data, leave the mounts as they were",
-        f"covey service stop {change.name}",
-    )
+    old, keep = held.storage, "to keep the data, leave the mounts as they were"
+    stop = f"stop the service (covey service stop {change.name}) and " if change.old else ""
     if new is None or (new.volume and new.volume == old.volume):
         return keep
     filled = _written(change.before, new.volume) if new.volume else []
@@ -211,10 +208,10 @@ def _remedy(change: Comparison, held: _Held, new: Storage | None, node: str) -> 
         copy = f"covey volume copy-folder --node {node} {shlex.quote(folder_text(old))} {new.volume}"
         if old.volume and old.path == "/":
             copy = f"covey volume backup {old.volume} > FILE, then covey volume restore --node {node} {new.volume} FILE"
-        return f"{keep}, or first stop the service ({stop}) and copy it ({copy})"
+        return f"{keep}, or first {stop}copy it ({copy})"
     if not (old.volume or old.server or new.volume or new.server):
         keep += " (with relative paths, deploy from the same folder as before)"
-    return f"{keep}, or first stop the service ({stop}) and copy the files, unless these are its earlier ones"
+    return f"{keep}, or first {stop}copy the files, unless these are its earlier ones"
 
 
 def _other_directory(change: Comparison, held: list[_Held]) -> Iterator[Risk]:

@@ -11,10 +11,12 @@ from covey.model.node_names import NodeNames
 from covey.model.objects import Advice, Node, Volume
 from covey.model.risks import Risk, RiskKind
 from covey.model.states import AdviceKind, NodeState, VolumeState
+from covey.model.updates.stable_revision import current_revision
 from covey.model.volumes import is_folder
 from covey.wording.advice import advice_text
 from covey.wording.ways_back import ways_among
 from manager.store.view import BY_VOLUME
+from manager.volumes.homes import Indexed
 
 from .comparison import Comparison, Side, is_written, may_be_lost, volume_text
 
@@ -33,7 +35,8 @@ def off_home(change: Comparison) -> Iterator[Risk]:
         return
     view, known = change.new.view, _kept_off(change.old) if change.old else {}
     for want, volume, beside in (each for id, each in found.items() if id not in known):
-        why = "its constraints exclude that node"
+        owner = change.new.spec.task.network_of
+        why = f"its constraints{owner and f', or those of {owner},'} exclude that node"
         if beside is not None:
             why = f"it also needs {volume_text(view, beside)}"
         path, is_left = want.mounts[0].target, is_folder(volume.name)
@@ -50,7 +53,7 @@ def _kept_off(side: Side) -> dict[str, _KeptOff]:
     """Find them by the ids of the volumes. Of the homes of a slot, that of a volume counts before that of a folder."""
     view, found, first = side.view, dict[str, _KeptOff](), dict[int, Volume]()
     wants = [(slot, want) for slot, want in side.wants if want.volumes]
-    allowed = allowed_nodes(view, side.spec) if wants else frozenset[str]()
+    allowed = _allowed(side) if wants else frozenset[str]()
     for slot, want in sorted(wants, key=lambda each: is_folder(each[1].name)):
         volumes = [
             e for e in want.volumes if is_written(view, e) and view.get(Node, e.home) and not e.is_remote
@@ -65,6 +68,14 @@ def _kept_off(side: Side) -> dict[str, _KeptOff]:
         ):
             found[volume.id] = _KeptOff(want, volume, beside)
     return found
+
+
+def _allowed(side: Side) -> frozenset[str]:
+    """A sidecar runs only where its owner may."""
+    view, name = side.view, side.spec.task.network_of
+    owner = Indexed(view).service_named(name) if name else None
+    own = allowed_nodes(view, side.spec)
+    return own if owner is None else own & allowed_nodes(view, current_revision(view, owner).spec)
 
 
 def _remedy(change: Comparison, volume: Volume, beside: Volume | None) -> str:

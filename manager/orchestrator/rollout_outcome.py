@@ -122,7 +122,9 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
         ctx.service = replace(
             ctx.service, skipped_rollback=SkippedRollback(ctx.revision.id, plan.now_ns, why)
         )
-        raise FailedPrecondition(why)
+        raise FailedPrecondition(
+            f"{why}; `covey service rollback --accept-risk {ctx.service.name}` goes back anyway"
+        )
     message = f"rolling back update due to failure or early termination of {task}"
     ctx.service = restore(
         plan.draft, ctx.service, target, plan.rng, plan.now_ns, message, failed=ctx.revision

@@ -61,6 +61,11 @@ def _release(draft: Draft, task: Task, waits: Waits, wait: WaitForData, now_ns: 
             f"{name} waits for files that service {listed(writers)} writes, and follows that; to give them up, "
             f"start that service empty: covey service start --empty {writers[0]}"
         )
+    if waits.is_served(wait):
+        raise FailedPrecondition(
+            f"{name} cannot start empty, because other tasks run with volume {wait.volume.name}, and would lose it too; "
+            f"make room on its node, or move it (covey volume move {wait.volume.name} --to NODE)"
+        )
     missing = missing_data(waits, wait)
     if not Binder(draft, waits, now_ns).release(task, wait):
         raise FailedPrecondition(

@@ -6,7 +6,10 @@ from msgspec.structs import replace
 from covey.model.objects import MountInspection
 from covey.model.project_data import kept_volume_name, with_kept_volumes
 from covey.model.risks import RiskKind
+from covey.model.specs import Canary
 from covey.model.states import Availability
+from manager.control.services.changes import create_service, remove_service
+from manager.control.services.database_volumes import with_database_volumes
 from tests.support.planners.data_changes import (
     OFF_HOME,
     OTHER,
@@ -188,3 +191,27 @@ def test_a_database_that_is_created_again_gets_its_anonymous_volume(outer) -> No
     cluster.wait(20)
     assert kinds(cluster, lambda: cluster.create(spec, "second")) == []
     assert [each.volume_ids for each in cluster.running("second")] == [had]
+
+
+def test_a_database_with_canaries_is_not_replaced_without_its_files() -> None:
+    spec = with_mounts(service("image=postgres:17", canary=Canary(1)))
+    cluster = started(spec)
+    (risk,) = risks(cluster, lambda: cluster.change("svc-db", "image=postgres:17.2"))
+    assert risk.kind is RiskKind.ANONYMOUS_DATA
+    assert "--update-canary 0" in risk.text
+
+
+@pytest.mark.parametrize(("image", "is_risk"), [("postgres:17", True), ("mysql", False)])
+def test_a_renamed_database_does_not_begin_empty(image: str, is_risk: bool) -> None:
+    def named(name: str, image: str):
+        return with_database_volumes(
+            DataCluster().tables, with_mounts(service(f"image={image}", name=name)), None, ()
+        )
+
+    def rename(draft) -> None:
+        remove_service(draft, "svc-db")
+        create_service(draft, named("pg", image), cluster.rng)
+
+    cluster = started(named("db", "postgres:17"))
+    found = risks(cluster, lambda: cluster.write(rename))
+    assert [(each.kind, each.service) for each in found] == [(RiskKind.ANONYMOUS_DATA, "pg")] * is_risk

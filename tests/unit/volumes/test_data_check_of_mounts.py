@@ -8,6 +8,7 @@ from covey.model.specs import Mount, ServiceMode
 from covey.model.states import MountKind, ServiceModeKind, TaskState
 from covey.model.volumes import ANONYMOUS_LABEL
 from tests.support.planners.data_changes import (
+    OFF_HOME,
     OTHER,
     folder,
     inspecting,
@@ -15,6 +16,7 @@ from tests.support.planners.data_changes import (
     mounting,
     never_writing,
     nfs,
+    on,
     risks,
     service,
     started,
@@ -220,3 +222,12 @@ def test_another_mode_is_reported_once(becomes_global: bool) -> None:
         cluster.remove("x" * 25)
         cluster.wait(20)
         assert kinds(cluster, lambda: cluster.create(modes[1], "third")) == []
+
+
+@pytest.mark.parametrize("is_home", [True, False])
+def test_the_constraints_of_an_owner_count_for_the_volume_of_its_sidecar(is_home: bool) -> None:
+    cluster = started(mounting()(service(name="vpn")))
+    started(service("network-of=vpn"), cluster)
+    (home,) = cluster.nodes_with()
+    node = home if is_home else min({"a", "b"} - {home})
+    assert updated(cluster, on(node), "svc-vpn") == [OFF_HOME] * (not is_home)

@@ -2,11 +2,12 @@
 
 import pytest
 
+from covey.derived.waits import why_waiting
 from covey.errors import FailedPrecondition
 from covey.model.data_reports import left_data
 from covey.model.objects import MissingData
 from covey.model.specs import Mount
-from covey.model.states import Availability, DataState, MountKind, NodeState, VolumeState
+from covey.model.states import AdviceKind, Availability, DataState, MountKind, NodeState, VolumeState
 from manager.control.services.changes import stop_service
 from manager.control.volumes.empty_start import start_empty
 from tests.support.planners.data_cluster import DataCluster, with_mounts
@@ -91,3 +92,15 @@ def test_a_release_covers_the_volumes_that_the_service_has_at_that_time(names, i
     cluster.only("a")
     cluster.run(3)
     assert cluster.where(id) == (["a"] if is_changed_first else [])
+
+
+def test_a_replica_that_lacks_room_cannot_take_the_volume_from_those_that_run() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy("web", "cpus=1.5")
+    cluster.change(id, "replicas=2")
+    cluster.run(3)
+    (running,), (waiting,) = cluster.running(id), cluster.waiting(id)
+    assert [each.kind for each in why_waiting(cluster.tables, waiting).advice] == [AdviceKind.MOVE]
+    with pytest.raises(FailedPrecondition, match="other tasks run with volume data, and would lose it too"):
+        cluster.start_empty(id)
+    assert cluster.running(id) == [running]
