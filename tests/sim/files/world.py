@@ -197,9 +197,8 @@ class FilesWorld(OperatorWorld):
             if isinstance(after, Service) and (before is None or before.revision_id != after.revision_id):
                 self.refusals.on_change(self._spec_of(after), is_new=before is None)
                 self.ledger.on_change(self._spec_of(after))
-            elif isinstance(before, Node) and after is None:
-                host = self.host_of(before.id)
-                self.ledger.on_node_removal(host, has_joined_again=self._has_joined_again(before.id))
+            elif isinstance(before, Node) and after is None and not self._has_joined_again(before.id):
+                self.ledger.on_node_removal(self.host_of(before.id))
             elif isinstance(after, Task) and _is_assigned(after) and not (before and _is_assigned(before)):
                 self.ledger.on_assignment(self.container_of(after))
 
@@ -289,8 +288,9 @@ class FilesWorld(OperatorWorld):
             self.pause(50)
         if before is not None:
             self._earlier_names[id] = before.description.hostname
-            self.ledger.on_join_again(before.description.hostname)
         self.agents.append(Agent(self, id, before))
+        if before is not None:
+            self.ledger.on_join_again(before.description.hostname)
 
     def write(self, container: RunningContainer, place: Place, number: int) -> None:
         if place.is_on_server:

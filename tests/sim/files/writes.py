@@ -304,18 +304,16 @@ class Ledger:
         data = self.homes.pop(place, None)
         self.held = {key: each for key, each in self.held.items() if each.data is not data}
 
-    def on_node_removal(self, host: str, *, has_joined_again: bool) -> None:
-        """Only the slots that had the data of a removed node miss it. Its successor has what is on the disk."""
-        self.homes = {
-            place: data
-            for place, data in self.homes.items()
-            if place.host != host
-            or (has_joined_again and (not data.is_set_aside or self.world.rows_at(place)))
-        }
+    def on_node_removal(self, host: str) -> None:
+        """Only the slots that had the data of a node miss it once that is removed."""
+        self.homes = {place: data for place, data in self.homes.items() if place.host != host}
 
     def on_join_again(self, host: str) -> None:
-        for data in self.homes.values():
-            data.is_set_aside |= data.place.host == host
+        """The new node is the home only of what is on the disk."""
+        for place, data in [each for each in self.homes.items() if each[0].host == host]:
+            data.is_set_aside = True
+            if not self.world.rows_at(place):
+                del self.homes[place]
 
     def at_rest(self) -> None:
         """Nodes that are up have reported all writes. A choice has had its effect if no task waits."""
