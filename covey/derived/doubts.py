@@ -1,6 +1,6 @@
 """Finds what a person must decide after the cluster's state has gone back in time (`manager.volumes.doubts`). Pure."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from covey.model.binding_owners import is_of_node
 from covey.model.objects import Binding, Cluster, Volume
@@ -22,3 +22,12 @@ def rivals(volumes: Iterable[Volume], bindings: Iterable[Binding]) -> list[Volum
     bound, movable = {e.volume_id for e in bindings}, {e.volume_id for e in bindings if not is_of_node(e)}
     known, found = [e for e in doubted if e.id in movable], [e for e in doubted if e.id not in bound]
     return [*known, *found] if known and found else []
+
+
+def likeliest_first(choices: Sequence[Volume]) -> list[Volume]:
+    """Order `rivals`: the bound volume and its copies by their progress, and then other files of its name."""
+
+    def progress(each: Volume) -> tuple[bool, int, int]:
+        return choices[0].id in (each.id, each.origin), each.generation, each.stamp
+
+    return sorted(choices, key=progress, reverse=True)

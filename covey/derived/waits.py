@@ -40,7 +40,7 @@ from .bindings import (
 )
 from .copy_advice import ways_back
 from .database_servers import Evidence, database_server
-from .doubts import rivals
+from .doubts import likeliest_first, rivals
 from .lost_data import backups_of
 from .related import related
 from .wanted_volumes import WaitCause, Want, WantedVolumes, common_homes
@@ -179,7 +179,9 @@ class Waits(WantedVolumes):
             volume, bindings = want.volumes[0], self.view.lookup(Binding, "volume", want.name)
             others = rivals(self.view.volumes_named(want.name), bindings) if volume.state is IN_DOUBT else ()
             lost = [each for each in held if each in unusable or not any(map(self.can_take, each.volumes))]
-            return WaitForData(_CAUSES[volume.state], volume, want.binding, wants=lost, others=others)
+            return WaitForData(
+                _CAUSES[volume.state], volume, want.binding, wants=lost, others=likeliest_first(others)
+            )
         if not held:
             return None
         lost = [each for each in held if not any(map(self.can_take, each.volumes))]

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from covey.derived.doubts import rivals
+from covey.derived.doubts import likeliest_first, rivals
 from covey.model.images.image_copies import available_holders, copies_needed, shortage_words
 from covey.model.names import listed
 from covey.model.objects import Advice, Binding, Volume
@@ -67,9 +67,9 @@ def volumes_in_doubt(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         bindings = (each for each in facts.view.all(Binding) if each.name == name)
         if choices := rivals((each for each in doubted if each.name == name), bindings):
             names = facts.copies.node_names
-            uses = (
-                Advice(AdviceKind.USE, volume=name, node_id=e.home) for e in reversed(choices) if not e.fault
-            )
+            sound = (e for e in likeliest_first(choices) if not (e.fault or e.home in facts.down))
+            uses = [Advice(AdviceKind.USE, volume=name, node_id=each.home) for each in sound]
+            uses = uses or [Advice(AdviceKind.START_NODE, node_id=choices[-1].home)]
             text = (
                 f"volume {name} may be out of date since the cluster was restored: the backup has it on node "
                 f"{choices[0].home_name}, and files that may be newer are on node {names.shown(choices[-1].home)}; "

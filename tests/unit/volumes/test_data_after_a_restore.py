@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 import pytest
+from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
@@ -61,7 +62,7 @@ def test_a_slot_that_has_moved_since_waits_and_names_both_copies(chosen: str) ->
     assert waits_for_ever(cluster.waiting(id)[0])
     for text in (why(cluster, id), *texts_of(volumes_in_doubt, cluster.tables)):
         assert "the backup has it on node c, and files that may be newer are on node a" in text
-        assert (USE_A in text, USE_C in text) == (True, True)
+        assert text.index(USE_A) < text.index(USE_C)
     with pytest.raises(FailedPrecondition, match="may be newer"):
         cluster.begin("b")
     cluster.use(chosen)
@@ -229,3 +230,14 @@ def test_a_service_that_had_no_data_at_the_backup_waits_for_the_reports_too() ->
     cluster.report_volumes("c")
     cluster.run(1)
     assert cluster.where(id) == ["c"]
+
+
+def test_other_files_of_the_same_name_are_not_the_first_advice() -> None:
+    cluster, _, backup = with_backup()
+    stray = cluster.disks["c"]["data"]
+    cluster.disks["a"]["data"] = replace(
+        stray, mark=replace(stray.mark, id="stray", stamp=stray.mark.stamp + 9)
+    )
+    restore(cluster, backup)
+    (text,) = texts_of(volumes_in_doubt, cluster.tables)
+    assert text.index(USE_C) < text.index(USE_A)
