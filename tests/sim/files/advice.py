@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from tests.sim.files.commands import Command
     from tests.sim.files.world import FilesWorld
 
-_ROUNDS_MAX = 12
+_ROUNDS_MAX = 20
 
 
 def start_empty(world: "FilesWorld", name: str) -> bool:
@@ -81,7 +81,8 @@ def end_all_waits(world: "FilesWorld", lift_constraints: "Command") -> None:
         world.come_to_rest()
         if not (waiting := list(filter(awaits_data, world.wanted_tasks()))):
             return
-        if not ((round > 1 and lift_constraints(world)) or follow_one(world)):
+        may_lift = round > 1 and round % 2 == 0  # in turns, since the update that lifts them may wait too
+        if not ((may_lift and lift_constraints(world)) or follow_one(world)):
             lift_constraints(world)
     task = waiting[0]
     raise InvariantViolation(
