@@ -59,12 +59,11 @@ def _unshared(side: Side) -> Iterator[tuple[Mount, str]]:
             yield mount, f"each database server needs files of its own; {OWN_VOLUMES}, or {USE_SEPARATE}"
         elif rule:
             yield mount, f"{rule} keeps them off its node; use a volume on a file server, or {USE_SEPARATE}"
-        elif mount.source in split_names(Indexed(side.view), spec):
-            inspect = f"covey volume inspect {mount.source}"
-            yield (
-                mount,
-                f"they have separate copies already; choose one of them ({inspect}), or {USE_SEPARATE}",
-            )
+        elif split := sorted(split_names(Indexed(side.view), spec)):  # that keeps them on several nodes
+            name = mount.source if mount.source in split else split[0]
+            choose = f"choose one of them (covey volume inspect {name})"
+            of = "" if name == mount.source else f" of volume {name}"
+            yield mount, f"they have separate copies{of} already; {choose}, or {USE_SEPARATE}"
 
 
 def _server_mounts(side: Side) -> list[Mount]:

@@ -155,8 +155,10 @@ class Ledger:
         return [] if is_kept_off and stack.are_apart(self.world.asked_specs(), self.world.hosts) else found
 
     def _shares(self, key: Mount, spec: ServiceSpec) -> bool:
-        """Whether a writer shares a name. Slots that `separate` has split stay so."""
-        return not (stack.is_separate(spec) or key.name.startswith("/") or len(self._of_service(key)) > 1)
+        """Whether a writer shares a name. Slots that `separate` has split stay so, and can share no other volume."""
+        names = [key.name, *(each for each in stack.written_names(spec) if not each.startswith("/"))]
+        is_split = any(len(self._of_service(key._replace(name=each))) > 1 for each in names)
+        return not (stack.is_separate(spec) or key.name.startswith("/") or is_split)
 
     def _is_mounted(self, data: Data) -> bool:
         return any(

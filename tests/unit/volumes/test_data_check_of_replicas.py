@@ -124,3 +124,9 @@ def test_only_members_are_warned_of_a_volume_that_keeps_them_together() -> None:
     (warning,) = volume_warnings(tables, members := service("replicas=3", own, volume()), None)
     assert "its replicas share volume data, so all run on one node" in warning
     assert volume_warnings(tables, members, members) == []
+
+
+def test_a_split_service_cannot_share_a_new_volume() -> None:
+    cluster, more = split(), service("replicas=2", volume(), volume("logs", "/logs"))
+    (risk,) = risks(cluster, lambda: cluster.update("svc-db", lambda _: more))
+    assert "cannot share volume logs, because they have separate copies of volume data already" in risk.text
