@@ -16,6 +16,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
+from covey.model.objects import Task
 from covey.model.specs import ServiceSpec
 from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
@@ -70,10 +71,10 @@ class Ledger:
     # --- tasks ---
 
     def on_change(self, spec: ServiceSpec) -> None:
-        """Declaring `separate` gives the existing slots their data for themselves, and new ones may begin anew."""
-        slots = {
-            each.slot for each in self.world.wanted_tasks() if self.world.name_of(each) == spec.name
-        } or {1}
+        """Declaring `separate` gives the slots that have had a node their data, or else the first. Others begin anew."""
+        own = [each for each in self.world.tables.all(Task) if self.world.name_of(each) == spec.name]
+        slots = {each.slot for each in self.world.wanted_tasks() if each in own} or {1}
+        slots = slots & {each.slot for each in own if each.node_id} or {min(slots)}
         for key, held in [each for each in self.held.items() if each[0].service == spec.name]:
             if held.is_shared and stack.is_separate(spec) and key.slot not in slots:
                 del self.held[key]
@@ -102,7 +103,10 @@ class Ledger:
         for path, at in self.world.mounted(container).items():
             key = Mount(container.revision.spec.name, container.task.slot, at.place.source)
             data = self._meant[container.task.id, key.name]
-            if data.writes and not at.rows and data.place == at.place and self._choice(key, data, at.place):
+            is_chosen = self._choice(key, data, at.place) or (
+                data.may_leave and not at.writes
+            )  # readers follow
+            if data.writes and not at.rows and data.place == at.place and is_chosen:
                 self.seen["an empty start in place"] += 1
                 data.writes, data.is_reported, data.may_leave = Rows(), False, {}
             if at.rows != data.writes:
@@ -151,8 +155,10 @@ class Ledger:
         return [] if is_kept_off and stack.are_apart(self.world.asked_specs(), self.world.hosts) else found
 
     def _shares(self, key: Mount, spec: ServiceSpec) -> bool:
-        """Whether a writer shares a name. Slots that `separate` has split stay so."""
-        return not (stack.is_separate(spec) or key.name.startswith("/") or len(self._of_service(key)) > 1)
+        """Whether a writer shares a name. Slots that `separate` has split stay so, and can share no other volume."""
+        names = [key.name, *(each for each in stack.written_names(spec) if not each.startswith("/"))]
+        is_split = any(len(self._of_service(key._replace(name=each))) > 1 for each in names)
+        return not (stack.is_separate(spec) or key.name.startswith("/") or is_split)
 
     def _is_mounted(self, data: Data) -> bool:
         return any(
@@ -198,6 +204,8 @@ class Ledger:
             each.slot or each.node_id for each in world.waiting_tasks() if world.name_of(each) == service
         }
         running = (e for e in world.serving() if world.name_of(e.task) == service)
+        specs = [each for each in world.asked_specs() if each.name == service]
+        running = (e for e in running if all(stack.allows(spec, world.host_of(e.node)) for spec in specs))
         kept = (e for e in running if (e.task.slot or e.node) not in waiting)
         has = {at.place for each in kept for at in world.mounted(each).values()}
         has -= {
@@ -303,8 +311,11 @@ class Ledger:
         self.homes = {place: data for place, data in self.homes.items() if place.host != host}
 
     def on_join_again(self, host: str) -> None:
-        for data in self.homes.values():
-            data.is_set_aside |= data.place.host == host
+        """The new node is the home only of what is on the disk."""
+        for place, data in [each for each in self.homes.items() if each[0].host == host]:
+            data.is_set_aside = True
+            if not self.world.rows_at(place):
+                del self.homes[place]
 
     def at_rest(self) -> None:
         """Nodes that are up have reported all writes. A choice has had its effect if no task waits."""
