@@ -182,6 +182,8 @@ def _stop_and_back_up(db: Database) -> str:
 
 
 def _remove_copy(db: Database, node: str) -> None:
+    db.dev.until("the retirement of the old copy", lambda: not db.directory(node).exists())
     db.check_alone()
-    assert (db.directory(node) / "PG_VERSION").exists(), "it stays until somebody removes it"
+    (kept,) = [each for each in db.trashed(node) if each.note.stays]
+    assert (kept.files / "PG_VERSION").exists(), "it stays until somebody removes it"
     db.dev.covey("volume", "rm", "--force", "--node", node, VOLUME)

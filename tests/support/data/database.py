@@ -8,6 +8,8 @@ from pathlib import Path
 
 from covey.model.data_reports import awaited_data
 from covey.model.objects import Task
+from covey.trash.entries import TrashedFiles
+from covey.trash.folders import TrashFolders
 from devcluster.paths import CHECKOUT
 from tests.support.clusters import traces
 from tests.support.clusters.dev_cluster import DevCluster
@@ -154,8 +156,13 @@ class Database:
         assert not lost, f"{len(lost)} of {len(acknowledged)} acknowledged rows are lost"
 
     def check_alone(self) -> None:
-        notes = [self.directory(node) / postgres_image.SECOND_SERVER for node in self.dev.config.nodes]
+        nodes = self.dev.config.nodes
+        places = [*map(self.directory, nodes), *(each.files for node in nodes for each in self.trashed(node))]
+        notes = [each / postgres_image.SECOND_SERVER for each in places]
         assert not [each.read_text() for each in notes if each.exists()], "two servers had one directory"
 
     def directory(self, node: str) -> Path:
         return self.dev.paths.state(node) / "volumes" / VOLUME / "data"
+
+    def trashed(self, node: str) -> list[TrashedFiles]:
+        return [each for each in TrashFolders(self.dev.paths.state(node)).list() if each.note.name == VOLUME]
