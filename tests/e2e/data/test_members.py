@@ -22,7 +22,8 @@ def test_members_keep_their_addresses_and_a_second_drain_waits(dev: DevCluster) 
     dev.covey("network", "create", "peers")
     dev.create(
         *("db", "--replicas", "2", "--network", "peers", "--hostname", "db-{{.Task.Slot}}"),
-        *("--mount", "source=db-{{.Task.Slot}},target=/data", dev.tools, "idle"),
+        *("--mount", "source=db-{{.Task.Slot}},target=/data", dev.tools),
+        *("sh", "-c", "touch /data/rows; exec idle"),  # no member waits for an unwritten volume
     )
     addresses = [dev.covey("exec", f"db.{slot}", "hostname", "-i").strip() for slot in (1, 2)]
     dev.covey("service", "update", "--force", "--update-parallelism", "0", "db")
