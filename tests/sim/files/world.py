@@ -288,8 +288,9 @@ class FilesWorld(OperatorWorld):
             self.pause(50)
         if before is not None:
             self._earlier_names[id] = before.description.hostname
-            self.ledger.on_join_again(before.description.hostname)
         self.agents.append(Agent(self, id, before))
+        if before is not None:
+            self.ledger.on_join_again(before.description.hostname)
 
     def write(self, container: RunningContainer, place: Place, number: int) -> None:
         if place.is_on_server:
