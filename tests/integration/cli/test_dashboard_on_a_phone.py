@@ -5,7 +5,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from cli.app import run_command
-from tests.support.commands.fake_cluster import FakeCluster, raise_feature_level
+from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.monitoring.dashboard import open_browser, run_dashboard
 
 CUT_OFF = "[...document.querySelectorAll('html, .card')].filter(e => e.scrollWidth > e.clientWidth).length"
@@ -23,7 +23,6 @@ def test_tables_keep_their_facts_and_the_form_of_a_log_works(tmp_path: Path) -> 
         run_dashboard(cluster.host) as dashboard,
         ExitStack() as later,
     ):
-        cluster.change(raise_feature_level)
         for tag in "12":
             (file := tmp_path / "s.yml").write_text(STACK % tag)
             assert (
