@@ -135,6 +135,8 @@ def _ready_at(draft: Draft, volume: Volume, home: Node) -> Volume:
         if is_of_node(binding):
             draft.delete(Binding, binding.id)
     ready = replace(volume, state=VolumeState.READY, fault=VolumeFault.NONE, retirement=None, left_ns=0)
+    if ready.standby is not None and home.id != volume.home:  # the directory there may need its own restart
+        ready = replace(ready, standby=replace(ready.standby, has_restarted=False))
     return replace(ready, home=home.id, home_name=node_name(home))
 
 

@@ -356,6 +356,9 @@ def test_a_restart_that_has_not_helped_is_not_repeated() -> None:
     cluster.keep(60)
     assert len(cluster.tasks(id)) == 2
     assert "has stayed in use" in troubles(cluster)[0]
+    assert cluster.location("c").standby.has_restarted
+    cluster.move("a")
+    assert not cluster.location("a").standby.has_restarted, "its new directory gets a restart of its own"
 
 
 @pytest.mark.parametrize(
