@@ -345,7 +345,7 @@ def test_the_log_is_rotated_and_no_line_is_lost(bed: ContainerBed, monkeypatch: 
     def numbers() -> list[int]:
         numbered = bed.directory.glob("state/containers/a/log.[0-9]*")
         files = sorted(numbered, key=lambda path: int(path.suffix[1:]), reverse=True)
-        entries = [entry.split(" ", 3) for p in files for entry in p.read_text().splitlines()]
+        entries = [entry.split(" ", 3) for p in files for entry in p.read_text().split("\n")[:-1]]
         whole = "".join(rest + ("\n" if tag == "F" else "") for _, _, tag, rest in entries)
         return [int(each.split(" ")[0]) for each in whole.splitlines()]
 
