@@ -17,9 +17,11 @@ from tests.support.waiting import TIMEOUT_S
 
 
 def confirm(dashboard: Dashboard, path: str) -> str:
-    """Press the button of a plan, and return the plan."""
+    """Accept the risks of a plan, press its button, and return the plan."""
     _, plan = dashboard.request(path)
-    form = "&".join(map("=".join, re.findall(r'type="hidden" name="(\w+)" value="(\w+)"', plan)))
+    form = "&".join(
+        map("=".join, re.findall(r'(?:type="hidden"|id="accept-risk") name="(\w+)" value="(\w+)"', plan))
+    )
     assert "Nothing was done" not in dashboard.request(path, form.encode(), {"Origin": dashboard.origin})[1]
     return plan
 
@@ -109,7 +111,8 @@ def test_a_release_is_opened_and_its_stack_rolled_back(tmp_path: Path) -> None:
         assert "Nothing was done" in dashboard.request("stacks/s/rollback", stale, origin)[1]
         plan = confirm(dashboard, "stacks/s/rollback?to=1")
         assert all(
-            each in plan for each in ("undoes that too", "<del>web:3</del><ins>web:1</ins>", "--to 1 s<")
+            each in plan
+            for each in ("undoes that too", "<del>web:3</del><ins>web:1</ins>", "--to 1 s --accept-risk<")
         )
         until_shown(dashboard, "stacks/s/releases/3", "rollback to release 1")
         assert 'id="confirm"' not in dashboard.request("stacks/s/rollback")[1]
