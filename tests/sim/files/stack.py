@@ -258,7 +258,9 @@ def is_replaceable(spec: ServiceSpec) -> bool:
 
 
 def is_held_by_folders(spec: ServiceSpec) -> bool:
-    return not spec.mode.kind.everywhere and (is_server(spec) or not is_separate(spec))
+    """With `separate`, files alone do not make a service a database: they may be an upload."""
+    is_known = is_server(spec) and is_plainly_server(spec)
+    return not spec.mode.kind.everywhere and (is_known or not is_separate(spec))
 
 
 def are_apart(specs: Sequence[ServiceSpec], hosts: Sequence[str]) -> bool:

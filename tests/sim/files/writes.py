@@ -135,7 +135,7 @@ class Ledger:
         own = self.held.get(key)
         if at.place.is_folder:
             is_held = own and at.writes and own.data.is_reported and key.service in own.data.writers
-            return [own.data] if is_held and (stack.is_server(spec) or not stack.is_separate(spec)) else []
+            return [own.data] if is_held and stack.is_held_by_folders(spec) else []
         found = [own.data] if own else []
         if not own and (not at.writes or self._shares(key, spec)):
             found = self._of_service(key) or self._of_others(key, spec, writes=at.writes)
