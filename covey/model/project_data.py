@@ -76,7 +76,7 @@ def kept_volume_name(service: str, target: str, generation: str, *, is_project: 
     """Return the template for the names of an anonymous volume: `shop_db-data-1f0c2a[-SERVICE_ID]-SLOT`."""
     word = re.sub("[^A-Za-z0-9_.-]", "", target.rpartition("/")[2])[:20]
     digest = hashlib.sha256(f"{generation}:{target}".encode()).hexdigest()[:6]
-    return "-".join(filter(None, (service, word, digest, "{{.Service.ID}}" * is_project))) + _OF_SLOT
+    return "-".join(filter(None, (service, word, digest, "{{.Service.ID}}" if is_project else ""))) + _OF_SLOT
 
 
 def is_kept_name(service: str, name: str) -> bool:

@@ -50,7 +50,7 @@ def _time_ns(text: str, now_ns: int) -> int:
         text = f"{int(age[1]) * _UNITS_S[age[2]]}s"
     elif short := _WITHOUT_YEAR.fullmatch(text):
         day = short[1] or f"{today:%m-%d}"
-        year = today.year - (day > f"{today:%m-%d}")
+        year = today.year - 1 if day > f"{today:%m-%d}" else today.year
         text = f"{year}-{day} {short[2]:0>2}{short[3]}"
     try:
         at_ns = since_ns(text, now_ns)

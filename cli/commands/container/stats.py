@@ -129,7 +129,7 @@ async def _print_history(
         click.echo(table(list(wording.FIELD_HEADERS.values()), (list(row.values()) for row in rows)))
     if form != "json":
         print_notes(wording.table_notes(history.total, unless))
-        print_notes([wording.SUM_NOTE] * any(usage.is_sum for *_, usage in shown))
+        print_notes([wording.SUM_NOTE] if any(usage.is_sum for *_, usage in shown) else [])
     hosts = {id for ids in history.hosts.values() for id in ids}
     print_notes(wording.gap_notes(history, [node for node in nodes if node.id in hosts or not targets]))
 

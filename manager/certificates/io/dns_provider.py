@@ -246,7 +246,9 @@ def _records(provider: Any, zone: dict[str, Any], name: str, kind: str) -> _Reco
 
 def _test_write(provider: Any, zone: dict[str, Any], name: str) -> None:
     """Prove on a scratch name of the same form that one address can be removed while another one stays."""
-    scratch = _records(provider, zone, f"{'*.' * name.startswith('*.')}{WRITE_TEST}.{zone['name']}", "A")
+    scratch = _records(
+        provider, zone, f"{'*.' if name.startswith('*.') else ''}{WRITE_TEST}.{zone['name']}", "A"
+    )
     scratch.change("add", set(_TEST_ADDRESSES))  # a test that was interrupted has left some
     for each in _TEST_ADDRESSES:
         scratch.change("remove", {each})

@@ -357,8 +357,9 @@ def test_a_restart_that_has_not_helped_is_not_repeated() -> None:
     assert len(cluster.tasks(id)) == 2
     assert "has stayed in use" in troubles(cluster)[0]
     assert cluster.location("c").standby.has_restarted
-    cluster.move("a")
-    assert not cluster.location("a").standby.has_restarted, "its new directory gets a restart of its own"
+    (other,) = {"a", "b"} - {cluster.location("c").standby.node_id}
+    cluster.move(other)
+    assert not cluster.location(other).standby.has_restarted, "its new directory gets a restart of its own"
 
 
 @pytest.mark.parametrize(
