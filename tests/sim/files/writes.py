@@ -205,7 +205,7 @@ class Ledger:
         }
         running = (e for e in world.serving() if world.name_of(e.task) == service)
         specs = [each for each in world.asked_specs() if each.name == service]
-        running = (e for e in running if all(stack.allows(spec, world.host_of(e.node)) for spec in specs))
+        running = (e for e in running if all(self._stays(e, spec) for spec in specs))
         kept = (e for e in running if (e.task.slot or e.node) not in waiting)
         has = {at.place for each in kept for at in world.mounted(each).values()}
         has -= {
@@ -214,6 +214,11 @@ class Ledger:
         for data in self.all_data():
             if data.place.is_folder if only_folders else data.place.source in names and data.place not in has:
                 data.may_leave.setdefault(service, choice)
+
+    def _stays(self, container: RunningContainer, spec: ServiceSpec) -> bool:
+        """Whether an update to `spec` leaves a slot on its node, with its mounts."""
+        has_mounts = container.revision.spec.task.container.mounts == spec.task.container.mounts
+        return has_mounts and stack.allows(spec, self.world.host_of(container.node))
 
     @contextmanager
     def starting_empty(self, service: str) -> Iterator[Callable[..., None]]:
@@ -318,12 +323,13 @@ class Ledger:
                 del self.homes[place]
 
     def at_rest(self) -> None:
-        """Nodes that are up have reported all writes. A choice has had its effect if no task waits."""
+        """Nodes that are up have reported all writes. A choice has had its effect if no task waits for that name."""
         waiting = {each.name for each in self.world.waiting_specs()}
+        awaited = {name for each in self.world.waiting_specs() for name in stack.written_names(each)}
         mounted = {at.place for each in self.world.serving() for at in self.world.mounted(each).values()}
         for data in self.all_data():
             data.is_reported |= bool(data.writes) and self.world.is_up(data.place.host)
-            if data.place in mounted and not data.place.is_folder:
+            if data.place in mounted and not (data.place.is_folder or data.place.source in awaited):
                 data.may_leave = {name: why for name, why in data.may_leave.items() if name in waiting}
 
     def all_data(self) -> list[Data]:
