@@ -26,7 +26,7 @@ Begin with the first row. The other modules are pure functions and small types t
 | templates and secrets | `templates` |
 | logs | `logs` |
 | images | `images` |
-| networks | `networks` |
+| networks | `networks`, `port_index` |
 | routes, and who may connect | `routing` |
 | nodes | `nodes`, `node_names` |
 | the cluster | `cluster` |
