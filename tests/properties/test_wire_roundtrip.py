@@ -20,6 +20,7 @@ SCALARS: dict[type, st.SearchStrategy[Any]] = {
     bytes: st.binary(max_size=5),
     type(None): st.none(),
 }
+VNIS = st.lists(st.integers(0, 2**24 - 1), max_size=2).map(tuple)  # the only field that is not an int64
 
 
 def values(annotation: Any) -> st.SearchStrategy[Any]:
@@ -32,7 +33,8 @@ def values(annotation: Any) -> st.SearchStrategy[Any]:
     if arguments:
         return st.one_of([values(argument) for argument in arguments])
     if issubclass(annotation, msgspec.Struct):
-        return st.builds(annotation, **{n: values(t) for n, t in typing.get_type_hints(annotation).items()})
+        fields = typing.get_type_hints(annotation).items()
+        return st.builds(annotation, **{n: VNIS if n == "vnis" else values(t) for n, t in fields})
     return st.sampled_from(annotation) if issubclass(annotation, enum.Enum) else SCALARS[annotation]
 
 
