@@ -20,6 +20,7 @@ route_login_line_bytes_max = 1024  # of a user with the password
 label_count_max = 256
 label_length_bytes_max = 4096
 spec_bytes_max = 512 * 1024
+service_ports_max = 20_000  # with ranges filled in; `spec_bytes_max` may allow as few as 8,000
 secret_bytes_max = 500 * 1024  # as in Docker
 variable_bytes_max = 128 * 1024  # of a secret as a variable, with its name: the kernel takes no longer one
 secret_variables_bytes_max = (
@@ -31,6 +32,7 @@ file_templates_max = 5_000  # in a secret or config
 template_work_max = 50_000_000  # characters that a template of --format may handle
 file_template_work_max = 20_000_000  # the same for a secret or config, which agents fill in
 filled_file_bytes_max = 4 * 1024 * 1024  # of a secret or config, once its templates are filled in
+filled_spec_chars_max = 8 * 1024 * 1024  # that templates fill into the variables and mounts of a container
 memory_bytes_min = 4 * 1024 * 1024
 nano_cpus_min = 1_000_000  # 0.001 of a CPU
 replicas_max = 100_000
@@ -204,6 +206,8 @@ build_wait_s = 3_600.0  # how long a build waits for others on the same manager
 build_session_wait_s = 30.0  # for the other calls and connections that belong to a build of buildx
 build_client_wait_s = 300.0  # for buildx's next answer: a part of a file, a secret or a login
 build_context_files_max = 1_000_000  # that buildx sends of one context
+build_file_bytes_max = 16 * 1024 * 1024  # of a Dockerfile or a `.dockerignore`
+build_variables_chars_max = 4 * 1024 * 1024  # of the variables of a stage, and of what they fill into a word
 build_timeout_s = 14_400.0  # then a build on a manager is stopped
 registry_logins_max = 100
 registry_password_bytes_max = 16 * 1024  # identity tokens can have some thousands
@@ -500,6 +504,8 @@ volume_work_timeout_s = 3600.0  # to write a restored volume to the disk, or to 
 trash_retention_ns = 7 * 86_400 * 10**9  # how long removed and replaced data is kept, by default
 trash_reported_max = 500  # entries with the files of named volumes that the managers know of each node
 trash_entries_per_kind_max = 200  # in the trash of one node; named volumes have no limit
+node_volume_labels_bytes_max = 4 * 1024 * 1024  # of all volumes of a node, which one answer lists
+volume_option_bytes_max = 8192  # twice what the kernel takes as a path, or as the options of a mount
 volume_size_timeout_s = 60.0  # to measure volumes; those that take longer have no size
 volumes_reported_max = (
     10_000  # of one node that the managers know; of more, anonymous and unused ones are left out
@@ -517,6 +523,11 @@ database_start_ms = (
 )
 database_scan_depth = 3  # how many directories below a mount point they look
 volume_scan_period_s = 30.0  # how soon the managers learn of files that were copied into a volume by hand
+volume_stamp_period_s = 60.0  # while a task can write to a volume; a disk that is no older is not noticed
+write_scan_period_s = 10.0  # how often a node looks whether a task has begun to write to a volume or folder
+write_scan_entries_max = 5_000  # one with more files counts as written
+write_scan_s = 2.0  # and so does one whose scan takes longer
+write_scan_wait_s = 5.0  # for all scans of a task, even if a disk hangs
 volume_report_wait_s = 120.0  # how long a command waits for a node to report a restored or removed volume
 volume_move_lease_ms = 20_000  # a move is called off if its command is silent for so long
 copy_moments_apart_ns = 2_000_000_000  # of two copies whose moments are closer, neither counts as newer
@@ -624,7 +635,7 @@ host_reboot_timeout_s = (
 )
 host_return_timeout_s = 300.0  # until a host that was added or upgraded is ready; `--timeout` changes it
 volume_disk_bytes_min = 1024 * 1024 * 1024  # of the file that `node add --btrfs` makes
-text_file_bytes_max = 1024 * 1024  # of env files and coveyd.toml
+text_file_bytes_max = 1024 * 1024  # of env files, seccomp profiles and coveyd.toml
 credential_helper_timeout_s = 60.0  # some ask for a passphrase
 
 # --- the dashboard -----------------------------------------------------------------------------------
@@ -635,10 +646,8 @@ dashboard_rest_s = 0.2  # an open page is made again at most this often
 dashboard_explain_s = 2.0  # how long a page waits for an explanation; then it comes without
 dashboard_usage_s = 300  # how far plots reach back
 dashboard_log_lines = 2_000  # that a page keeps
-dashboard_log_search_lines = (
-    100_000  # how many of a service's last lines a search reads, divided among its tasks
-)
-dashboard_log_line_bytes = 4_096  # longer lines are cut
+dashboard_log_line_bytes = 4_096  # a page shows so much of a line
+dashboard_log_searched_line_bytes = 1024 * 1024  # a search reads, and a download has, so much of a line
 dashboard_page_rows = 100  # of a list; the others are on further pages
 dashboard_overview_services = 6  # with problems, that the first page explains
 dashboard_map_nodes = 36  # on one page of the map
@@ -659,7 +668,7 @@ acme_order_interval_s = 60  # between orders, once the burst is used up
 
 # --- address records in DNS --------------------------------------------------------------------------
 dns_names_max = 10  # whose records the leader keeps; others can be CNAMEs of these
-dns_addresses_max = 32  # of each family; further nodes are not published
+dns_addresses_max = 32  # of each family, without those of lost nodes; further nodes are not published
 dns_ttl_s = 60  # of the records, unless their zone or its provider needs another
 dns_withdraw_ms = 30_000  # a node is down for so long before its addresses are removed
 dns_return_ms = 120_000  # and healthy for so long before they are added again
@@ -707,7 +716,9 @@ stack_files_max = 200  # that one stack reads: with `-c`, `include` and `extends
 stack_includes_max = 1_000  # a file counts each time that it is included
 stack_chain_max = 100  # of services that extend each other, and of files that include each other
 stack_depth_max = 64  # of lists and maps in each other
-stack_values_max = 1_000_000  # with aliases, `include` and `extends` filled in
+stack_values_max = 1_000_000  # with aliases, `include`, `extends`, env files and ranges of ports filled in
+stack_chars_max = 32 * 1024 * 1024  # of these values, and of the files that a stack reads
+stack_key_chars_max = 4096  # of one key in a stack file
 stack_services_max = 10_000
 stack_variables_depth_max = 16  # of defaults in defaults: ${A:-${B:-c}}
 stack_variables_chars_max = 16 * 1024 * 1024  # that variables fill into stack files, or into one `.env`

@@ -11,7 +11,7 @@ from covey.io.interfaces import addresses_by_interface
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2, types_pb2
 from covey.version import VERSION
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import NodeDaemonService
 
 from . import lock_operations, manager_operations, moves, rejoin
@@ -33,7 +33,7 @@ class DaemonServer:
         self._daemon = daemon
         self._key_follower = lock_operations.KeyFollower(daemon)
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """Return the methods that the local socket serves."""
         return [
             bind(NodeDaemonService.init, self.init),
@@ -58,8 +58,8 @@ class DaemonServer:
             )
         if request.encrypt_networks or request.plain_networks:
             settings["encrypt_networks"] = request.encrypt_networks
-        if request.refuse_risky_changes:
-            settings["refuse_risky_changes"] = True
+        if request.refuse_risky_changes or request.warn_of_risky_changes:
+            settings["refuse_risky_changes"] = request.refuse_risky_changes
         own = set(own_addresses(addresses_by_interface()).values())
         preferred = request.preferred_address if len(own) > 1 and not request.listen_address else ""
         pools = pools_beside(request.address_pools, own)

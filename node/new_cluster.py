@@ -129,13 +129,14 @@ def create_cluster(
         id=cluster_id,
         spec=replace(
             spec,
-            data_wait=spec.data_wait or DataWait(),
+            data_wait=None if spec.data_wait == DataWait() else spec.data_wait,
             autolock=bool(unlock_key) or None,
             closed_ingress=True,
             strict_confinement=True,
         ),
         unlock_keys=UnlockKeys(current=unlock_key),
         feature_level=FEATURE_LEVEL,
+        volumes_migrated=True,
         root_ca=RootCa(
             certificate_pem=root.certificate_pem.decode(),
             key_pem=root.key_pem.decode(),

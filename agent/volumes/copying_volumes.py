@@ -17,7 +17,7 @@ from covey.model.assignments import VolumeReport
 from covey.model.objects import Storage
 
 from .folder_copies import FolderCopies
-from .io.volume_program import VolumeFault, measure, pack
+from .io.volume_program import VolumeFilesError, measure, pack
 from .node_volumes import VolumeRecord, VolumeUser
 from .stored_volumes import StoredVolumes
 
@@ -49,6 +49,7 @@ class CopyingVolumes(StoredVolumes):
     ) -> Sequence[str]:
         """See `NodeVolumes.copy_folder`."""
         source = parse_folder(folder)
+        await self._prepare_restore(name)
         with self._as_busy(name, _COPYING), ExitStack() as stack:
             if source.volume:
                 stack.enter_context(self._as_busy(source.volume, "copied"))
@@ -83,7 +84,7 @@ class CopyingVolumes(StoredVolumes):
         return await asyncio.to_thread(_folder_within, self._volumes.named(name), folder)
 
     async def _require_replaceable(self, name: str) -> None:
-        report = await self.report()
+        report = await StoredVolumes.report(self)
         if (volume := await asyncio.to_thread(self._records.read, name)) is None:
             return
         if volume.options:
@@ -102,7 +103,7 @@ class CopyingVolumes(StoredVolumes):
             try:
                 async for piece in archive:
                     yield piece
-            except VolumeFault as error:
+            except VolumeFilesError as error:
                 raise Unavailable(
                     f"{folder} cannot be read, so volume {volume.name} was not changed: {error}"
                 ) from error

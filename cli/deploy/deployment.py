@@ -14,6 +14,7 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.localhost import is_dev_cluster
 from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment, StackStep
+from covey.model.port_index import PortIndex
 from covey.model.routing.routes import route_key
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, StackSpecs, stack_of
@@ -25,8 +26,6 @@ from .prerequisites import (
     check_external,
     check_own_volumes,
     check_relative_binds,
-    warn_of_external_volumes,
-    warn_of_written_folders,
 )
 from .reading import ReadStack
 from .remove import wait_for_networks
@@ -96,12 +95,9 @@ def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -
                 await check_maker(cluster, read.name, read.specs.maker)
         await check_relative_binds(host, read.name, read.loaded, read.specs)
         await check_own_volumes(host, read.specs)
-        await warn_of_external_volumes(host, read.specs)
 
     _warn_of_files(read, warnings := FileWarnings(host, read.name))
     run(check)
-    if read.specs.maker is StackMaker.STACK:
-        warn_of_written_folders(read.loaded, read.specs)
     specs = with_built_images(host, read.name, read.loaded, read.specs, builds, warnings, quiet=quiet)
     return replace(specs, known_warnings=tuple(sorted(warnings.digests)))
 
@@ -153,13 +149,11 @@ def _without_moved_endpoints(
     name: str, specs: StackSpecs, present: Sequence[ServiceDetail]
 ) -> Iterator[ServiceSpec]:
     """Yield the services that will be pruned later, but must give up ports or routes now, without these."""
-    asked = [port for spec in specs.services for port in spec.endpoint.ports if port.published_port]
+    asked = PortIndex(port for spec in specs.services for port in spec.endpoint.ports if port.published_port)
     keys = {route_key(route) for spec in specs.services for route in spec.endpoint.routes}
     for spec in _leaving(name, specs, present):
         ports = spec.endpoint.ports
-        kept = tuple(
-            port for port in ports if not any(own.meets(each) for own in port.opened() for each in asked)
-        )
+        kept = tuple(port for port in ports if not any(map(asked.meets, port.opened())))
         routes = tuple(route for route in spec.endpoint.routes if route_key(route) not in keys)
         if (endpoint := replace(spec.endpoint, ports=kept, routes=routes)) != spec.endpoint:
             can_count_errors = any(not route.redirect_host for route in routes)
@@ -183,7 +177,6 @@ def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImag
             if not (specs.maker is StackMaker.COMPOSE and is_dev_cluster(host)):  # there `up` makes them
                 await check_relative_binds(host, name, read.loaded, specs)
             await check_own_volumes(host, specs)
-            await warn_of_external_volumes(host, specs)
             plan = await cluster.deploy_stack(name, specs, resolve, prune=prune, plan=True)
             kept = {step.id for step in plan.steps if step.action is StackAction.KEEP}  # they have no plan
             unchanged = (each for each in await cluster.services() if each.service.id in kept)

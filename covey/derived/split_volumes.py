@@ -4,13 +4,13 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
-from covey.model.missing_data import counted_state
+from covey.model.data_waits import counted_state
 from covey.model.names import listed
+from covey.model.node_names import NodeNames
 from covey.model.objects import Service, Storage, Task
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import MountKind, TaskState
 from covey.model.storage import is_on_file_server, may_hold_data, storage_of, storage_text
-from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SEPARATE, SHARED, most_replicas, spreading_rule
 from covey.model.volumes import has_members, is_common
 
@@ -110,8 +110,8 @@ def split_words(split: Split, names: NodeNames) -> tuple[str, str]:
         fix = "use a volume on a file server"
     else:
         fix = (
-            f"merge their files, run `covey service update --volume-sharing shared {services[0]}`, and choose one "
-            f"copy with `covey volume use {split.storage.volume} --node KEPT --from OTHER`"
+            "merge their files, and choose one copy with "
+            f"`covey volume use {split.storage.volume} --node KEPT --from OTHER`"
         )
     accept = f"`covey service update --volume-sharing separate {services[0]}`"
     return cause, f"{fix}. If separate copies are intended: {accept}"

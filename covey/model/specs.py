@@ -527,12 +527,12 @@ class PortConfig(Spec, frozen=True):
 
 def published_twice(ports: Iterable[PortConfig]) -> PortConfig | None:
     """Return a port that uses the same number on the same address as an earlier one, if there is one."""
-    seen: dict[tuple[Protocol, int], list[PortConfig]] = {}
+    seen: dict[tuple[Protocol, int], set[str]] = {}
     for port in ports:
-        others = seen.setdefault((port.protocol, port.published_port), [])
-        if port.published_port and any(port.meets(other) for other in others):
+        taken, address = seen.setdefault((port.protocol, port.published_port), set()), port.published_address
+        if port.published_port and taken and (not address or address in taken or "" in taken):
             return port
-        others.append(port)
+        taken.add(address)
     return None
 
 
@@ -824,7 +824,7 @@ class NetworkSpec(Spec, frozen=True):
 
 
 class DataWait(Spec, frozen=True):
-    """How long tasks wait for the nodes that have their volumes: in services with one replica, and in all others."""
+    """How long tasks wait for the homes of their volumes: `others_ns` for `separate` replicas, else `single_ns`."""
 
     single_ns: Annotated[int, Option(label="data-wait", bounds=_DATA_WAIT)] = FOREVER_NS
     others_ns: Annotated[int, Option(label="data-wait", bounds=_DATA_WAIT)] = limits.data_wait_ns
@@ -861,8 +861,7 @@ class ClusterSpec(Spec, frozen=True):
 
     Without `address_pools_ipv6`, a pool of unique local addresses is derived from the id of the cluster.
 
-    Clusters that earlier releases created have no `data_wait` until somebody sets it. Their tasks wait for
-    `limits.data_wait_ns`, and leave a drained node at once.
+    A cluster has no `data_wait` until somebody sets it. That means `DataWait()`.
 
     With `autolock`, managers need the unlock key to start. An update turns it off with False; None keeps it as it is.
     An update without `docker` or `routes` keeps these, too.
@@ -910,7 +909,7 @@ class ClusterSpec(Spec, frozen=True):
     encrypt_networks: Annotated[bool | None, Option(since=5, label="--encrypt-networks")] = None
     """Whether every overlay network is encrypted. None: nobody has chosen. An update cannot change it."""
     refuse_risky_changes: Annotated[bool | None, Option(since=7, label="--risky-changes")] = None
-    """Whether a change with a risk is refused unless its caller accepts that. An update with None keeps it."""
+    """Only with False is a change with a risk made that nobody has accepted. An update with None keeps it."""
     strict_confinement: Annotated[bool | None, Option(since=7, label="--confinement")] = None
     """Whether new tasks and build steps are refused what Docker refuses. Clusters of earlier releases have None."""
     over_vpn: Annotated[bool | None, Option(since=9, label="overlay networks that stay in a VPN")] = None

@@ -3,6 +3,8 @@
 import re
 from collections.abc import Iterable, Mapping
 
+from covey import limits
+
 from .objects import Node, Task
 from .specs import Mount, ServiceSpec
 from .states import MountKind, ServiceModeKind
@@ -83,10 +85,9 @@ def folders_label(mounts: Iterable[Mount]) -> str:
     return ":".join(each.target for each in mounts)
 
 
-def claimed_folders(spec: ServiceSpec, current: ServiceSpec | None = None) -> tuple[Mount, ...]:
-    """Return the bind mounts that slots claim like volumes. The `current` spec says which, also for old tasks."""
-    current = current or spec
-    if not (targets := current.labels.get(FOLDERS_LABEL)) or current.canary is not None:
+def claimed_folders(spec: ServiceSpec) -> tuple[Mount, ...]:
+    """Return the bind mounts that a Compose project keeps data in. `covey compose run` must get the services' ones."""
+    if not (targets := spec.labels.get(FOLDERS_LABEL)) or spec.canary is not None:
         return ()
     binds = (
         each for each in spec.task.container.mounts if each.kind is MountKind.BIND and not each.read_only
@@ -95,7 +96,7 @@ def claimed_folders(spec: ServiceSpec, current: ServiceSpec | None = None) -> tu
 
 
 def is_folder(name: str) -> bool:
-    """Tell whether the name of a `VolumeLocation` is the path of one of the `claimed_folders`. No node reports those."""
+    """Tell whether the name of a `Volume` is the path of a folder. No node reports those."""
     return name.startswith("/")
 
 
@@ -157,6 +158,8 @@ def options_fault(options: Mapping[str, str]) -> tuple[str, str] | None:
     for option, value in options.items():
         if option not in ("type", "device", "o") or "\0" in value:
             return option, "is not a volume option; use type, device and o"
+        if len(value.encode()) > limits.volume_option_bytes_max:
+            return option, f"has more than {limits.volume_option_bytes_max} bytes; use a shorter value"
     for option in ("type", "device"):
         if options and not options.get(option):
             example = "type=nfs, device=:/export and o=addr=10.1.0.9"

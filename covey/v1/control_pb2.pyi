@@ -1,3 +1,4 @@
+from covey.v1 import assignments_pb2 as _assignments_pb2
 from covey.v1 import audit_pb2 as _audit_pb2
 from covey.v1 import objects_pb2 as _objects_pb2
 from covey.v1 import specs_pb2 as _specs_pb2
@@ -409,6 +410,20 @@ class ListNodesResponse(_message.Message):
     nodes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Node]
     def __init__(self, nodes: _Optional[_Iterable[_Union[_objects_pb2.Node, _Mapping]]] = ...) -> None: ...
 
+class ReadVolumesRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class ReadVolumesResponse(_message.Message):
+    __slots__ = ("volumes", "bindings")
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    BINDINGS_FIELD_NUMBER: _ClassVar[int]
+    volumes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.StoredVolume]
+    bindings: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Binding]
+    def __init__(self, volumes: _Optional[_Iterable[_Union[_objects_pb2.StoredVolume, _Mapping]]] = ..., bindings: _Optional[_Iterable[_Union[_objects_pb2.Binding, _Mapping]]] = ...) -> None: ...
+
 class ListVolumeLocationsRequest(_message.Message):
     __slots__ = ("name", "node_id")
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -484,7 +499,7 @@ class ListKnownCopiesResponse(_message.Message):
     def __init__(self, copies: _Optional[_Iterable[_Union[KnownCopy, _Mapping]]] = ...) -> None: ...
 
 class KnownCopy(_message.Message):
-    __slots__ = ("id", "volume", "kind", "place", "node_id", "at_ns", "before_ns", "obstacle", "command", "owner_id", "is_live", "is_removed", "is_doubtful", "is_pinned", "also_takes")
+    __slots__ = ("id", "volume", "kind", "place", "node_id", "at_ns", "before_ns", "obstacle", "command", "owner_id", "is_live", "is_removed", "is_doubtful", "is_pinned", "also_takes", "advice")
     ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -500,6 +515,7 @@ class KnownCopy(_message.Message):
     IS_DOUBTFUL_FIELD_NUMBER: _ClassVar[int]
     IS_PINNED_FIELD_NUMBER: _ClassVar[int]
     ALSO_TAKES_FIELD_NUMBER: _ClassVar[int]
+    ADVICE_FIELD_NUMBER: _ClassVar[int]
     id: str
     volume: str
     kind: str
@@ -515,10 +531,11 @@ class KnownCopy(_message.Message):
     is_doubtful: bool
     is_pinned: bool
     also_takes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., volume: _Optional[str] = ..., kind: _Optional[str] = ..., place: _Optional[str] = ..., node_id: _Optional[str] = ..., at_ns: _Optional[int] = ..., before_ns: _Optional[int] = ..., obstacle: _Optional[str] = ..., command: _Optional[str] = ..., owner_id: _Optional[str] = ..., is_live: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., is_pinned: _Optional[bool] = ..., also_takes: _Optional[_Iterable[str]] = ...) -> None: ...
+    advice: _objects_pb2.Advice
+    def __init__(self, id: _Optional[str] = ..., volume: _Optional[str] = ..., kind: _Optional[str] = ..., place: _Optional[str] = ..., node_id: _Optional[str] = ..., at_ns: _Optional[int] = ..., before_ns: _Optional[int] = ..., obstacle: _Optional[str] = ..., command: _Optional[str] = ..., owner_id: _Optional[str] = ..., is_live: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., is_pinned: _Optional[bool] = ..., also_takes: _Optional[_Iterable[str]] = ..., advice: _Optional[_Union[_objects_pb2.Advice, _Mapping]] = ...) -> None: ...
 
 class PlannedMove(_message.Message):
-    __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids", "standby_volumes", "leaves_node", "equal_at_ns")
+    __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids", "standby_volumes", "leaves_node", "equal_at_ns", "marks")
     ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -527,6 +544,7 @@ class PlannedMove(_message.Message):
     STANDBY_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     LEAVES_NODE_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    MARKS_FIELD_NUMBER: _ClassVar[int]
     id: str
     from_node_id: str
     to_node_id: str
@@ -535,7 +553,8 @@ class PlannedMove(_message.Message):
     standby_volumes: _containers.RepeatedScalarFieldContainer[str]
     leaves_node: bool
     equal_at_ns: int
-    def __init__(self, id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ..., standby_volumes: _Optional[_Iterable[str]] = ..., leaves_node: _Optional[bool] = ..., equal_at_ns: _Optional[int] = ...) -> None: ...
+    marks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeMark]
+    def __init__(self, id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ..., standby_volumes: _Optional[_Iterable[str]] = ..., leaves_node: _Optional[bool] = ..., equal_at_ns: _Optional[int] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ...) -> None: ...
 
 class TransferStandbyRequest(_message.Message):
     __slots__ = ("move", "last")
@@ -546,8 +565,10 @@ class TransferStandbyRequest(_message.Message):
     def __init__(self, move: _Optional[_Union[PlannedMove, _Mapping]] = ..., last: _Optional[bool] = ...) -> None: ...
 
 class TransferStandbyResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("directories",)
+    DIRECTORIES_FIELD_NUMBER: _ClassVar[int]
+    directories: _containers.RepeatedCompositeFieldContainer[_assignments_pb2.ReportedVolume]
+    def __init__(self, directories: _Optional[_Iterable[_Union[_assignments_pb2.ReportedVolume, _Mapping]]] = ...) -> None: ...
 
 class PlanVolumeMovesRequest(_message.Message):
     __slots__ = ("names", "from_node_id", "to_node_id", "ruled_out", "standbys_only")
@@ -603,12 +624,14 @@ class RenewVolumeMoveResponse(_message.Message):
     def __init__(self, waits_for: _Optional[str] = ...) -> None: ...
 
 class EndVolumeMoveRequest(_message.Message):
-    __slots__ = ("move", "verified")
+    __slots__ = ("move", "verified", "directories")
     MOVE_FIELD_NUMBER: _ClassVar[int]
     VERIFIED_FIELD_NUMBER: _ClassVar[int]
+    DIRECTORIES_FIELD_NUMBER: _ClassVar[int]
     move: PlannedMove
     verified: bool
-    def __init__(self, move: _Optional[_Union[PlannedMove, _Mapping]] = ..., verified: _Optional[bool] = ...) -> None: ...
+    directories: _containers.RepeatedCompositeFieldContainer[_assignments_pb2.ReportedVolume]
+    def __init__(self, move: _Optional[_Union[PlannedMove, _Mapping]] = ..., verified: _Optional[bool] = ..., directories: _Optional[_Iterable[_Union[_assignments_pb2.ReportedVolume, _Mapping]]] = ...) -> None: ...
 
 class EndVolumeMoveResponse(_message.Message):
     __slots__ = ("complete",)
@@ -617,22 +640,37 @@ class EndVolumeMoveResponse(_message.Message):
     def __init__(self, complete: _Optional[bool] = ...) -> None: ...
 
 class UseVolumeRequest(_message.Message):
-    __slots__ = ("name", "node_id", "from_node_id")
+    __slots__ = ("name", "node_id", "from_node_id", "directories", "alone")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    DIRECTORIES_FIELD_NUMBER: _ClassVar[int]
+    ALONE_FIELD_NUMBER: _ClassVar[int]
     name: str
     node_id: str
     from_node_id: str
-    def __init__(self, name: _Optional[str] = ..., node_id: _Optional[str] = ..., from_node_id: _Optional[str] = ...) -> None: ...
+    directories: _containers.RepeatedCompositeFieldContainer[_assignments_pb2.ReportedVolume]
+    alone: bool
+    def __init__(self, name: _Optional[str] = ..., node_id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., directories: _Optional[_Iterable[_Union[_assignments_pb2.ReportedVolume, _Mapping]]] = ..., alone: _Optional[bool] = ...) -> None: ...
 
 class UseVolumeResponse(_message.Message):
-    __slots__ = ("service_ids", "left")
+    __slots__ = ("service_ids", "left", "from_trash", "warnings")
+    class FromTrashEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     SERVICE_IDS_FIELD_NUMBER: _ClassVar[int]
     LEFT_FIELD_NUMBER: _ClassVar[int]
+    FROM_TRASH_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     service_ids: _containers.RepeatedScalarFieldContainer[str]
     left: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeLocation]
-    def __init__(self, service_ids: _Optional[_Iterable[str]] = ..., left: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ...) -> None: ...
+    from_trash: _containers.ScalarMap[str, str]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, service_ids: _Optional[_Iterable[str]] = ..., left: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ..., from_trash: _Optional[_Mapping[str, str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListRewindsRequest(_message.Message):
     __slots__ = ("services", "volumes")
@@ -719,12 +757,14 @@ class PlanNodeUpdateRequest(_message.Message):
     def __init__(self, update: _Optional[_Union[UpdateNodeRequest, _Mapping]] = ...) -> None: ...
 
 class PlanNodeUpdateResponse(_message.Message):
-    __slots__ = ("services", "warnings")
+    __slots__ = ("services", "warnings", "risk_code")
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    RISK_CODE_FIELD_NUMBER: _ClassVar[int]
     services: _containers.RepeatedCompositeFieldContainer[ServicePlan]
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, services: _Optional[_Iterable[_Union[ServicePlan, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    risk_code: str
+    def __init__(self, services: _Optional[_Iterable[_Union[ServicePlan, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., risk_code: _Optional[str] = ...) -> None: ...
 
 class ServicePlan(_message.Message):
     __slots__ = ("name", "kind", "tasks")
@@ -1103,7 +1143,7 @@ class FieldChange(_message.Message):
     def __init__(self, path: _Optional[str] = ..., before: _Optional[str] = ..., after: _Optional[str] = ...) -> None: ...
 
 class PlanServiceResponse(_message.Message):
-    __slots__ = ("steps", "changes", "warnings", "rollout", "lingering", "notes", "harms")
+    __slots__ = ("steps", "changes", "warnings", "rollout", "lingering", "notes", "harms", "risk_code")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
@@ -1111,6 +1151,7 @@ class PlanServiceResponse(_message.Message):
     LINGERING_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     HARMS_FIELD_NUMBER: _ClassVar[int]
+    RISK_CODE_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[PlanStep]
     changes: _containers.RepeatedCompositeFieldContainer[FieldChange]
     warnings: _containers.RepeatedScalarFieldContainer[str]
@@ -1118,7 +1159,8 @@ class PlanServiceResponse(_message.Message):
     lingering: str
     notes: _containers.RepeatedScalarFieldContainer[str]
     harms: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, steps: _Optional[_Iterable[_Union[PlanStep, _Mapping]]] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., rollout: _Optional[str] = ..., lingering: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., harms: _Optional[_Iterable[str]] = ...) -> None: ...
+    risk_code: str
+    def __init__(self, steps: _Optional[_Iterable[_Union[PlanStep, _Mapping]]] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., rollout: _Optional[str] = ..., lingering: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., harms: _Optional[_Iterable[str]] = ..., risk_code: _Optional[str] = ...) -> None: ...
 
 class ExplainServiceRequest(_message.Message):
     __slots__ = ("target",)
@@ -1332,20 +1374,22 @@ class RollBackStackRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ..., plan: _Optional[bool] = ..., to: _Optional[int] = ..., last_release: _Optional[int] = ...) -> None: ...
 
 class RollBackStackResponse(_message.Message):
-    __slots__ = ("steps", "warnings", "notes", "target", "risks", "skipped")
+    __slots__ = ("steps", "warnings", "notes", "target", "risks", "skipped", "risk_code")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     TARGET_FIELD_NUMBER: _ClassVar[int]
     RISKS_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    RISK_CODE_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[StackStep]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     notes: _containers.RepeatedScalarFieldContainer[str]
     target: int
     risks: _containers.RepeatedScalarFieldContainer[str]
     skipped: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., target: _Optional[int] = ..., risks: _Optional[_Iterable[str]] = ..., skipped: _Optional[_Iterable[str]] = ...) -> None: ...
+    risk_code: str
+    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., target: _Optional[int] = ..., risks: _Optional[_Iterable[str]] = ..., skipped: _Optional[_Iterable[str]] = ..., risk_code: _Optional[str] = ...) -> None: ...
 
 class ListTasksRequest(_message.Message):
     __slots__ = ("service_id", "node_id")

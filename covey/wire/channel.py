@@ -12,11 +12,11 @@ from typing import Any, Self
 from google.protobuf.message import Message
 
 from covey import limits
-from covey.errors import CoveyError, Interrupted
+from covey.errors import CoveyError, Interrupted, InvalidArgument
 from covey.feature_level import FEATURE_LEVEL
 
 from . import tls
-from .metadata import LEVEL, Metadata
+from .metadata import LEVEL, Metadata, MetadataPairs
 from .method import Bidirectional, ClientStream, Method, RequestT, ResponseT, ServerStream, Unary
 from .receiving import received
 
@@ -66,6 +66,10 @@ class Channel:
     def with_metadata(self, metadata: Metadata) -> "Channel":
         """Return this channel with `metadata` added to each call. Closing either closes both."""
         return Channel(self.address, self._channel, metadata, self._own_problem, self._uploads, self._check)
+
+    def adding_metadata(self, pairs: MetadataPairs) -> "Channel":
+        """Return this channel with `pairs` added to the metadata that it has. Closing either closes both."""
+        return self.with_metadata(Metadata((*(self._metadata.sent if self._metadata else ()), *pairs)))
 
     def with_check(self, check: CheckCall) -> "Channel":
         """Return this channel with `check` before each call that has one request. Closing either closes both."""
@@ -145,7 +149,12 @@ class Channel:
         await self.close()
 
     def _channel_for(self, request: Message) -> Any:
-        return self._uploads if request.ByteSize() >= limits.upload_bytes_min else self._channel
+        if (size := request.ByteSize()) > limits.request_bytes_max:
+            raise InvalidArgument(
+                f"the request has {size} bytes, and the maximum is {limits.request_bytes_max}; "
+                "send less at once, for example by splitting a stack"
+            )
+        return self._uploads if size >= limits.upload_bytes_min else self._channel
 
     @property
     def _sent(self) -> tuple[tuple[str, str], ...]:

@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from covey.client.views import ObjectChange, StateChange, StoredObject
 from covey.model.containers.limits_hit import limits_hit
-from covey.model.missing_data import awaited_data, left_data, left_text
+from covey.model.data_reports import awaited_data, left_data, left_text
 from covey.model.names import node_name
 from covey.model.objects import MissingData, Network, Node, Revision, Service, StoredFile, Task
 from covey.model.placement.rebalancing import ended_move
@@ -57,7 +57,6 @@ class EventReader:
     def __init__(self, services: Mapping[str, str], nodes: Mapping[str, str]) -> None:
         self._services = dict(services)
         self._nodes = dict(nodes)
-        self._present_nodes = set(nodes)
 
     def read(self, change: StateChange) -> list[ClusterEvent]:
         """Return the events of a change, in the order in which its objects changed."""
@@ -74,7 +73,6 @@ class EventReader:
                     yield ClusterEvent(at_ns, "service", "run", present.id, present.name, told)
             case Node():
                 self._nodes[present.id] = node_name(present)
-                (self._present_nodes.discard if after is None else self._present_nodes.add)(present.id)
                 yield from _repairs(at_ns, before, present)
             case Task():
                 yield from self._task_events(at_ns, before, after) if after is not None else ()
@@ -114,8 +112,7 @@ class EventReader:
         if awaited is not None and not waited:
             yield self._of_data(at_ns, task, "waiting-for-data", awaited, task.status.err)
         if (left := left_data(task)) is not None and (before is None or left_data(before) is None):
-            text = left_text(left, node_exists=left.node_id in self._present_nodes)
-            yield self._of_data(at_ns, task, "started-without-data", left, text)
+            yield self._of_data(at_ns, task, "started-without-data", left, left_text(left))
         if task.files_left_on and (before is None or not before.files_left_on):
             event = self._task(at_ns, task)
             told = {

@@ -26,19 +26,39 @@ class Preference(Protocol):
         ...
 
 
-class NearDataOfSidecars:
-    """Prefers the nodes with the data of sidecars, also of those that are stopped or would not wait for it."""
+class SuitsNewVolumes:
+    """Prefers the nodes that suit the other services that are to use a new volume."""
 
     def __init__(self) -> None:
         self._nodes: tuple[frozenset[str], ...] = ()
 
     def prepare(self, group: TaskGroup) -> Hashable:
-        """It applies to owners whose sidecars have data."""
-        self._nodes = tuple(each.data_nodes for each in group.sidecars if each.data_nodes)
+        """It applies while such a volume is placed."""
+        self._nodes = group.preferred_nodes[:62]  # each is a bit of the tier
         return self._nodes
 
     def tier(self, info: NodeInfo) -> int:
-        """Count the sidecars whose data a node lacks."""
+        """Each set of nodes counts more than all later ones."""
+        return sum((info.node.id not in ids) << bit for bit, ids in enumerate(reversed(self._nodes)))
+
+
+class NearDataOfSidecars:
+    """Prefers the nodes with the data of sidecars, also of those that are stopped or would not wait for it."""
+
+    def __init__(self) -> None:
+        self._nodes: tuple[frozenset[str], ...] = ()
+        self._closed: frozenset[str] = frozenset()
+
+    def prepare(self, group: TaskGroup) -> Hashable:
+        """It applies to owners whose sidecars have data, or cannot get new volumes everywhere."""
+        self._nodes = tuple(each.data_nodes for each in group.sidecars if each.data_nodes)
+        self._closed = frozenset[str]().union(*(each.closed_nodes for each in group.sidecars))
+        return (self._nodes, self._closed) if self._nodes or self._closed else None
+
+    def tier(self, info: NodeInfo) -> int:
+        """Count the sidecars whose data a node lacks. One on which a sidecar cannot run comes last."""
+        if info.node.id in self._closed:
+            return len(self._nodes) + 1
         return sum(info.node.id not in ids for ids in self._nodes)
 
 
@@ -129,6 +149,7 @@ class PackTightly:
 
 PREFERENCES: tuple[type[Preference], ...] = (
     NearDataOfSidecars,
+    SuitsNewVolumes,
     AvoidFailingNodes,
     AvoidNodesWithConditions,
     AwayFromServices,

@@ -17,7 +17,7 @@ from covey.model.objects import SwitchRecord
 from covey.v1 import backups_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.codec import from_message, to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import BackupsService
 from manager.control.paging import split_pages
 from manager.control.volumes.switch_planner import CallOutcome, SwitchCall, SwitchPlanner
@@ -25,7 +25,7 @@ from manager.control.volumes.switch_records import cancel_switch, find_under_way
 from manager.store.store import Store
 
 from .standby_loop import StandbyLoop
-from .switches import call_promotion, created_times
+from .switches import promote
 
 SWITCH_PLAN_PERIOD_S = 0.05  # while a switch is under way
 IDLE_PERIOD_S = 5.0  # otherwise, for a record whose commit has outlasted its request
@@ -44,7 +44,7 @@ class SwitchServer:
         self._restore = restore
         self._due = asyncio.Event()
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the methods that this class implements."""
         return [
             bind(BackupsService.request_switches, self._request),
@@ -103,8 +103,7 @@ class SwitchServer:
         outcome, progress = CallOutcome(), list[pb.BackupProgress]()
         try:
             if (restore := call.restore) is None:
-                promoted = await call_promotion(self._store, self._standbys(), call.move)
-                outcome = CallOutcome(created_ns=created_times(promoted))
+                outcome = CallOutcome(made=await promote(self._store, self._standbys(), call.move))
             else:
                 request = pb.RestoreBackupsRequest(
                     names=restore.backups, node=restore.node_id, force=restore.force

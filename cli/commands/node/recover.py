@@ -21,6 +21,7 @@ from covey.client.backups import BackupClient
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.derived.recovery_plan import RecoveryPlan
+from covey.errors import FailedPrecondition, NotFound
 from covey.wording.node_recovery import plan_text, question_text, switch_warnings, to_do_text
 
 cancel_option = click.option(
@@ -67,9 +68,15 @@ def recover(
         cancel_recovery(host, planned, node=name)
         return
 
-    async def ask() -> RecoveryPlan:
-        async with connect(host) as cluster:
-            return await BackupClient(cluster.channel).plan_recovery(name, replaced)
+    async def ask(was_removed: bool = False) -> RecoveryPlan:
+        """The managers forget a removed node once nothing is missing from it. Another one may have its name."""
+        try:
+            async with connect(host) as cluster:
+                return await BackupClient(cluster.channel).plan_recovery(name, replaced)
+        except (NotFound, FailedPrecondition) as error:
+            if not (was_removed or (earlier and isinstance(error, NotFound))):
+                raise
+            return RecoveryPlan(name, is_removed=True)
 
     restarts = DependentRestarts(host, spared=no_restart)
     earlier = [] if planned else run(lambda: watch_earlier(host, restarts, node=name))
@@ -77,7 +84,7 @@ def recover(
     if not confirm_plan(plan, restarts, yes=yes, planned=planned):
         return
     failed = run(lambda: carry_out(host, plan))
-    left = run(ask) if _has_work(plan) else plan
+    left = run(lambda: ask(plan.is_removed)) if _has_work(plan) else plan
     is_done = not (failed or left.switches) and all(each.is_note for each in left.steps)
     try:
         with restarts.reporting():

@@ -13,19 +13,22 @@ from covey.client.cluster import ClusterClient
 from covey.client.cluster_images import ClusterImages
 from covey.client.image_lists import find_anywhere
 from covey.client.one_offs import NotStarted, OneOffs
+from covey.client.stored_volumes import read_volumes
 from covey.docker_json.containers import DockerContainerConfig
 from covey.docker_json.parse import decode, no_effect
 from covey.docker_json.parse.one_off_wording import image_defaults, one_off_wording
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import AlreadyExists, InvalidArgument, NotFound
+from covey.model.binding_owners import CLUSTER
 from covey.model.cluster_images import as_tags, has_repo_digest, is_pinned_name
 from covey.model.containers.compose_client import project_of
 from covey.model.images.reference import parse
-from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
+from covey.model.objects import Binding, Volume, binding_id
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, follows_docker, generated_name, on_node
 from covey.model.placement.sidecars import with_owner
 from covey.model.specs import ServiceSpec
+from covey.model.volumes import local_mounts
 from covey.v1.images_pb2 import Image
 
 from ..compose_guard import check_container, check_current_copies, check_project
@@ -71,7 +74,8 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
             check_project(tables, project)
             volumes = {each.name: each.labels for each in await find_volumes(request)}
             check_container(tables, project, spec, volumes)
-            check_current_copies(spec, status.answered_by, await cluster.list_volume_locations())
+            check_current_copies(spec, status.answered_by, (await read_volumes(cluster)).all(Volume))
+        elsewhere = await _volumes_elsewhere(cluster, spec, status.answered_by)
         if spec.task.network_of:
             spec = with_owner(
                 spec, await _owners_id(request, OneOffs(cluster), spec.task.network_of, project)
@@ -80,8 +84,22 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
         container = replace(spec.task.container, image=image.name, image_digest=image.digest)
         spec = replace(spec, task=replace(spec.task, container=container))
         id, warnings = await _prepare(request, OneOffs(cluster), spec, wording, wanted.HostConfig.ConsoleSize)
-    warnings = (*image.warnings, *no_effect.of_container(body), *warnings)
+    warnings = (*image.warnings, *no_effect.of_container(body), *elsewhere, *warnings)
     return json_answer(201, {"Id": id, "Warnings": warnings})
+
+
+async def _volumes_elsewhere(cluster: ClusterClient, spec: ServiceSpec, node_id: str) -> list[str]:
+    """Warn of the names that mean another node's volume to services. A container gets its own node's directory."""
+    texts = list[str]()
+    for name in sorted({each.source for each in local_mounts(spec)}):
+        stored = await read_volumes(cluster, name)
+        binding = stored.get(Binding, binding_id(CLUSTER, name))
+        if binding and (volume := stored.get(Volume, binding.volume_id)) and volume.home != node_id:
+            texts.append(
+                f"volume {name} has its data on node {volume.home_name}, and this container gets other files; to reach "
+                "that data, use `covey run`, which goes to its node"
+            )
+    return texts
 
 
 async def _owners_id(request: LocalRequest, runs: OneOffs, name: str, project: str) -> str:
@@ -124,7 +142,7 @@ async def _prepare(
     if removes:
         hold_until_started(request.host, made.service_id, made.task_id)
     try:
-        left = left_data(await runs.wait_prepared(made.service_id, made.task_id))
+        await runs.wait_prepared(made.service_id, made.task_id)
         if spec.task.container.tty and len(console) == 2 and all(0 < each <= 0xFFFF for each in console):
             await resize_terminal(request, made.task_id, console[0], console[1])
     except BaseException as error:
@@ -135,7 +153,7 @@ async def _prepare(
         if isinstance(error, NotStarted):
             raise start_error(error) from error
         raise
-    return made.service_id, (*made.warnings, *([borrowed_text(left)] if left else []))
+    return made.service_id, made.warnings
 
 
 async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) -> _FoundImage:

@@ -23,7 +23,7 @@ from covey.model.volume_moves import PlannedMove
 from covey.v1 import backups_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.codec import to_message
-from covey.wire.method import Binding, Caller, bind
+from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import BackupsService
 from manager.backups.destination import (
     check_not_paused,
@@ -85,7 +85,7 @@ class SeriesServer:
         self._own = ClusterSeries(store, images)
         self._due = asyncio.Event()
 
-    def bindings(self) -> list[Binding]:
+    def bindings(self) -> list[BoundMethod]:
         """List the RPCs that this server handles."""
         return [
             bind(BackupsService.list_backup_series, self._list_series),
@@ -101,7 +101,7 @@ class SeriesServer:
     async def make_backups(self) -> None:
         """Make the backups that are due, until cancelled. For the leader."""
         attempts = Attempts(self._store, self._access, self._call_node, self._own)
-        await BackupLoop(self._store, self._access, attempts, self._rng, self._due).run()
+        await BackupLoop(self._store, self._access, attempts, self._due).run()
 
     async def _list_series(
         self, request: pb.ListBackupSeriesRequest, caller: Caller
@@ -209,7 +209,7 @@ class SeriesServer:
             lambda draft: (
                 request_cluster_backups(draft, time.time_ns())
                 if request.cluster
-                else request_backups(draft, find_service(draft, request.service), self._rng, time.time_ns())
+                else request_backups(draft, find_service(draft, request.service), time.time_ns())
             )
         )
         self._due.set()

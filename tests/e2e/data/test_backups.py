@@ -16,7 +16,8 @@ from tests.support.data.backups import PASSWORD, plain_restic, restic_frozen
 from tests.support.monitoring.dashboard import run_dashboard
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600), pytest.mark.usefixtures("quick_commands")]
-MOUNT = ("--mount", "source=saved,target=/data")
+# The cluster remembers the backups of earlier tests.
+MOUNT = ("--mount", "source=saved,target=/data", "--accept-risk")
 ON_W1 = ("--constraint", "node.hostname==w1")
 RARELY = "@yearly keep-last=2"
 
@@ -124,7 +125,7 @@ def test_the_last_backup_before_a_restore_stays_and_vanished_files_push_out_none
     shutil.rmtree(files(dev, "w1"))
     assert "have vanished from node w1" in dev.refused("service", "start", "app")
     dev.covey("service", "start", "--empty", "app")
-    dev.until("the problem", lambda: "so its tasks start empty" in dev.covey("cluster", "status"))
+    dev.until("the problem", lambda: "data-left" in dev.covey("cluster", "status", "--format", "json"))
     assert set(listed()) == {last, *after}
     assert save("").partition(":")[0] != last.partition(":")[0]
 
@@ -162,9 +163,7 @@ def test_after_a_restore_has_met_damage_the_next_backup_is_whole(dev: DevCluster
 
 
 @pytest.mark.campaign
-def test_a_series_follows_a_move_and_a_restore_but_not_an_empty_start(
-    dev: DevCluster, root: Path, tmp_path: Path
-) -> None:
+def test_a_series_follows_a_move_but_not_an_empty_start(dev: DevCluster, root: Path, tmp_path: Path) -> None:
     dev.create("app", *MOUNT, "--constraint", "node.role==worker", "--backup", RARELY, dev.tools)
     first = dev.running("app")[0].node
     other = "w1" if first == "w2" else "w2"
@@ -182,7 +181,9 @@ def test_a_series_follows_a_move_and_a_restore_but_not_an_empty_start(
     dev.covey("service", "stop", "app")
     assert "--force replaces it" in dev.refused("backup", "restore", "app")
     dev.covey("volume", "rm", "--force", "--node", "w1", "--node", "w2", "saved")
-    dev.until_none("locations", lambda: dev.call(lambda client: client.list_volume_locations("saved")))
+    dev.until_none(
+        "directories", lambda: [e for e in dev.call(lambda c: c.list_volume_locations("saved")) if e.reported]
+    )
     dev.covey("service", "start", "app")
     empty = dev.covey("backup", "run", "app").partition(":")[0]
     assert empty != name
@@ -193,9 +194,13 @@ def test_a_series_follows_a_move_and_a_restore_but_not_an_empty_start(
     dev.covey("backup", "restore", "--force", good)
     dev.covey("service", "start", "app")
     assert (files(dev, dev.running("app")[0].node) / "rows").read_text() == "good"
-    assert dev.covey("backup", "run", "app").startswith(f"{name}:")
-    dev.covey("backup", "rm", empty)
-    assert [each["name"] for each in dev.rows("backup", "ls")] == [name]
+    assert dev.covey("backup", "run", "app").startswith(f"{empty}:"), "the volume has kept its id"
+    assert "stop it first" in dev.refused("backup", "restore", "--force", "app"), (
+        "and its series is meant now"
+    )
+    dev.covey("backup", "rm", name)
+    (name,) = [each["name"] for each in dev.rows("backup", "ls")]
+    assert name == empty
 
     (tmp_path / "new").write_text("another-long-password\n")
     (tmp_path / "wrong").write_text(f"RESTIC_REPOSITORY={root}\nRESTIC_PASSWORD=another-long-password\n")

@@ -1,10 +1,13 @@
 """A volume that is gone from its node, although nobody has removed it through Covey."""
 
+import json
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
 
+from covey.client.stored_volumes import volumes_named
 from devcluster import nodes
 from tests.support.clusters.dev_cluster import DevCluster
 
@@ -26,6 +29,39 @@ def test_its_task_waits_until_it_is_started_empty(dev: DevCluster) -> None:
     assert not (dev.paths.state("w1") / "volumes/gone").exists()
     dev.covey("service", "start", "--empty", "db")
     assert (dev.paths.state("w1") / "volumes/gone/data").exists()
+
+
+def test_an_older_disk_is_noticed_before_a_task_starts_or_a_backup_is_made(
+    dev: DevCluster, tmp_path: Path
+) -> None:
+    def stamp() -> int:
+        return max(each.stamp for each in dev.call(lambda cluster: volumes_named(cluster, "aged")))
+
+    def copy(source: Path, target: Path) -> None:
+        subprocess.run(["cp", "-a", source, target], check=True, timeout=60)
+
+    def boot_on(name: str, keep_as: str) -> None:
+        nodes.power_loss(dev.paths, "w1")
+        copy(top, tmp_path / keep_as)
+        shutil.rmtree(top)
+        copy(tmp_path / name, top)
+        dev.power_on()
+
+    dev.create("aged", "--mount=source=aged,target=/data", *ON_W1, dev.tools)
+    top = dev.paths.state("w1") / "volumes/aged"
+    dev.covey("exec", "aged", "touch", "/data/old")
+    copy(top, tmp_path / "old")
+    dev.covey("exec", "aged", "touch", "/data/new")
+    dev.covey("service", "restart", "aged")
+    copied = json.loads((tmp_path / "old/volume.json").read_text())["mark"].get("stamp", 0)
+    dev.until("a higher stamp", lambda: stamp() > copied)
+    boot_on("old", keep_as="new")
+    dev.until("it to wait", lambda: "older" in dev.covey("service", "why", "aged"), 120)
+    assert not dev.running("aged")
+    assert "older files" in dev.refused("volume", "backup", "-o", str(tmp_path / "archive"), "aged")
+    boot_on("new", keep_as="refused")
+    dev.until_ready("aged")
+    assert dev.covey("exec", "aged", "ls", "/data").split() == ["new", "old"]
 
 
 @pytest.mark.campaign
@@ -65,9 +101,9 @@ def test_each_way_ends_the_wait_after_a_boot_without_the_volumes(dev: DevCluster
     assert "has no files" in dev.refused("volume", "use", "copied", "--node", "w1")
     shutil.copytree(away / "copied", top / "copied")
     listed = dev.covey("volume", "ls", "--filter", "name=copied")
-    assert "copied.1 (waits)" in listed
+    assert "data of copied.1" in listed
     assert "directory was replaced" in listed
-    assert "Accepted" in dev.covey("volume", "use", "copied", "--node", "w1")
+    assert "is now the active copy" in dev.covey("volume", "use", "copied", "--node", "w1")
     (away / "back").rename(top / "back")
     dev.covey("volume", "restore", "restored", archive)
     dev.covey("volume", "rm", "--force", "--node", "w1", "removed")

@@ -17,9 +17,12 @@ from msgspec.structs import replace
 
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
+from covey.client.stored_volumes import read_volumes
 from covey.errors import CoveyError, Refused
+from covey.model.objects import Binding
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ProxyProtocol, RouteSettings
 from covey.model.states import EndpointState, FileKind, TaskState
+from covey.model.volumes import is_folder
 from devcluster import cluster, cluster_config, members, nodes, queries
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric, default_publish
@@ -261,6 +264,7 @@ class DevCluster:
         self.until("secrets and configs to be removed", lambda: self.call(_remove_files))
         self.until("the nodes to be set back", lambda: self.call(_reset_nodes))
         self.until("volumes to be removed", self._remove_volumes)
+        self._forget_folders()
         if any(any(self.paths.state(node).glob("trash/[0-9]*")) for node in self.config.nodes):
             self.covey("trash", "rm", "--all", "--force")
 
@@ -274,7 +278,7 @@ class DevCluster:
             spec = replace(  # an update keeps what is None
                 wanted.cluster,
                 rebalance_after_ns=wanted.cluster.rebalance_after_ns or 0,
-                refuse_risky_changes=bool(wanted.cluster.refuse_risky_changes),
+                refuse_risky_changes=wanted.cluster.refuse_risky_changes is not False,
                 new_node_routes_denied=bool(wanted.cluster.new_node_routes_denied),
                 routes=replace(wanted.cluster.routes or RouteSettings(), proxy_protocol=ProxyProtocol()),
             )
@@ -290,9 +294,19 @@ class DevCluster:
     def _remove_volumes(self) -> bool:
         """Whether none is left. One that stayed would decide where the tasks of a later test run."""
         found = (each for node in self.config.nodes for each in self.paths.state(node).glob("volumes/[!.]*"))
-        if names := sorted({each.name for each in found}):
+        stored = (
+            e.name for e in self.call(read_volumes).all(Binding) if not is_folder(e.name)
+        )  # also vanished ones
+        if names := sorted({*(each.name for each in found), *stored}):
             self.covey("volume", "rm", "--force", *names)
         return not names
+
+    def _forget_folders(self) -> None:
+        """Have the removed services give up their folders, or a later one of the same name would be refused."""
+        bindings = self.call(read_volumes).all(Binding)
+        for name in sorted({user.service for each in bindings for user in each.users if user.target}):
+            self.covey("service", "create", "-d", "--accept-risk", "--replicas=0", "--name", name, self.tools)
+            self.covey("service", "rm", name)
 
     def _end_mass_silence(self) -> None:
         """For a minute after one, a leader replaces no tasks of nodes that go down. A new one knows nothing of it."""

@@ -60,7 +60,7 @@ class StackStore:
     def __init__(self) -> None:
         self.tables = Tables()
         self.rng = Random(1)
-        change(self.tables, Cluster(id="c"))
+        change(self.tables, Cluster(id="c", volumes_migrated=True))
 
     def deploy(self, wanted: WantedStack) -> Deployment:
         draft = Draft(self.tables)
@@ -95,7 +95,7 @@ class StoreWithDatabase(StackStore):
     def __init__(self) -> None:
         super().__init__()
         (cluster,) = self.tables.all(Cluster)
-        change(self.tables, replace(cluster, feature_level=FEATURE_LEVEL))
+        change(self.tables, replace(cluster, feature_level=FEATURE_LEVEL, volumes_migrated=True))
 
     def up(
         self,
