@@ -58,7 +58,7 @@ def test_docker_run_says_where_the_data_is(dev: DevCluster) -> None:
     dev.covey("service", "create", *job, *MOUNT, dev.tools, "sh", "-c", APPEND)
     done = docker(dev.paths.docker_socket("m1"), "run", "--rm", "-v", "rows:/data", dev.tools, "ls", "/data")
     assert (done.returncode, done.stdout) == (0, "")
-    assert "volume rows is empty on the task's node: its data is on node w2" in done.stderr
+    assert "its data on node w2, and this container gets other files" in done.stderr
     assert rows(dev) == {"w2": 1}
 
 
