@@ -90,7 +90,7 @@ def test_start_first_stops_first_on_a_bind_mount(dev: DevCluster, image: str, tm
     moved = ("--mount-rm", DATA, "--mount-add", mount("link", "/db"), "--env-add", "PGDATA=/db")
     for count, change in enumerate((("--force",), moved, ("--force",), ("--rollback",)), 1):
         add_rows(dev, "db")
-        dev.covey("service", "update", *change, "db", timeout_s=180)
+        dev.covey("service", "update", "--accept-risk", *change, "db", timeout_s=180)
         assert rows(dev, "db") == 20 * count
     log = dev.covey("service", "logs", "db")
     assert "was shut down at" in log
