@@ -312,7 +312,11 @@ def keeping_advice(waits: Waits, wait: WaitForData) -> Iterator[Advice]:
     if volume.operation is not None:
         yield from filter(None, (volume.operation.finish, volume.operation.undo))
     elif node is not None and node.status.state is not NodeState.READY:
-        yield Advice(AdviceKind.START_NODE, node_id=node.id)
+        successors = (
+            e for e in wait.others if e.id != volume.id == e.origin and e.home_name == volume.home_name
+        )
+        if not any(successors):  # else its host has restored the cluster, and is another node since
+            yield Advice(AdviceKind.START_NODE, node_id=node.id)
     elif wait.cause in (WaitCause.HOME, WaitCause.APART) and node is not None:
         if node.spec.availability is not Availability.ACTIVE:
             yield Advice(AdviceKind.ACTIVATE_NODE, node_id=node.id)
@@ -354,7 +358,12 @@ def older_advice(waits: Waits, wait: WaitForData) -> list[Advice]:
 def empty_advice(waits: Waits, wait: WaitForData) -> list[Advice]:
     """Return the empty starts that would end a wait: of the task's service, or of those that write its files."""
     others = sorted({name for each in wait.wants for name in waits.decided_by(each)})
-    services = () if wait.cause in ENDS_BY_ITSELF or waits.is_served(wait) else others or [waits.spec.name]
+    has_choice = wait.cause is WaitCause.IN_DOUBT and choices(waits, wait)
+    services = (
+        ()
+        if wait.cause in ENDS_BY_ITSELF or waits.is_served(wait) or has_choice
+        else others or [waits.spec.name]
+    )
     return [Advice(AdviceKind.START_EMPTY, each) for each in services]
 
 

@@ -153,7 +153,7 @@ def test_the_data_on_the_restoring_host_is_named_with_its_command(tmp_path: Path
             "the task to wait", lambda: any(choice in t.status.err for t in dev.call(lambda c: c.tasks()))
         )
         said = dev.covey("service", "why", "db")
-        assert (choice in said, "--empty" in said) == (True, False)
+        assert (choice in said, "--empty" in said, "hint: start node" in said) == (True, False, False)
         dev.covey(*choice.split()[1:])
         dev.until("the second row", lambda: rows(dev) == {"m1": 2})
 
