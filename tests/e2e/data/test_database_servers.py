@@ -146,7 +146,9 @@ def test_other_names_of_the_files_restarts_and_tools(dev: DevCluster, image: str
 
 @pytest.mark.campaign
 def test_of_two_replicas_on_empty_files_one_runs_also_after_a_reboot(dev: DevCluster, image: str) -> None:
-    error = dev.refused("service", "create", "--name", "db", "--replicas", "2", *ON_NODE, *VOLUME, image)
+    create = ("service", "create", "--name", "db", "--replicas", "2", *ON_NODE, *VOLUME)
+    assert "2 replicas cannot share volume rows" in dev.refused(*create, image)
+    error = dev.refused(*create, "--accept-risk", image)
     assert "already runs the database in volume rows" in error
     (before,) = dev.running("db")
     probe = ("exec", "db", "sh", "-c", "pg_isready -h 127.0.0.1 || :")
