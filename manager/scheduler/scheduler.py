@@ -408,7 +408,7 @@ def _in_slot_of(server: Task, tasks: Iterable[Task], group: TaskGroup, writer: P
         elif writer.left > 0:
             where = "on the file server" if group.volumes and group.volumes.served_mounts else "in its volume"
             text = f"task {group.task_name(server.id)} already runs the database {where}; hint: {OWN_VOLUMES}"
-            writer.explain(task, text, TaskReason.AWAITS_DATABASE)
+            writer.explain(task, text, TaskReason.AWAITS_SERVER)
 
 
 def _only_reads(view: View, key: GroupKey) -> bool:

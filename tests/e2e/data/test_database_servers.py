@@ -149,7 +149,7 @@ def test_of_two_replicas_on_empty_files_one_runs_also_after_a_reboot(dev: DevClu
     create = ("service", "create", "--name", "db", "--replicas", "2", *ON_NODE, *VOLUME)
     assert "2 replicas cannot share volume rows" in dev.refused(*create, image)
     error = dev.refused(*create, "--accept-risk", image)
-    assert "already runs the database in volume rows" in error
+    assert "already runs the database in its volume" in error
     (before,) = dev.running("db")
     probe = ("exec", "db", "sh", "-c", "pg_isready -h 127.0.0.1 || :")
     dev.until("the server to answer", lambda: "accepting" in dev.covey(*probe), 120)

@@ -57,7 +57,7 @@ def test_the_old_task_stops_first_if_either_is_a_server(
     assert not cluster.service(id).update_status.state.unfinished
 
 
-@pytest.mark.parametrize(("runs_server", "reason"), [(True, TaskReason.AWAITS_DATABASE), (False, "")])
+@pytest.mark.parametrize(("runs_server", "reason"), [(True, TaskReason.AWAITS_SERVER), (False, "")])
 def test_a_server_that_was_found_on_a_file_server_gets_no_second_one(runs_server: bool, reason: str) -> None:
     cluster = DataCluster()
     id = cluster.create(db("", NFS))

@@ -86,9 +86,9 @@ def one_per_node(app: ServiceSpec) -> ServiceSpec:
     [
         (spec("app", "replicas=3"), "aaa", ""),
         (spec("app", "replicas=3", sharing="separate"), "abc", ""),
-        (spec("app", "replicas=3", database="postgres"), "a", TaskReason.AWAITS_DATABASE),
-        (spec("app", "replicas=3 image=rabbitmq:4"), "a", TaskReason.AWAITS_DATABASE),
-        (spec("app", "replicas=3", sharing="exclusive"), "a", TaskReason.AWAITS_DATABASE),
+        (spec("app", "replicas=3", database="postgres"), "a", TaskReason.AWAITS_SERVER),
+        (spec("app", "replicas=3 image=rabbitmq:4"), "a", TaskReason.AWAITS_SERVER),
+        (spec("app", "replicas=3", sharing="exclusive"), "a", TaskReason.AWAITS_SERVER),
         (spec("app", "replicas=3", sharing="separate", database="postgres"), "abc", ""),
         (one_per_node(spec("app", "replicas=3")), "a", TaskReason.AWAITS_DATA_FOREVER),
     ],
@@ -107,7 +107,7 @@ def test_a_server_that_its_node_finds_in_the_first_replica_gets_no_second_one() 
     cluster.databases["svc-app"] = "etcd"
     cluster.inspections["svc-app"] = MountInspection((DATA.target,), runs_server=True)
     _, id = site(cluster, spec("app", "replicas=3"))
-    assert [each.status.reason for each in cluster.live(id)] == ["", *[TaskReason.AWAITS_DATABASE] * 2]
+    assert [each.status.reason for each in cluster.live(id)] == ["", *[TaskReason.AWAITS_SERVER] * 2]
 
 
 def test_an_uploaded_database_file_does_not_split_a_shared_volume() -> None:
@@ -182,7 +182,7 @@ def test_a_declared_database_on_a_file_server_gets_one_server() -> None:
     cluster = DataCluster()
     db = cluster.create(spec("db", "replicas=2", NFS, database="mariadb"))
     cluster.run(2)
-    assert [each.status.reason for each in cluster.live(db)] == ["", TaskReason.AWAITS_DATABASE]
+    assert [each.status.reason for each in cluster.live(db)] == ["", TaskReason.AWAITS_SERVER]
 
 
 FIRST = "order=start-first"
