@@ -290,11 +290,17 @@ def freeze_switch(trees: Sequence[CgroupHierarchy], path: str, *, frozen: bool) 
 
 
 def is_frozen(trees: Sequence[CgroupHierarchy], path: str) -> bool:
-    """Whether all processes in cgroup `path` are frozen."""
+    """Whether all processes in cgroup `path` are frozen.
+
+    v1 can miss a process that is just starting another, and stays FREEZING until it is asked again. So this asks again.
+    """
     tree = _freezer(trees)
     name, line = ("cgroup.events", "frozen 1") if tree.v2 else ("freezer.state", "FROZEN")
     with suppress(FileNotFoundError):
-        return line in (_place(tree, path) / name).read_text().splitlines()
+        lines = (_place(tree, path) / name).read_text().splitlines()
+        if "FREEZING" in lines:
+            set_frozen(trees, path, frozen=True)
+        return line in lines
     return False
 
 

@@ -215,6 +215,16 @@ asyncio.run(main())
 
 
 @with_agents
+async def test_a_task_that_keeps_starting_programs_can_be_frozen(a: ContainerBed) -> None:
+    """With cgroup v1, about one request in fifty misses such a task."""
+    id = await start(a, "while :; do /bin/true; done", BOTH)
+    for _ in range(150):
+        async with a.runtime.volumes.holders.frozen(BOTH, 2, 10):
+            assert is_frozen(a, id)
+    await a.runtime.remove(id)
+
+
+@with_agents
 async def test_a_frozen_task_goes_on_if_the_agent_hangs_or_dies(a: ContainerBed) -> None:
     async def hang() -> None:
         async with a.runtime.volumes.holders.frozen(BOTH, 2, 2):
