@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
+from covey.model.binding_owners import owning_slot
 from covey.model.data_waits import awaits_data
 from covey.model.names import node_name
 from covey.model.nodes.conditions import excluding, is_schedulable
@@ -135,6 +136,8 @@ class Waits(WantedVolumes):
 
     def is_served(self, wait: WaitForData) -> bool:
         """Tell whether an empty start would take a sound volume from tasks that run with it, as on a full node."""
+        if wait.cause is WaitCause.APART:
+            return all(map(self._serves_others, wait.wants))
         return (
             wait.cause is WaitCause.HOME
             and all(map(self.can_take, wait.wants[0].volumes))
@@ -146,12 +149,18 @@ class Waits(WantedVolumes):
 
         The service's own tasks do not count where its new constraints exclude them: they wait to be replaced.
         """
-        awaited = ((want, e) for want in wait.wants for e in want.volumes if not _is_down(self.view, e))
+        return any(map(self._runs_with, wait.wants))
+
+    def _serves_others(self, want: Want) -> bool:
+        return want.binding is not None and not owning_slot(want.binding) and self._runs_with(want)
+
+    def _runs_with(self, want: Want) -> bool:
         return any(
             task.desired_state.wants_up
             and (task.service_id != self.service_id or self.allows(volume))
             and self._has_binding(task, want)
-            for want, volume in awaited
+            for volume in want.volumes
+            if not _is_down(self.view, volume)
             for task, _ in mounts_of(self.view, volume, self.view.tasks_on(volume.home))
         )
 
@@ -185,11 +194,14 @@ class Waits(WantedVolumes):
         if not held:
             return None
         lost = [each for each in held if not any(map(self.can_take, each.volumes))]
-        want, homes = (lost or held)[0], common_homes(held) or ()
+        homes = common_homes(held) or ()
+        # Of volumes that lie apart, an empty start leaves those that no other task runs with.
+        wants = lost or [each for each in held if not (homes or self._serves_others(each))] or held
+        want = wants[0]
         volume = min(want.volumes, key=lambda each: (each.home not in homes, each.state not in USABLE))
         others = [each.volumes[0] for each in held if volume.home not in each.homes]
         cause = WaitCause.APART if others and not lost else WaitCause.HOME
-        return WaitForData(cause, volume, want.binding, wants=lost or held, others=others)
+        return WaitForData(cause, volume, want.binding, wants=wants, others=others)
 
     def can_take(self, volume: Volume) -> bool:
         """Tell whether the home of a volume could take a task, if it had the room."""

@@ -373,9 +373,10 @@ class FilesWorld(OperatorWorld):
         """List the volumes and folders that the services of this name have asked for, in any slot."""
         revisions = (each for each in self.history.revisions.values() if each.spec.name == service)
         slots = [
-            RunningContainer(Task(service_id=e.service_id, slot=n), "", e)
+            RunningContainer(Task(service_id=e.service_id, slot=n, node_id=node.id), "", e)
             for e in revisions
             for n in range(4)
+            for node in self.tables.all(Node)
         ]
         return {_name(mount, each) for each in slots for mount in each.revision.spec.task.container.mounts}
 

@@ -104,3 +104,17 @@ def test_a_replica_that_lacks_room_cannot_take_the_volume_from_those_that_run() 
     with pytest.raises(FailedPrecondition, match="other tasks run with volume data, and would lose it too"):
         cluster.start_empty(id)
     assert cluster.running(id) == [running]
+
+
+def test_a_replica_whose_folder_lies_apart_leaves_that_and_not_the_volume_of_those_that_run() -> None:
+    cluster, folder = DataCluster(), Mount(MountKind.BIND, "/srv/uploads", "/uploads")
+    id = cluster.deploy("web", "replicas=2", folder)
+    first, second = (each.node_id for each in sorted(cluster.running(id), key=lambda each: each.slot))
+    assert first != second
+    cluster.update(id, lambda spec: with_mounts(spec, folder, Mount(MountKind.VOLUME, "data", "/data")))
+    cluster.run(5)
+    volume_id = cluster.binding().volume_id
+    cluster.start_empty(id)
+    cluster.run(5)
+    assert (cluster.binding().volume_id, len(set(cluster.where(id)))) == (volume_id, 1)
+    assert len(cluster.running(id)) == 2
