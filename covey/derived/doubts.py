@@ -16,11 +16,13 @@ def unheard_nodes(view: StoredObjects) -> tuple[str, ...]:
 def rivals(volumes: Iterable[Volume], bindings: Iterable[Binding]) -> list[Volume]:
     """Select, of the volumes and bindings of one name, the volumes in doubt that a person must choose from.
 
-    The bound ones come first. They may have been moved to any of the unbound ones. A node's own volume never moves.
+    The bound ones come first, and of those the ones whose ids have turned up elsewhere. They may have been moved to any
+    of the unbound ones. A node's own volume never moves.
     """
     bindings, doubted = list(bindings), [each for each in volumes if each.state is IN_DOUBT]
     bound, movable = {e.volume_id for e in bindings}, {e.volume_id for e in bindings if not is_of_node(e)}
     known, found = [e for e in doubted if e.id in movable], [e for e in doubted if e.id not in bound]
+    known.sort(key=lambda each: all(each.id != other.origin for other in found))
     return [*known, *found] if known and found else []
 
 

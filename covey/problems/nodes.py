@@ -87,7 +87,9 @@ def _best_copy(facts: ProblemFacts, copies: Sequence[Volume], *, is_replaceable:
     """Say in a few words what else there is of the data of one slot. Of several volumes, it is the oldest best copy."""
     others = filter(None, (survivors(facts.copies, each) for each in copies))
     best = [min(found, key=lambda each: bool(each.obstacle)) for found in others]
-    if is_replaceable and all(each.kind != CopyKind.STANDBY for each in best):
+    # A directory that is in place has the member's own files, as on its host after that has joined again.
+    in_place = (e.kind == CopyKind.STANDBY or (e.kind == CopyKind.OLD and not e.obstacle) for e in best)
+    if is_replaceable and not any(in_place):
         return "a member, to be replaced"
     if not best:
         return "no known backup"

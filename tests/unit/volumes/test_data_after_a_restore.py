@@ -5,11 +5,12 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
+from covey.derived.doubts import rivals
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.data_reports import left_data
 from covey.model.data_waits import waits_for_ever
-from covey.model.objects import Node, Object
+from covey.model.objects import Binding, Node, Object, Volume
 from covey.model.specs import ClusterSpec
 from covey.model.states import NodeState, TaskState, VolumeState
 from covey.problems.stored_data import volumes_in_doubt
@@ -241,3 +242,9 @@ def test_other_files_of_the_same_name_are_not_the_first_advice() -> None:
     restore(cluster, backup)
     (text,) = texts_of(volumes_in_doubt, cluster.tables)
     assert text.index(USE_C) < text.index(USE_A)
+
+
+def test_of_separate_volumes_the_one_that_has_turned_up_elsewhere_is_the_first_rival() -> None:
+    one, two, found = (Volume(id, name="data", state=VolumeState.IN_DOUBT) for id in ("one", "two", "found"))
+    bindings = [Binding(owner=f"db/{slot}", volume_id=each.id) for slot, each in enumerate((one, two), 1)]
+    assert rivals([one, two, replace(found, origin="two")], bindings)[:2] == [two, one]

@@ -11,7 +11,9 @@ from covey.model.objects import Advice, SpareCopy
 from covey.model.states import AdviceKind, NodeState, VolumeFault
 from covey.wording.advice import advice_command, advice_text
 from manager.store.draft import Draft
+from tests.support.planners.data_cluster import mount
 from tests.support.planners.moving_cluster import MovingCluster
+from tests.support.planners.problems import problems_of
 
 BACKUP = KnownCopy(kind=CopyKind.BACKUP, at_ns=10**9, advice=Advice(AdviceKind.RESTORE_BACKUP, source="db"))
 
@@ -89,3 +91,18 @@ def test_a_volume_that_has_gone_back_is_offered_no_copy_from_before_it_was_made(
         spare = SpareCopy("a.e", name="data", node_id="a", entry_id="e", files_ns=at_ns, volume_id="earlier")
         (draft := Draft(cluster.tables)).put(spare)
         assert len(ways_back(draft, volume)) == ways
+
+
+def test_a_member_whose_host_has_joined_again_is_not_said_to_need_replacing() -> None:
+    cluster = MovingCluster()
+    cluster.deploy("db", "replicas=3", mount("data-{{.Task.Slot}}"))
+    (name,) = cluster.disks["c"]
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.wait(4)
+    assert "to be replaced" in str(problems_of(cluster))
+    cluster.node("new")
+    cluster.describe("new", feature_level=FEATURE_LEVEL)
+    cluster.disks["new"][name] = cluster.disks["c"][name]
+    cluster.wait(4)
+    (problem,) = (str(each) for each in problems_of(cluster) if "lost for good, run" in str(each))
+    assert f"covey volume use {name} --node new" in problem
