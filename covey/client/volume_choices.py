@@ -63,9 +63,15 @@ async def use_volume(
     """
     request = control_pb2.UseVolumeRequest(name=name, node_id=node.id, from_node_id=from_node_id, alone=alone)
     directories, poll = dict[str, ReportedVolume](), Poll(RETIRE_POLL_S, limits.standby_stall_s)
+
+    async def look() -> None:
+        stored = (await read_volumes(cluster, name)).all(Volume)
+        request.known_version = max((each.meta.version for each in stored), default=0)
+        directories[name] = await _accepted_directory(cluster, node, name)
+
     if node.status.state is NodeState.READY:
         await wait_until_retired(cluster, node, [name])
-        directories[name] = await _accepted_directory(cluster, node, name)
+        await look()
     while True:
         del request.directories[:]
         request.directories.extend(
@@ -80,7 +86,7 @@ async def use_volume(
                 restore = NodeCallRequest(restore_trash=RestoreTrash(id=id, name=each))
                 directories[each] = await _ask(cluster, node, each, restore)
         elif await poll.again():
-            directories[name] = await _accepted_directory(cluster, node, name)
+            await look()
         else:
             raise FailedPrecondition(
                 f"node {node_name(node)} has yet to put volume {listed(sorted(answer.from_trash))} into the trash; "

@@ -640,18 +640,20 @@ class EndVolumeMoveResponse(_message.Message):
     def __init__(self, complete: _Optional[bool] = ...) -> None: ...
 
 class UseVolumeRequest(_message.Message):
-    __slots__ = ("name", "node_id", "from_node_id", "directories", "alone")
+    __slots__ = ("name", "node_id", "from_node_id", "directories", "alone", "known_version")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTORIES_FIELD_NUMBER: _ClassVar[int]
     ALONE_FIELD_NUMBER: _ClassVar[int]
+    KNOWN_VERSION_FIELD_NUMBER: _ClassVar[int]
     name: str
     node_id: str
     from_node_id: str
     directories: _containers.RepeatedCompositeFieldContainer[_assignments_pb2.ReportedVolume]
     alone: bool
-    def __init__(self, name: _Optional[str] = ..., node_id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., directories: _Optional[_Iterable[_Union[_assignments_pb2.ReportedVolume, _Mapping]]] = ..., alone: _Optional[bool] = ...) -> None: ...
+    known_version: int
+    def __init__(self, name: _Optional[str] = ..., node_id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., directories: _Optional[_Iterable[_Union[_assignments_pb2.ReportedVolume, _Mapping]]] = ..., alone: _Optional[bool] = ..., known_version: _Optional[int] = ...) -> None: ...
 
 class UseVolumeResponse(_message.Message):
     __slots__ = ("service_ids", "left", "from_trash", "warnings")

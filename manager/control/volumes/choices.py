@@ -69,15 +69,19 @@ def use_files(
     *,
     from_node_id: str = "",
     directories: Iterable[ReportedVolume] = (),
+    known_version: int = 0,
     alone: bool = False,
 ) -> Choice:
     """Choose the files that a node has under a name. After an error, the draft must be dropped.
 
-    `directories` are what the node has just answered; its reports count for all other names. With `alone`, the other
-    volumes of the tasks stay as they are.
+    `directories` are what the node has just answered; its reports count for all other names. `known_version` is the
+    highest of the name's records before it was asked. With `alone`, the other volumes of the tasks stay as they are.
     """
     require_migrated(draft, _CHOOSING)
     node, slots = find_node(draft, node_id), bound_slots(draft)
+    has_changed = any(0 < known_version < each.meta.version for each in draft.find(Volume, BY_VOLUME, name))
+    if has_changed and not directories_at(draft, node.id, name):  # it may have been retired meanwhile
+        raise InTrash(node_name(node), {name: ""})
     choice = _Chooser(draft, node, directories, now_ns)
     if (chosen := choice.files_of(name)) is None:
         raise choice.no_files(name)

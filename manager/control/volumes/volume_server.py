@@ -99,6 +99,7 @@ class VolumeServer:
                 time.time_ns(),
                 from_node_id=request.from_node_id,
                 directories=listed,
+                known_version=request.known_version,
                 alone=request.alone,
             )
             warnings = check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code)

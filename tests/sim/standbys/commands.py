@@ -22,7 +22,7 @@ from manager.control.volumes.switch_plan import awaits_retirement, plan_switches
 from manager.control.volumes.switch_records import cancel_switch, request_switches
 from manager.standbys.passes import read_standbys
 from manager.store.draft import Draft
-from manager.store.view import BY_BOUND, BY_NAME, BY_NODE
+from manager.store.view import BY_BOUND, BY_NAME, BY_NODE, BY_VOLUME
 from tests.fakes.fake_standbys import FakeStandbys
 from tests.sim.operations.stack import with_constraints
 from tests.sim.standbys.coroutines import sleep
@@ -183,12 +183,12 @@ async def use_other_files(world: "StandbysWorld", leader: StandbyLeader) -> None
         return disk.directory(name)
 
     def use(draft: Draft) -> None:
-        use_files(
-            draft, name, node_id, leader.now_ns(), directories=[listed or ReportedVolume(name, lost=True)]
-        )
+        directories = [listed or ReportedVolume(name, lost=True)]
+        use_files(draft, name, node_id, leader.now_ns(), directories=directories, known_version=version)
         world.rows.on_choice(draft.get(Binding, f":{name}").volume_id, node_id)
 
     await _until(world, lambda: not any(e.retirement for e in leader.view.find(Volume, BY_NODE, node_id)))
+    version = max((each.meta.version for each in leader.view.find(Volume, BY_VOLUME, name)), default=0)
     listed = await leader.on_node(node_id, lambda disk: disk.directory(name))
     world.trace(f"$ volume use {name} --node {node_id}")
     try:

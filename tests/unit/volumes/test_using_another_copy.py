@@ -224,6 +224,16 @@ def test_files_that_are_on_their_way_to_the_trash_are_awaited() -> None:
         cluster.use("c")
 
 
+def test_a_directory_that_was_retired_since_its_node_listed_it_is_not_chosen() -> None:
+    cluster = MovingCluster()
+    cluster.deploy_on_c()
+    version, listed = cluster.location("c").meta.version, cluster.directories("c", ["data"])
+    cluster.move("a")
+    with pytest.raises(InTrash) as refusal:
+        cluster.write(lambda d: use_files(d, "data", "c", 0, directories=listed, known_version=version))
+    assert refusal.value.entries == {"data": ""}
+
+
 @pytest.mark.parametrize("has_id", [True, False])
 def test_older_or_copied_files_are_accepted_in_place_as_another_volume(has_id: bool) -> None:
     cluster = MovingCluster()
