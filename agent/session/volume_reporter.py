@@ -15,7 +15,7 @@ from covey.io.waiting import within
 
 from .events import VolumesListed
 
-LISTING_PAUSE_FACTOR = 3  # of the time that a listing took: so thousands of volumes leave time for tasks
+LISTING_PAUSE_FACTOR = 3  # of a listing's processor time: so thousands of volumes leave time for tasks
 
 log = logging.getLogger(__name__)
 
@@ -29,7 +29,7 @@ async def report_volumes(
     errors = RepeatFilter()
     while True:
         volumes.changed.clear()
-        begun_s, period_s = time.monotonic(), limits.volume_scan_period_s
+        begun_s, period_s = time.process_time(), limits.volume_scan_period_s
         round = read_round()
         try:
             post(VolumesListed(await volumes.report(), round))
@@ -37,5 +37,5 @@ async def report_volumes(
             period_s = limits.task_retry_delay_ms / 1000
             if errors.is_new(str(error)):
                 log.warning("cannot report this node's volumes to the managers: %s", error)
-        await asyncio.sleep(min(LISTING_PAUSE_FACTOR * (time.monotonic() - begun_s), period_s))
+        await asyncio.sleep(min(LISTING_PAUSE_FACTOR * (time.process_time() - begun_s), period_s))
         await within(period_s, volumes.changed.wait())
