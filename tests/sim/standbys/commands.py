@@ -173,13 +173,14 @@ async def copy_to_any_node(world: "StandbysWorld", leader: StandbyLeader) -> Non
 
 async def use_other_files(world: "StandbysWorld", leader: StandbyLeader) -> None:
     """Go back to the files of `notes` that a node has, as `covey/client/volume_choices.py` does."""
-    node_id, name = world.choices.choice(world.agents).name, "notes"
+    node_id, name, entry_id = world.choices.choice(world.agents).name, "notes", ""
 
     def restore(disk: FakeStandbys) -> ReportedVolume:
         entry = next((each for each in disk.trash if each.id == entry_id), None)
         if entry is None or name in disk.volumes:
             raise errors.NotFound("the entry has gone, or another command was faster")
         disk.restore_entry(entry)
+        world.unchosen.add((node_id, name))
         return disk.directory(name)
 
     def use(draft: Draft) -> None:
@@ -188,16 +189,18 @@ async def use_other_files(world: "StandbysWorld", leader: StandbyLeader) -> None
         world.rows.on_choice(draft.get(Binding, f":{name}").volume_id, node_id)
 
     await _until(world, lambda: not any(e.retirement for e in leader.view.find(Volume, BY_NODE, node_id)))
-    version = max((each.meta.version for each in leader.view.find(Volume, BY_VOLUME, name)), default=0)
-    listed = await leader.on_node(node_id, lambda disk: disk.directory(name))
-    world.trace(f"$ volume use {name} --node {node_id}")
-    try:
-        await leader.update(use)
-    except InTrash as refusal:
-        entry_id = refusal.entries[name]
-        listed = await leader.on_node(node_id, restore)
-        await leader.update(use)
-        world.seen["choice from the trash"] += 1
+    for _ in range(5):
+        version = max((each.meta.version for each in leader.view.find(Volume, BY_VOLUME, name)), default=0)
+        listed = await leader.on_node(node_id, restore if entry_id else lambda disk: disk.directory(name))
+        world.trace(f"$ volume use {name} --node {node_id}")
+        try:
+            await leader.update(use)
+        except InTrash as refusal:
+            entry_id = refusal.entries[name]
+        else:
+            world.seen["choice from the trash"] += bool(entry_id)
+            world.unchosen.discard((node_id, name))
+            return
 
 
 async def _wait(world: "StandbysWorld", leader: StandbyLeader, move: PlannedMove) -> None:

@@ -83,6 +83,9 @@ class StandbysWorld(OperatorWorld):
         self.promises, self.rows = [_Starts(self)], RowChecker(self)
         self.leaders = list[StandbyLeader]()
         self._complete = set[str]()  # the volumes that had a complete standby before the last commit
+        self.unchosen = set[
+            tuple[str, str]
+        ]()  # by node: what an interrupted `volume use` has taken from the trash
         faults = self.faults
         faults.interval_ms = self.choices.choice((3_000, 7_000, 14_000))
         faults.kinds += [self._lose_power, self._lose_power, self._cut_off, faults.heal]
@@ -248,7 +251,8 @@ class StandbysWorld(OperatorWorld):
             sources = {each.volume for each in statuses if each.source_node_id == agent.name}
             standbys = {each.volume for each in statuses if each.node_id == agent.name}
             held = {name for name, snapshots in node.snapshots.items() if snapshots}
-            if (node.volumes.keys(), node.standbys.keys(), held) != (sources, standbys, sources | standbys):
+            volumes = {e for e in node.volumes if e in sources or (agent.name, e) not in self.unchosen}
+            if (volumes, node.standbys.keys(), held) != (sources, standbys, sources | standbys):
                 return f"{agent.name} has the volumes {[*node.volumes]}, standbys {[*node.standbys]} and snapshots {held}"
         return ""
 
