@@ -171,9 +171,9 @@ async def copy_to_any_node(world: "StandbysWorld", leader: StandbyLeader) -> Non
     )
 
 
-async def use_other_files(world: "StandbysWorld", leader: StandbyLeader) -> None:
+async def use_other_files(world: "StandbysWorld", leader: StandbyLeader, node_id: str = "") -> None:
     """Go back to the files of `notes` that a node has, as `covey/client/volume_choices.py` does."""
-    node_id, name, entry_id = world.choices.choice(world.agents).name, "notes", ""
+    node_id, name, entry_id = node_id or world.choices.choice(world.agents).name, "notes", ""
 
     def restore(disk: FakeStandbys) -> ReportedVolume:
         entry = next((each for each in disk.trash if each.id == entry_id), None)

@@ -214,7 +214,7 @@ class StandbysWorld(OperatorWorld):
             away.boot()
 
     def _mend(self) -> str:
-        """Undo drains and constraints, ask for all standbys, and reunite the volumes of `db`."""
+        """Undo drains and constraints, ask for all standbys, and finish the commands that were interrupted."""
 
         def change(draft: Draft) -> None:
             for agent in self.agents:
@@ -231,6 +231,10 @@ class StandbysWorld(OperatorWorld):
         if self.rows.partial_ns and nodes["rows"] != nodes["uploads"]:
             self._begin(partial(commands.reunite, node_id=nodes["uploads"]))
             return "the volumes of db are on two nodes"
+        for node_id, name in sorted(self.unchosen):
+            if name in self.nodes[node_id].volumes and nodes[name] != node_id:
+                self._begin(partial(commands.use_other_files, node_id=node_id))
+                return "an interrupted `volume use` is repeated"
         return ""
 
     def _problem(self) -> str:
@@ -251,8 +255,7 @@ class StandbysWorld(OperatorWorld):
             sources = {each.volume for each in statuses if each.source_node_id == agent.name}
             standbys = {each.volume for each in statuses if each.node_id == agent.name}
             held = {name for name, snapshots in node.snapshots.items() if snapshots}
-            volumes = {e for e in node.volumes if e in sources or (agent.name, e) not in self.unchosen}
-            if (volumes, node.standbys.keys(), held) != (sources, standbys, sources | standbys):
+            if (node.volumes.keys(), node.standbys.keys(), held) != (sources, standbys, sources | standbys):
                 return f"{agent.name} has the volumes {[*node.volumes]}, standbys {[*node.standbys]} and snapshots {held}"
         return ""
 
