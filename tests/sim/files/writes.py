@@ -179,6 +179,8 @@ class Ledger:
         if data.chosen_host == to.host != data.place.host:
             return "volume use"
         apart = {other.service for other, each in self.held.items() if each == Held(data, False)}
+        if not key.slot:  # a global service is not the earlier one of its name
+            apart.discard(key.service)
         services = data.may_leave.keys() - apart if self._is_sharer(key) else [key.service]
         return min((data.may_leave[each] for each in services if each in data.may_leave), default="")
 
