@@ -432,6 +432,8 @@ class Agent:
                 self._spawn(runner.probe(effect), f"probe {task_id}")
             case task_events.InspectVolumes(task_id):
                 self._spawn(runner.inspect_volumes(effect), f"inspect {task_id}")
+            case task_events.ScanPorts(task_id):
+                self._spawn(runner.scan_ports(effect), f"scan ports {task_id}")
             case task_events.WatchContainer(task_id):
                 self._spawn(runner.watch(task_id), f"watch {task_id}")
             case task_events.UpdateResolver(resolver):

@@ -37,7 +37,10 @@ class Upstream(FeedMessage, frozen=True):
 
 
 class OwnNames(FeedMessage, frozen=True):
-    """Names that give a container its own `addresses` instead of its service's virtual ones, so that it can bind them."""
+    """Names that give a container its own `addresses` instead of its service's virtual ones, so that it can bind them.
+
+    Until its endpoint is active, all names of its service do that, also without `names`.
+    """
 
     service_id: str
     names: tuple[str, ...]

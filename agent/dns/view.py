@@ -30,6 +30,7 @@ class DnsView:
         self._own: dict[
             bytes, tuple[int, bytes, OwnNames]
         ] = {}  # with the network's index, and the name in its zone
+        self._own_by_network = {each.network_id: each.own for each in resolver.networks if each.own}
         for index, network in enumerate(resolver.networks):
             if network.own is not None:
                 for name in network.own.names:
@@ -39,6 +40,8 @@ class DnsView:
     def lookup(self, name: bytes) -> Records | None:
         """The records of `web` or `web.NETWORK`, given as a lower-case wire name."""
         if self._own and name in self._own and (own := self._own_records(name)):
+            return own
+        if self._own_by_network and (own := self._records_before_active(name)):
             return own
         if name.endswith(self._suffixes):
             for zone, _, wire, stack in self._zones_for(name):
@@ -50,6 +53,19 @@ class DnsView:
                 found = self._zones.get(network_id)
                 if found is not None and (records := found.lookup(name, stack)) is not None:
                     return records
+        return None
+
+    def _records_before_active(self, name: bytes) -> Records | None:
+        """The container's own addresses, if this is a name of its service that does not lead to it yet."""
+        zones = ((self._zones.get(id), own) for id, own in self._own_by_network.items())
+        if all(zone is None or zone.is_active(own.service_id, self.resolver.task_id) for zone, own in zones):
+            return None
+        for zone, _, wire, stack in self._zones_for(name):
+            if zone.lookup(wire, stack) is not None:
+                own = self._own_by_network.get(zone.network_id)
+                if own is None or not zone.is_name_of(own.service_id, wire, stack):
+                    return None
+                return Records.of(tuple(map(ip_address, own.addresses)), limits.dns_ttl_tasks_s)
         return None
 
     def _own_records(self, name: bytes) -> Records | None:

@@ -102,6 +102,14 @@ class Zone:
         owners = self._owners.owners(name)
         return bool(owners) and owners[0].rank is NamePriority.SERVICE
 
+    def is_active(self, service_id: str, task_id: str) -> bool:
+        """Whether the names of a service lead to this task."""
+        return any(self._tasks[id].row.task_id == task_id for id in self._active.get(service_id, ()))
+
+    def is_name_of(self, service_id: str, name: bytes, stack: str) -> bool:
+        """Whether this wire name is the name or an alias of this service alone; with a `stack`, among its services."""
+        return {(each.id, each.tasks) for each in self._owners_in(stack, name)} == {(service_id, False)}
+
     def virtual(self, service_id: str) -> Records:
         """The virtual addresses of a service, if it has any."""
         service = self._services.get(service_id)

@@ -32,12 +32,12 @@ from .io.apply_plan import apply_plan
 from .io.audit import AuditExclusions, audit_namespaces
 from .io.conntrack_cleaner import ConntrackCleaner
 from .io.host_monitor import HostMonitor
-from .io.inbound_connections import wait_drained
+from .io.inbound_connections import listeners, wait_drained
 from .io.netns_channels import NetnsChannels
 from .io.observe import macvlan_parents, observe_host, observe_node, with_sysctls
 from .io.port_reservations import HostPorts
 from .io.routing import observe_routing
-from .networks import NO_PROCESSES, NetworkFault, Networks, Sandbox
+from .networks import NO_PROCESSES, Listener, NetworkFault, Networks, Sandbox
 from .reconcile_state import Attempt, Phase, ReconcileState, netns_of_sandboxes, require_data_address
 from .self_managed import as_built
 from .settings import NetworkSettings
@@ -142,6 +142,10 @@ class NetlinkNetworks:
                 self._monitor.check_rule_order()
 
         await self._run(work)
+
+    async def listeners(self, pid: int) -> tuple[Listener, ...]:
+        """See `Networks.listeners`."""
+        return await asyncio.to_thread(listeners, pid)
 
     async def wait_drained(self, pid: int) -> None:
         """See `Networks.wait_drained`."""

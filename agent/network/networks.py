@@ -5,7 +5,8 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Protocol
+from ipaddress import IPv4Address, IPv6Address
+from typing import NamedTuple, Protocol
 
 from agent.audit_result import AuditResult
 from covey.errors import CoveyError
@@ -16,6 +17,13 @@ from covey.model.objects import Endpoint, Network, NetworkRepair, Subnet
 from covey.model.specs import PortConfig
 
 NO_PROCESSES: Mapping[str, PinnedProcess] = {}
+
+
+class Listener(NamedTuple):
+    """A TCP socket that accepts connections."""
+
+    address: IPv4Address | IPv6Address
+    port: int
 
 
 class NetworkFault(CoveyError):
@@ -116,6 +124,10 @@ class Networks(Protocol):
 
     async def leave_alone(self, task_id: str) -> None:
         """Make the task's namespace `self_managed`. No error if it is not here."""
+        ...
+
+    async def listeners(self, pid: int) -> tuple[Listener, ...]:
+        """The listening sockets in the network namespace of process `pid`; none if the process has ended."""
         ...
 
     async def wait_drained(self, pid: int) -> None:

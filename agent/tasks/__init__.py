@@ -13,7 +13,8 @@ So a task has at most one action under way. States only rise:
     ACCEPTED -> PREPARING -> READY -> STARTING -> RUNNING -> COMPLETE | FAILED
     a failure before STARTING is REJECTED; a task that is told to stop becomes SHUTDOWN
 
-A container with a health check stays in STARTING until it is healthy. If it becomes unhealthy, the agent reports that,
+A container with a health check stays in STARTING until it is healthy, and one without until it listens
+(`port_scans.py`). If it becomes unhealthy, the agent reports that,
 then stops the container, and the task fails. So it does with any container whose conmon has died. A running task that is
 to stop is drained first (`draining.py`). For a container of Docker's API, health is only shown (`OneOffRun.health`).
 

@@ -1,7 +1,7 @@
 """Builds the actions of tasks: fills in everything that is needed to perform them."""
 
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -33,6 +33,7 @@ from .events import (
     SignalContainer,
     StartContainer,
     UpdateContainer,
+    UpdateResolver,
 )
 from .fixed_addresses import held_addresses
 from .lifecycle import ActionKind, Goal
@@ -216,6 +217,14 @@ class ActionBuilder:
         record.allow_from, record.closed = sandbox.allow_from, sandbox.closed
         return dataclasses.replace(sandbox, host_ports=()) if drains else sandbox
 
+    def resolver_updates(self) -> Iterator[UpdateResolver]:
+        """Give the node's name servers to the containers that use them."""
+        for record in self.records.values():
+            if record.goal < Goal.STOP and record.network_exists and record.netns:
+                resolver = self.resolver(record, self.sandbox(record, complete=False))
+                if resolver is not None and any(each.from_node for each in resolver.upstreams):
+                    yield UpdateResolver(resolver)
+
     def resolver(self, record: TaskRecord, sandbox: Sandbox) -> Resolver | None:
         """The DNS resolver of the task's container; None if it uses the node's own name servers, or none."""
         if sandbox.loopback_only or self.shares_network(record):
@@ -224,11 +233,7 @@ class ActionBuilder:
         resolver = build_resolver(sandbox, record.netns, revision.spec.task.container, self.node)
         if stack := stack_of(revision.spec.labels):
             resolver = replace(resolver, stack=stack)
-        return (
-            with_own_names(resolver, sandbox, revision, self.node)
-            if follows_docker(revision.spec)
-            else resolver
-        )
+        return with_own_names(resolver, sandbox, revision, self.node)
 
 
 def awaits_credentials(assignments: AssignmentCache, record: TaskRecord) -> bool:

@@ -15,7 +15,9 @@ from covey.errors import InvalidArgument
 from covey.ids import SHORT_LENGTH
 from covey.model.address import HOST_GATEWAY
 from covey.model.objects import Revision
+from covey.model.one_offs import follows_docker
 from covey.model.specs import ContainerSpec, DnsConfig, GenericResource, LogConfig
+from covey.model.states import ServiceModeKind
 
 _LOCAL = "127.0.0.1\tlocalhost\n"
 _LOCAL_IPV6 = """\
@@ -157,12 +159,20 @@ def build_resolver(sandbox: Sandbox, netns: str, spec: ContainerSpec, node: Node
 
 
 def with_own_names(resolver: Resolver, sandbox: Sandbox, revision: Revision, node: NodeFacts) -> Resolver:
-    """Let the name and aliases of a single container resolve, inside it, to its own addresses, as with Docker."""
-    aliases = {each.target: each.aliases for each in revision.spec.task.networks}
+    """Let the names of a container resolve, inside it, to its own addresses, as with Docker.
+
+    Those of a single container always do. Those of a service of one replica do until they lead to its task anyway.
+    """
+    spec = revision.spec
+    is_alone = spec.mode.kind is ServiceModeKind.REPLICATED and spec.mode.replicas == 1 and not spec.one_off
+    if not (is_alone or follows_docker(spec)):
+        return resolver
+    aliases = {each.target: each.aliases for each in spec.task.networks}
+    names = (spec.name, revision.service_id[:SHORT_LENGTH])
     own = {
         each.network.id: OwnNames(
             revision.service_id,
-            (revision.spec.name, revision.service_id[:SHORT_LENGTH], *aliases.get(each.network.id, ())),
+            () if is_alone else (*names, *aliases.get(each.network.id, ())),
             tuple(a for a in each.endpoint.addresses if node.ipv6 or family_of(a) is Family.IPV4),
         )
         for each in sandbox.attachments

@@ -14,10 +14,10 @@ from agent.dns.feed import Resolver
 from agent.health.check import Check
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import LocalImage
-from agent.network.networks import Sandbox
+from agent.network.networks import Listener, Sandbox
 from agent.runtime.runtime import HOST_NETNS, Container, Exit, ObservedContainer
 from covey.model.assignments import Assignments, AssignmentSet, TaskReport
-from covey.model.objects import LimitsHit, MountInspection, Network, TaskStatus, Timeline
+from covey.model.objects import LimitsHit, MountInspection, Network, PortScan, TaskStatus, Timeline
 from covey.model.reasons import TaskReason
 from covey.model.specs import RegistryAuth, Resources
 from covey.model.states import HealthState, PullPolicy
@@ -95,6 +95,7 @@ class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     kept_unhealthy: bool = False  # likewise
     database: str | None = None  # likewise
     inspection: MountInspection | None = None  # likewise
+    ports: PortScan | None = None  # likewise
 
 
 class FailureKind(Enum):
@@ -219,6 +220,13 @@ class VolumesInspected(Struct, frozen=True):
     servers: tuple[ServerFiles, ...] = ()
 
 
+class PortsScanned(Struct, frozen=True):
+    """The result of ScanPorts; None if the sockets could not be read."""
+
+    task_id: str
+    listeners: tuple[Listener, ...] | None
+
+
 class WritesScanned(Struct, frozen=True):
     """Of the targets in the status of a running task, only these are still unwritten."""
 
@@ -270,6 +278,7 @@ Event = (
     | Starvation
     | StopPlanned
     | VolumesInspected
+    | PortsScanned
     | WritesScanned
     | NetworkReady
     | TasksWithdrawn
@@ -419,6 +428,13 @@ class InspectVolumes(Struct, frozen=True):
     use: VolumeUse
 
 
+class ScanPorts(Struct, frozen=True):
+    """Read on which ports a running container listens; answered by PortsScanned."""
+
+    task_id: str
+    pid: int
+
+
 class ReportStatus(Struct, frozen=True):
     """Send the task's status to the managers."""
 
@@ -487,6 +503,7 @@ Effect = (
     | CancelAction
     | WatchContainer
     | InspectVolumes
+    | ScanPorts
     | Probe
     | ReportStatus
     | ForgetStatus

@@ -124,6 +124,7 @@ class Situation(Struct, frozen=True, gc=False, kw_only=True):
     volumes_free: bool = True  # no task that has to end first has a volume that it writes to
     files_in_use: bool = False  # another container of its one-off task has not ended
     awaits_owner: bool = False  # it is a sidecar, and its owner is not up
+    awaits_port: bool = False  # it has no health check, and does not listen yet
     has_sidecars: bool = False  # containers of other tasks are in its network
     outdated: bool = False  # the networks or limits of its one-off task may have changed
     address: AddressPhase = AddressPhase.SETTLED
@@ -149,6 +150,7 @@ class LifecycleRule(Struct, frozen=True):
     volumes_free: bool | None = None
     files_in_use: bool | None = None
     awaits_owner: bool | None = None
+    awaits_port: bool | None = None
     has_sidecars: bool | None = None
     outdated: bool | None = None
     address: AddressPhase | None = None
@@ -172,6 +174,7 @@ class LifecycleRule(Struct, frozen=True):
             and (self.volumes_free is None or now.volumes_free is self.volumes_free)
             and (self.files_in_use is None or now.files_in_use is self.files_in_use)
             and (self.awaits_owner is None or now.awaits_owner is self.awaits_owner)
+            and (self.awaits_port is None or now.awaits_port is self.awaits_port)
             and (self.has_sidecars is None or now.has_sidecars is self.has_sidecars)
             and (self.outdated is None or now.outdated is self.outdated)
             and (self.address is None or now.address is self.address)
@@ -263,7 +266,7 @@ TABLE: tuple[LifecycleRule, ...] = (
     Rule(TO_RUN, READY, UP, EnterState(S.STARTING)),
     Rule(TO_RUN, READY, CREATED, Wait()),
     Rule(TO_RUN, STARTING, CREATED, ActionKind.START),
-    Rule(TO_RUN, STARTING, UP, EnterState(S.RUNNING), health=WELL),
+    Rule(TO_RUN, STARTING, UP, EnterState(S.RUNNING), health=WELL, awaits_port=False),
     # The task runs until its container exits.
     Rule(TO_RUN, STARTED, UP, Wait()),
     Rule(TO_RUN, STARTED, EXITED, EnterExitState()),

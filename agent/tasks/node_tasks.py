@@ -15,7 +15,8 @@ from agent.health.monitor import HealthMonitor
 from covey import limits
 from covey.errors import Refused, Unavailable
 from covey.model.assignments import Assignments, TaskReport
-from covey.model.objects import Network, Revision, Task, TaskStatus, Timeline
+from covey.model.objects import Network, Revision, Task
+from covey.model.reasons import TaskReason
 from covey.model.services.timeline import Stage
 from covey.model.states import HealthState, TaskState
 from covey.statemachine import StateMachine, Tick
@@ -42,6 +43,7 @@ from .events import (
     NetworkReady,
     NetworkUnassigned,
     PauseChanged,
+    PortsScanned,
     ProcessesKilled,
     PullDelayed,
     RemoveOrphans,
@@ -53,7 +55,6 @@ from .events import (
     StopPlanned,
     TasksWithdrawn,
     ThrottlingChanged,
-    UpdateResolver,
     VolumesInspected,
     WallClock,
     WatchContainer,
@@ -71,7 +72,8 @@ from .lifecycle import (
     next_step,
 )
 from .one_offs import files_are_in_use, may_be_changed_by, new_run
-from .restore import grace_period_ms, recover_records
+from .port_scans import PortScans
+from .restore import new_record, recover_records
 from .sidecars import NodeSidecars
 from .task_record import NO_MONITOR, START_STAGES, TaskRecord
 from .volume_exclusion import VolumeWaits
@@ -98,6 +100,7 @@ class NodeTasks:
     now_ns: int = 0
     _wakeups: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])
     _volumes: VolumeWaits = field(default_factory=VolumeWaits)
+    _ports: PortScans = field(default_factory=PortScans)
     _awaiting_files: set[str] = field(default_factory=set[str])
     _sidecars: NodeSidecars = field(default_factory=NodeSidecars)
     _effects: list[Effect] = field(default_factory=list[Effect])
@@ -106,8 +109,8 @@ class NodeTasks:
     def wake_ms(self) -> int | None:
         """When the next Tick is needed; None if only an event can change anything."""
         times = [at_ms for at_ms, _ in self._wakeups[:1]]
-        times += [ms for ms in (self.checks.wake_ms, self._volumes.wake_ms(self.now_ms)) if ms is not None]
-        return min(times, default=None)
+        others = self.checks.wake_ms, self._ports.wake_ms, self._volumes.wake_ms(self.now_ms)
+        return min(times + [ms for ms in others if ms is not None], default=None)
 
     @property
     def _builder(self) -> ActionBuilder:
@@ -160,6 +163,8 @@ class NodeTasks:
                 self._probe_finished(event)
             case VolumesInspected(task_id):
                 self._volumes_inspected(event, self.records.get(task_id))
+            case PortsScanned():
+                self._ports_scanned(event)
             case ResolvConfRead(text):
                 self._follow_resolv_conf(text)
         return self._finish_step()
@@ -178,6 +183,7 @@ class NodeTasks:
         for record in self._volumes.inspections.note_shared_files(self.records):
             self._save_and_report(record)
         self._effects += self._volumes.inspections.due(self.records, self.now_ms)
+        self._effects += self._ports.due(self.records, self.now_ms)
         self._effects += self.checks.due_probes(self.now_ms)
         effects, self._effects = self._effects, []
         return effects
@@ -202,8 +208,7 @@ class NodeTasks:
 
     def _withdrawn(self, task_ids: Iterable[str]) -> None:
         for task_id in task_ids:
-            record = self.records.get(task_id)
-            if record is not None:
+            if (record := self.records.get(task_id)) is not None:
                 record.drain.withdrawn = True
                 self._advance(record)
 
@@ -216,13 +221,8 @@ class NodeTasks:
         if node == self.node or not node.upstreams:
             return
         old, self.node = self.node, node
-        if node.upstreams == old.upstreams:
-            return
-        for record in self.records.values():
-            if record.goal < Goal.STOP and record.network_exists and record.netns:
-                resolver = self._builder.resolver(record, self._builder.sandbox(record, complete=False))
-                if resolver is not None and any(each.from_node for each in resolver.upstreams):
-                    self._effects.append(UpdateResolver(resolver))
+        if node.upstreams != old.upstreams:
+            self._effects += self._builder.resolver_updates()
 
     def _follow_allow_list(self, record: TaskRecord) -> None:
         """Tell the networks if who may connect has changed. While it is being attached, that has to wait."""
@@ -254,6 +254,7 @@ class NodeTasks:
             self._take_task(task)
         for record in self.records.values() if message.changed.revisions else ():
             self._follow_allow_list(record)
+            self._ports.watch(record, self.assignments, self.now_ms)
         if message.full:
             self._report_what_managers_missed()
 
@@ -289,13 +290,7 @@ class NodeTasks:
         self._raise_goal(record, goal_of(task.desired_state))
 
     def _add_task(self, task: Task) -> None:
-        status = task.status if task.status.state >= S.ASSIGNED else TaskStatus(state=S.ASSIGNED)
-        record = TaskRecord(task, goal_of(task.desired_state), status)
-        if status.state is S.ASSIGNED:
-            record.timeline = Timeline(begun_at_ns=self.now_ns)
-        record.grace_ms = grace_period_ms(self.assignments.revisions.get(task.revision_id))
-        record.drain.update(self.assignments, task)
-        record.one_off = new_run(self.assignments.revisions.get(task.revision_id), self.records.values())
+        record = new_record(self.assignments, task, self.records.values(), self.now_ns)
         self.records[task.id] = record
         self._sidecars.add(record)
         self._effects.append(SaveRow("local", task.id, record.saved_state))
@@ -384,11 +379,12 @@ class NodeTasks:
 
     def _enter_state(self, record: TaskRecord, state: TaskState) -> None:
         assert state > record.status.state, f"{record.task.id}: {record.status.state!r} to {state!r}"
+        has_waited = record.health is HealthState.HEALTHY or record.status.reason == TaskReason.AWAITS_PORT
         record.status = record.status_of(state, self.now_ns)
         record.attempts = 0
         if state is S.STARTING:
             record.reach(Stage.RELEASED, self.now_ns)
-        elif state is S.RUNNING and record.health is HealthState.HEALTHY:
+        elif state is S.RUNNING and has_waited:
             record.reach(Stage.HEALTHY, self.now_ns)
             self._volumes.inspections.request(record.task.id, self.now_ms)
         elif state.terminal:
@@ -503,6 +499,7 @@ class NodeTasks:
         task_id, check = record.task.id, record.check
         self._effects.append(WatchContainer(task_id))
         self._volumes.inspections.watch(record, self.now_ms)
+        self._ports.watch(record, self.assignments, self.now_ms)
         if check is None or record.goal >= Goal.STOP or record.health is HealthState.UNHEALTHY:
             return
         if taken_over:
@@ -513,6 +510,12 @@ class NodeTasks:
         self.checks.follow_load(record.task, self.now_ms)
 
     # --- health ----------------------------------------------------------------------------------------
+
+    def _ports_scanned(self, event: PortsScanned) -> None:
+        if self._ports.finish(event, self.records, self.assignments, self.now_ms):
+            self._save_and_report(self.records[event.task_id])
+        elif (record := self.records.get(event.task_id)) and not record.awaits_port:
+            self._advance(record)
 
     def _probe_finished(self, event: ProbeFinished) -> None:
         monitor = self.checks.handle_result(event, self.now_ms)
@@ -546,8 +549,7 @@ class NodeTasks:
         self._advance(record)
 
     def _monitor_ended(self, task_id: str) -> None:
-        record = self.records.get(task_id)
-        if record is None or record.container is not ContainerPhase.RUNNING:
+        if (record := self.records.get(task_id)) is None or record.container is not ContainerPhase.RUNNING:
             return
         if record.goal < Goal.STOP and record.health is not HealthState.UNHEALTHY:
             self._give_up(record, NO_MONITOR, serves=True)
@@ -589,8 +591,7 @@ class NodeTasks:
 
     def _start_queued(self) -> None:
         while (task_id := self.concurrency.next()) is not None:
-            record = self.records.get(task_id)
-            if record is not None:
+            if (record := self.records.get(task_id)) is not None:
                 record.queued_action = None
                 self._advance(record)
 

@@ -1,5 +1,6 @@
-"""Restores the tasks after a restart of the agent, from its database and the containers on the host."""
+"""Makes the records of tasks: of new ones, and after a restart of the agent from its database and the containers."""
 
+from collections.abc import Iterable
 from contextlib import suppress
 
 from msgspec.structs import replace
@@ -7,7 +8,7 @@ from msgspec.structs import replace
 from agent.runtime.runtime import ContainerState, ObservedContainer
 from covey import limits
 from covey.errors import CoveyError
-from covey.model.objects import Revision, Task, TaskStatus
+from covey.model.objects import Revision, Task, TaskStatus, Timeline
 from covey.model.placement.sidecars import manages_network
 from covey.model.states import HealthState, TaskState
 
@@ -48,6 +49,21 @@ def recover_records(
     return records, orphans
 
 
+def new_record(
+    assignments: AssignmentCache, task: Task, others: Iterable[TaskRecord], now_ns: int
+) -> TaskRecord:
+    """The record of a task of which this node has nothing. The managers may know that it has run here before."""
+    status = task.status if task.status.state >= TaskState.ASSIGNED else TaskStatus(state=TaskState.ASSIGNED)
+    record = TaskRecord(task, goal_of(task.desired_state), status)
+    revision = assignments.revisions.get(task.revision_id)
+    if status.state is TaskState.ASSIGNED:
+        record.timeline = Timeline(begun_at_ns=now_ns)
+    record.grace_ms = grace_period_ms(revision)
+    record.drain.update(assignments, task)
+    record.one_off = new_run(revision, others)
+    return record
+
+
 def grace_period_ms(revision: Revision | None) -> int:
     """How long a task of this revision may take to end after its stop signal; the default if the revision is unknown."""
     grace_ns = limits.stop_grace_ns if revision is None else revision.spec.task.container.stop_grace_ns
@@ -67,6 +83,7 @@ def _status(saved: SavedTaskState) -> TaskStatus:
         limits_hit=saved.limits_hit,
         database=saved.database,
         inspection=saved.inspection,
+        ports=saved.ports,
         kept_unhealthy=saved.kept_unhealthy,
     )
 

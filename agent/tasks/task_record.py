@@ -131,6 +131,7 @@ class TaskRecord:
     # Health
     check: Check | None = None
     health: HealthState = HealthState.NONE  # STARTING again while its status is `kept_unhealthy`
+    awaits_port: bool = False  # see `port_scans.py`
     unhealthy_reason: str = ""
     reported_problem: str = ""  # the problem with its health check that was last reported
 
@@ -161,6 +162,7 @@ class TaskRecord:
             or not (self.volumes.writable or self.volumes.targets),
             files_in_use=self.files_in_use,
             awaits_owner=self.awaits_owner,
+            awaits_port=self.awaits_port,
             has_sidecars=self.has_sidecars,
             outdated=self.outdated,
             address=self.address,
@@ -369,16 +371,19 @@ class TaskRecord:
 
     @property
     def saved_state(self) -> SavedTaskState:
-        """The part of this that is saved on disk."""
+        """The part of this that is saved on disk. Without a check, the health STARTING is only shown to managers."""
+        health = self.health if self.status.reason == TaskReason.AWAITS_PORT else self.status.health
         return SavedTaskState(
             replace(
                 self.status,
+                health=health,
                 reason="",
                 image_volumes=None,
                 paused=False,
                 limits_hit=None,
                 database=None,
                 inspection=None,
+                ports=None,
                 kept_unhealthy=False,
             ),
             self.netns,
@@ -396,6 +401,7 @@ class TaskRecord:
             self.status.kept_unhealthy,
             self.status.database,
             self.status.inspection,
+            self.status.ports,
         )
 
     def status_of(self, state: TaskState, now_ns: int) -> TaskStatus:
@@ -428,6 +434,7 @@ class TaskRecord:
             paused=self.status.paused and not state.terminal,
             limits_hit=hit,
             database=self.status.database,
+            ports=None if state.terminal else self.status.ports,
             inspection=self._inspection_with(self.unwritten_at_exit)
             if state.terminal
             else self.status.inspection,

@@ -812,11 +812,22 @@ class MountInspection(Part, frozen=True):
     unwritten_targets: Annotated[tuple[str, ...], Option(since=9)] = ()
 
 
+class PortScan(Part, frozen=True):
+    """What a node has seen of the sockets of a task that routes can reach.
+
+    `open` are the routed ports on which it has listened. `listening` names all its ports, for people.
+    """
+
+    open: tuple[int, ...] = ()
+    listening: str = ""
+
+
 class TaskStatus(Part, frozen=True):
     """The state of a task. `err` explains it, and `reason` is the code of that (`covey.model.reasons`).
 
     A task with a health check is STARTING until the check passes. If it becomes UNHEALTHY, it gets no more
-    traffic, is stopped, and fails. `exit_code` is None while it is unknown.
+    traffic, is stopped, and fails. Without a check, it is STARTING until it listens; if that takes a while, so is its
+    `health`. `exit_code` is None while it is unknown.
     """
 
     state: TaskState = TaskState.NEW
@@ -836,6 +847,8 @@ class TaskStatus(Part, frozen=True):
     database: Annotated[str | None, Option(since=6)] = None
     """The server whose files are in its writable mounts; empty if there is none, None until its node has looked."""
     inspection: Annotated[MountInspection | None, Option(since=7)] = None
+    ports: Annotated[PortScan | None, Option(since=9)] = None
+    """None if its node does not tell."""
 
 
 class Timeline(Part, frozen=True):

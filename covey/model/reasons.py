@@ -58,6 +58,8 @@ class TaskReason(StrEnum):
     """It has failed, and the kernel had killed one of its processes for lack of memory."""
     CHECK_PENDING = "check-pending"
     """Its health check has failed, but only in the start period. That is no error, so the text is in `message`."""
+    AWAITS_PORT = "awaits-port"
+    """It has no health check, and does not listen on a routed or published port yet. The text is in `message` too."""
     UNHEALTHY = "unhealthy"
     """It was stopped because it was unhealthy."""
     LOST = "lost"
@@ -91,8 +93,8 @@ class RunReason(StrEnum):
 
 
 def pending_check(status: TaskStatus) -> str:
-    """Return how the health check has failed in the start period; empty if it has not, or has passed since."""
-    return status.message if status.reason == TaskReason.CHECK_PENDING else ""
+    """Say why a task is not ready, if that is no error: its check fails in the start period, or it does not listen."""
+    return status.message if status.reason in (TaskReason.CHECK_PENDING, TaskReason.AWAITS_PORT) else ""
 
 
 def with_error(task: Task, err: str, reason: str = "") -> Task:

@@ -886,7 +886,7 @@ class Scaling(_message.Message):
     def __init__(self, at_ns: _Optional[int] = ..., before: _Optional[int] = ..., after: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class TaskStatus(_message.Message):
-    __slots__ = ("state", "message", "err", "at_ns", "exit_code", "pid", "health", "reason", "image_volumes", "paused", "limits_hit", "database", "kept_unhealthy", "inspection")
+    __slots__ = ("state", "message", "err", "at_ns", "exit_code", "pid", "health", "reason", "image_volumes", "paused", "limits_hit", "database", "kept_unhealthy", "inspection", "ports")
     STATE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ERR_FIELD_NUMBER: _ClassVar[int]
@@ -901,6 +901,7 @@ class TaskStatus(_message.Message):
     DATABASE_FIELD_NUMBER: _ClassVar[int]
     KEPT_UNHEALTHY_FIELD_NUMBER: _ClassVar[int]
     INSPECTION_FIELD_NUMBER: _ClassVar[int]
+    PORTS_FIELD_NUMBER: _ClassVar[int]
     state: _types_pb2.TaskState
     message: str
     err: str
@@ -915,7 +916,16 @@ class TaskStatus(_message.Message):
     database: str
     kept_unhealthy: bool
     inspection: MountInspection
-    def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ..., reason: _Optional[str] = ..., image_volumes: _Optional[bool] = ..., paused: _Optional[bool] = ..., limits_hit: _Optional[_Union[LimitsHit, _Mapping]] = ..., database: _Optional[str] = ..., kept_unhealthy: _Optional[bool] = ..., inspection: _Optional[_Union[MountInspection, _Mapping]] = ...) -> None: ...
+    ports: PortScan
+    def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ..., reason: _Optional[str] = ..., image_volumes: _Optional[bool] = ..., paused: _Optional[bool] = ..., limits_hit: _Optional[_Union[LimitsHit, _Mapping]] = ..., database: _Optional[str] = ..., kept_unhealthy: _Optional[bool] = ..., inspection: _Optional[_Union[MountInspection, _Mapping]] = ..., ports: _Optional[_Union[PortScan, _Mapping]] = ...) -> None: ...
+
+class PortScan(_message.Message):
+    __slots__ = ("open", "listening")
+    OPEN_FIELD_NUMBER: _ClassVar[int]
+    LISTENING_FIELD_NUMBER: _ClassVar[int]
+    open: _containers.RepeatedScalarFieldContainer[int]
+    listening: str
+    def __init__(self, open: _Optional[_Iterable[int]] = ..., listening: _Optional[str] = ...) -> None: ...
 
 class MountInspection(_message.Message):
     __slots__ = ("database_targets", "unreadable_targets", "runs_server", "other_server", "file_targets", "shared_targets", "unwritten_targets")

@@ -27,7 +27,7 @@ _LABELS = {
     Stage.CONTAINER: "create container",
     Stage.RELEASED: "wait for its turn",
     Stage.STARTED: "start program",
-    Stage.HEALTHY: "pass health check",
+    Stage.HEALTHY: "become ready",
     Stage.BALANCED: "open for connections",
     Stage.STOPPING: "told to stop",
     Stage.DRAINED: "end connections",

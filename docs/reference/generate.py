@@ -153,6 +153,7 @@ def states_page() -> str:
             "volumes free": row.volumes_free,
             "files in use": row.files_in_use,
             "awaits its owner": row.awaits_owner,
+            "awaits its port": row.awaits_port,
             "has sidecars": row.has_sidecars,
             "outdated": row.outdated,
             "failed": row.failed,

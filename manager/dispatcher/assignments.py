@@ -28,6 +28,7 @@ from covey.model.objects import (
     Volume,
 )
 from covey.model.routing.access import access_of, merged, without_loosening
+from covey.model.routing.routes import routed_ports, uses_ingress
 from covey.model.services.serving import awaits_dump
 from covey.model.specs import NodeSpec
 from covey.model.states import EndpointState, PublishMode, SilenceState, TaskState, UpdateOrder
@@ -161,8 +162,9 @@ def _for_templates(node: Node | None) -> tuple[Node, ...]:
 def _with_current_settings(revision: Revision, view: View) -> Revision:
     """Return a revision with the settings that its service can change without new tasks, as agents know no services.
 
-    These are the published port numbers, once they are allocated, the drain time, autoscaling, and whether new tasks
-    start before old ones stop: the values of the stable revision count, not those from when the task was created.
+    These are the published port numbers, once they are allocated, the routed ports, the drain time, autoscaling, and
+    whether new tasks start before old ones stop: the values of the stable revision count, not those from when the task
+    was created.
     """
     service = view.get(Service, revision.service_id)
     current = view.get(Revision, settings_revision_id(service)) if service is not None else None
@@ -176,12 +178,22 @@ def _with_current_settings(revision: Revision, view: View) -> Revision:
         revision = replace(revision, spec=replace(revision.spec, autoscale=current.spec.autoscale))
     if current is not None and (database := current.spec.backup_database) != revision.spec.backup_database:
         revision = replace(revision, spec=replace(revision.spec, backup_database=database))
+    if current is not None and _has_other_routes(revision, current):
+        routed = replace(revision.spec.endpoint, routes=current.spec.endpoint.routes)
+        revision = replace(revision, spec=replace(revision.spec, endpoint=routed))
     endpoint = revision.spec.endpoint
     drain_ns = (current or revision).spec.endpoint.drain_ns
     if all(port.published_port for port in endpoint.ports) and endpoint.drain_ns == drain_ns:
         return revision
     known = replace(endpoint, ports=with_numbers(endpoint.ports, service), drain_ns=drain_ns)
     return replace(revision, spec=replace(revision.spec, endpoint=known))
+
+
+def _has_other_routes(revision: Revision, current: Revision) -> bool:
+    """Tell whether routes have got other ports since a revision. A canary keeps the routes that it is to have."""
+    old, new = revision.spec.endpoint, current.spec.endpoint
+    is_reached = uses_ingress(old) and uses_ingress(new)
+    return is_reached and revision.number < current.number and routed_ports(old) != routed_ports(new)
 
 
 def _with_allow_list(revision: Revision, view: View) -> Revision:

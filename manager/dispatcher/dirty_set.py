@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from covey.model.networks import network_options
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task, Volume
 from covey.model.routing.access import access_revision_ids
+from covey.model.routing.routes import routed_ports
 from covey.model.states import TaskState, UnhealthyAction
 from covey.model.updates.canaries import revision_ids_in_force, settings_revision_id
 from manager.dispatcher.cluster_changes import heard_nodes
@@ -124,13 +125,13 @@ class DirtySet:
 
 
 def _for_tasks(view: View, item: object) -> object:
-    """Return what agents must learn at once for running tasks: whether to sample them, who may connect, the ports
-    that a one-off task gets at its start, and which slots await a dump.
+    """Return what agents must learn at once for running tasks: whether to sample them, who may connect, the routed
+    ports, the ports that a one-off task gets at its start, and which slots await a dump.
 
     The view may be ahead and lack a revision of the service as it was. Then that is unknown, and differs.
     """
     if not isinstance(item, Service):
-        return None, (), (), (), ()
+        return None, (), None, (), (), ()
     if any(view.get(Revision, id) is None for id in access_revision_ids(item)):
         return object()
     revision = view.get(Revision, settings_revision_id(item))
@@ -138,6 +139,7 @@ def _for_tasks(view: View, item: object) -> object:
     return (
         revision and revision.spec.autoscale,
         access_in_force(view, item).allow_from,
+        revision and routed_ports(revision.spec.endpoint),
         ports,
         item.unloaded,
         item.unchecked,

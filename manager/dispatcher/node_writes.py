@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.model.assignments import TaskReport
 from covey.model.nodes.node_troubles import with_beginnings
-from covey.model.objects import MountInspection, Node, NodeStatus, Task, TaskStatus
+from covey.model.objects import MountInspection, Node, NodeStatus, PortScan, Task, TaskStatus
 from covey.model.reasons import with_reason
 from covey.model.states import NodeState
 from manager.dispatcher.events import WriteClones, WriteNode, WriteStatuses, WriteVolumes
@@ -84,6 +84,8 @@ def _with_short_texts(status: TaskStatus) -> TaskStatus:
         status = replace(status, database=status.database[:_REASON_CHARS_MAX])
     if status.inspection is not None:
         status = replace(status, inspection=_short_inspection(status.inspection))
+    if (scan := status.ports) is not None:
+        status = replace(status, ports=PortScan(scan.open[: limits.routes_max], scan.listening[:most]))
     if len(status.err) <= most and len(status.message) <= most and len(status.reason) <= _REASON_CHARS_MAX:
         return status
     return replace(

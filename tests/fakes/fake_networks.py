@@ -3,11 +3,12 @@
 import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from ipaddress import IPv4Address
 
 from agent.audit_result import AuditResult
 from agent.network.desired.facts import check_sandbox
 from agent.network.desired.task import uses_gateway
-from agent.network.networks import NO_PROCESSES, Networks, Sandbox
+from agent.network.networks import NO_PROCESSES, Listener, Networks, Sandbox
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
 from covey.model.diagnosis.audit import Finding
@@ -31,6 +32,7 @@ class FakeNetworks:
     fail: dict[str, CoveyError] = field(default_factory=dict[str, CoveyError])
     denied: frozenset[str] = frozenset()
     connected: dict[int, asyncio.Event] = field(default_factory=dict[int, asyncio.Event])
+    listening: tuple[Listener, ...] = (Listener(IPv4Address(0), 80),)  # in every container
     closed: bool = False
     remarks_said: tuple[str, ...] = ()
     interfaces_there: tuple[str, ...] = ()
@@ -72,6 +74,10 @@ class FakeNetworks:
         self._raise_injected_error(task_id)
         if task_id in self.sandboxes:
             self.sandboxes[task_id] = replace(self.sandboxes[task_id], allow_from=allow_from, closed=closed)
+
+    async def listeners(self, pid: int) -> tuple[Listener, ...]:
+        """See `Networks.listeners`."""
+        return self.listening
 
     async def wait_drained(self, pid: int) -> None:
         """See `Networks.wait_drained`."""

@@ -269,6 +269,8 @@ class Agent:
                 return [session_events.MembershipApplied(ok=True)]
             case table_queue.KernelTableApplied(network_id, version):
                 return [session_events.TableInForce(network_id, version)]
+            case task_events.ScanPorts(task_id):
+                return [task_events.PortsScanned(task_id, self.host.listeners(task_id))]
             case _:
                 self._do_task_effect(effect)
         return ()

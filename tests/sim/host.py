@@ -7,12 +7,13 @@ start and exit is reported to `world.containers`, independently of what agents a
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass
+from ipaddress import IPv4Address
 from random import Random
 from typing import TYPE_CHECKING
 
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import ImageConfig, ImageHealthcheck, LocalImage
-from agent.network.networks import Sandbox
+from agent.network.networks import Listener, Sandbox
 from agent.runtime.runtime import ContainerState, ExecResult, Exit, ObservedContainer
 from agent.tasks import events as task_events
 from agent.tasks.events import ActionFailure, FailureKind
@@ -30,6 +31,7 @@ from tests.sim import volume_invariants
 if TYPE_CHECKING:
     from tests.sim.world import World
 
+OPEN_PORTS = (80, 8000)  # of every image
 _KILL = 9
 _ACTION_MS = (2.0, 30.0)  # the duration of an ordinary action
 
@@ -52,6 +54,7 @@ class ImageBehavior:
     turns_unhealthy: float = 0.0
     unhealthy_after_ms: tuple[float, float] = (1_000.0, 6_000.0)  # from start to unhealthy
     volumes: tuple[str, ...] = ()  # the paths that it declares as volumes
+    listens_after_ms: float = 0.0
     program: str = "run"  # its default command
 
 
@@ -65,6 +68,7 @@ BEHAVIORS = {
     "slow-start": ImageBehavior(
         has_health_check=True, healthy_after_ms=(24_000.0, 27_000.0), start_period_s=30
     ),
+    "slow-listen": ImageBehavior(listens_after_ms=8_000.0),
     "absent": ImageBehavior(absent=True),
     "healthy": ImageBehavior(has_health_check=True),
     "unhealthy": ImageBehavior(has_health_check=True, healthy_after_ms=(1e9, 1e9)),
@@ -97,6 +101,7 @@ class Container:
     exit: Exit | None = None
     ignores_signal: bool = False
     has_conmon: bool = True
+    listens_from_ms: float = 0.0
     healthy_from_ms: float = 0.0
     healthy_until_ms: float = 1e12
 
@@ -200,6 +205,12 @@ class Host:
             )
 
         self._after(_ACTION_MS, answer)
+
+    def listeners(self, task_id: str) -> tuple[Listener, ...]:
+        """Return the sockets on which a container listens now."""
+        container = self.containers.get(task_id)
+        listens = container is not None and container.listens_from_ms <= self.world.clock.now_ms
+        return tuple(Listener(IPv4Address(0), port) for port in OPEN_PORTS if listens)
 
     def inspect(
         self, inspect: task_events.InspectVolumes, report: Callable[[task_events.Event], None]
@@ -369,6 +380,7 @@ class Host:
         behavior = behavior_of(container.image)
         container.ignores_signal = self.rng.random() < behavior.ignores_signal
         now_ms = self.world.clock.now_ms
+        container.listens_from_ms = now_ms + behavior.listens_after_ms
         container.healthy_from_ms = now_ms + self.rng.uniform(*behavior.healthy_after_ms)
         if self.rng.random() < behavior.turns_unhealthy:
             container.healthy_until_ms = now_ms + self.rng.uniform(*behavior.unhealthy_after_ms)

@@ -1,4 +1,4 @@
-"""Finds the TCP connections to servers in a namespace, by sock_diag(7) (linux/inet_diag.h).
+"""Finds the TCP servers in a namespace and the connections to them, by sock_diag(7) (linux/inet_diag.h).
 
 The kernel filters by state, so the many sockets in TIME_WAIT cost nothing. A check takes half a millisecond, most of it
 for opening a netlink socket in the namespace. That is not kept open, since it would keep the namespace alive.
@@ -13,7 +13,7 @@ from pathlib import Path
 
 from covey.statemachine.backoff import Backoff
 
-from ..networks import NetworkFault
+from ..networks import Listener, NetworkFault
 from .netlink import NetlinkChannel, NetlinkMessage, decoding
 
 CONNECTIONS_CHECK_MS_MIN = 10  # between two checks of the connections of a stopping task; longer each time
@@ -41,6 +41,17 @@ class Connection:
     def inside(self) -> bool:
         """Tell whether both ends are in the namespace, so that no client waits."""
         return self.remote == self.local or _plain(self.remote).is_loopback
+
+
+def listeners(pid: int) -> tuple[Listener, ...]:
+    """The listening sockets in the network namespace of process `pid`; none if the process has ended."""
+    try:
+        with NetlinkChannel(_NETLINK_SOCK_DIAG, Path(f"/proc/{pid}/ns/net")) as channel:
+            return tuple(Listener(_plain(e.local), e.local_port) for e in _sockets(channel, (_LISTEN,)))
+    except (FileNotFoundError, ProcessLookupError):
+        return ()
+    except OSError as error:
+        raise NetworkFault(f"cannot read on which ports process {pid} listens: {error}") from error
 
 
 async def wait_drained(pid: int) -> None:

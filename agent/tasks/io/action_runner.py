@@ -37,9 +37,11 @@ from agent.tasks.events import (
     InspectVolumes,
     LimitPorts,
     MonitorEnded,
+    PortsScanned,
     PullDelayed,
     PullImage,
     RemoveContainer,
+    ScanPorts,
     SignalContainer,
     StartContainer,
     UpdateContainer,
@@ -121,6 +123,7 @@ class ActionRunner:
             | PullDelayed
             | ContainerExited
             | MonitorEnded
+            | PortsScanned
             | ProbeFinished
             | UpdateApplied
             | VolumesInspected
@@ -339,6 +342,16 @@ class ActionRunner:
             trouble = f"internal error: {error!r}"
         self.stats.count_check(result)
         self.post(ProbeFinished(probe.task_id, result, trouble))
+
+    async def scan_ports(self, scan: ScanPorts) -> None:
+        """Read on which ports a container listens; posts one PortsScanned."""
+        try:
+            found = await self.networks.listeners(scan.pid)
+        except CoveyError as error:
+            found = None
+            if self._failures.is_new(line := f"task {scan.task_id}: {error}"):
+                log.warning("%s", line)
+        self.post(PortsScanned(scan.task_id, found))
 
     async def inspect_volumes(self, inspect: InspectVolumes) -> None:
         """Search a container for database servers; posts one VolumesInspected.

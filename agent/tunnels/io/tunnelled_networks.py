@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 
 from agent.audit_result import AuditResult, merge_results
 from agent.network.desired.facts import is_encrypted
-from agent.network.networks import NO_PROCESSES, Networks, Sandbox
+from agent.network.networks import NO_PROCESSES, Listener, Networks, Sandbox
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
 from covey.model.networks.tables import NetworkTable
@@ -57,6 +57,10 @@ class TunnelledNetworks:
     async def leave_alone(self, task_id: str) -> None:
         """See `Networks.leave_alone`."""
         await self._inner.leave_alone(task_id)
+
+    async def listeners(self, pid: int) -> tuple[Listener, ...]:
+        """See `Networks.listeners`."""
+        return await self._inner.listeners(pid)
 
     async def wait_drained(self, pid: int) -> None:
         """See `Networks.wait_drained`."""

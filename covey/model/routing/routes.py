@@ -39,6 +39,11 @@ def uses_ingress(endpoint: EndpointSpec) -> bool:
     return bool(endpoint.routes) or any(port.publish_mode is PublishMode.INGRESS for port in endpoint.ports)
 
 
+def routed_ports(endpoint: EndpointSpec) -> frozenset[int]:
+    """Return the ports of tasks to which routes lead."""
+    return frozenset(route.target_port for route in endpoint.routes if not route.redirect_host)
+
+
 def proxy_protocol_subnets(settings: RouteSettings | None) -> tuple[str, ...]:
     """Return the subnets whose connections begin with the PROXY protocol."""
     return settings.proxy_protocol.subnets if settings and settings.proxy_protocol else ()

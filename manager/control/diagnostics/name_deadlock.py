@@ -7,10 +7,10 @@ services name each other or run the same image, and none of them has passed its 
 import re
 
 from covey.model.objects import Revision, Service, Task
-from covey.model.reasons import pending_check
+from covey.model.reasons import TaskReason
 from covey.model.services.serving import is_healthy
 from covey.model.specs import ServiceSpec
-from covey.model.states import HealthState
+from covey.model.states import HealthState, ServiceModeKind
 from covey.model.updates.stable_revision import current_revision
 from manager.store.view import BY_NETWORK, BY_SERVICE, View
 
@@ -28,7 +28,12 @@ def deadlock_advice(view: View, service: Service, spec: ServiceSpec) -> str:
             f"{service.name} and {', '.join(peers)} may be waiting for each other, because {_RULE}. If they look each "
             f"other up by name, give each service its name as its host name, which works from the start: {hostname}"
         )
-    if not _mentions(spec, spec, r"(//|@|tasks\.)NAME|NAME:\d+|(-h|host)[ =]NAME"):
+    is_alone = (
+        spec.mode.kind is ServiceModeKind.REPLICATED and spec.mode.replicas == 1
+    )  # its name leads to it
+    if not _mentions(
+        spec, spec, r"tasks\.NAME" if is_alone else r"(//|@|tasks\.)NAME|NAME:\d+|(-h|host)[ =]NAME"
+    ):
         return ""
     if spec.mode.replicas > 1:
         return (
@@ -61,7 +66,7 @@ def _fails_checks(view: View, service: Service) -> bool:
         or (
             status.health is HealthState.STARTING
             and not status.state.terminal
-            and (status.err or pending_check(status))
+            and (status.err or status.reason == TaskReason.CHECK_PENDING)
         )
         for status in (task.status for task in tasks if task.revision_id == service.revision_id)
     )

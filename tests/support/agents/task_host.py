@@ -2,9 +2,11 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from ipaddress import IPv4Address
 
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import ImageConfig, LocalImage
+from agent.network.networks import Listener
 from agent.runtime.runtime import ContainerState, ExecResult, Exit, ObservedContainer
 from agent.tasks.assignment_cache import KINDS
 from agent.tasks.container_files import NodeFacts
@@ -27,6 +29,7 @@ from agent.tasks.events import (
     FetchFiles,
     InspectVolumes,
     NetworkReady,
+    PortsScanned,
     PullImage,
     RemoveContainer,
     RemoveOrphans,
@@ -34,6 +37,7 @@ from agent.tasks.events import (
     RestoreNetworks,
     SavedTaskState,
     SaveRow,
+    ScanPorts,
     SignalContainer,
     StartContainer,
     StateRestored,
@@ -127,6 +131,8 @@ class TaskHost:
     watched: set[str] = field(default_factory=set)
     pending: dict[str, Action] = field(default_factory=dict)
     probes: dict[str, Probe] = field(default_factory=dict)
+    scans: int = 0
+    listening: tuple[Listener, ...] | None = (Listener(IPv4Address(0), 80),)  # in every container
     inspecting: set[str] = field(default_factory=set)
     cancelled: set[str] = field(default_factory=set)
     starts: list[str] = field(default_factory=list)
@@ -140,6 +146,9 @@ class TaskHost:
         for effect in effects:
             self._note(effect)
         self.effects += effects
+        for scan in (each for each in effects if isinstance(each, ScanPorts)):
+            self.scans += 1
+            self.step(PortsScanned(scan.task_id, self.listening))
         return effects
 
     def _note(self, effect: Effect) -> None:
@@ -266,6 +275,7 @@ class TaskHost:
         )
         host = TaskHost(
             image=self.image,
+            listening=self.listening,
             containers=self.containers,
             exits=self.exits,
             starts=self.starts,

@@ -203,7 +203,7 @@ EXPECTED = {
         r'covey_service_tasks_running\{process="manager",service="web"\} 2',
     ),
     "find-out-why-a-start-is-slow.md": (
-        r"pass health check ",
+        r"become ready ",
         r"<- slowest",
         r"choose node .* so far .*needs node\.labels\.disk == ssd",
         r"end connections ",
