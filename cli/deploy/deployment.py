@@ -22,6 +22,7 @@ from covey.model.stacks import StackMaker, StackSpecs, stack_of
 from .builds import Builds, with_built_images, with_planned_images
 from .file_warnings import FileWarnings
 from .makers import check_maker
+from .mounted_files import mounted_file_notes
 from .prerequisites import (
     check_external,
     check_own_volumes,
@@ -50,6 +51,7 @@ def deploy_stack(
     print_messages(done, read, prunes=prune)
     if not quiet:
         echo("\n".join(done_lines(name, done)))
+        print_notes(mounted_file_notes(specs, done))
     others = left_over(done, specs)
     own = [step for step in done.steps if step not in others]
     is_left_to_leader = restores and done.release > 0

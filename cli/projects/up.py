@@ -9,11 +9,12 @@ from functools import partial
 from click import echo
 from msgspec.structs import replace
 
-from cli.app import print_warnings, run
+from cli.app import print_notes, print_warnings, run
 from cli.compose import DeployScope
 from cli.deploy.builds import Builds
 from cli.deploy.deployment import orphans, prepare_stack, print_messages, print_plan, send_stack
 from cli.deploy.grants import GrantChanges
+from cli.deploy.mounted_files import mounted_file_notes
 from cli.deploy.prerequisites import make_relative_binds
 from cli.deploy.reading import ReadStack, converted_stack
 from cli.deploy.rollback import print_mixed_releases
@@ -154,6 +155,7 @@ def bring_up(
     print_messages(done, read, prunes=removes)
     if not quiet or any(step.action is not StackAction.KEEP for step in done.steps):
         echo("\n".join(done_lines(read.name, done)), err=True)
+        print_notes(mounted_file_notes(specs, done))
     note_tied_services(project.host, done.steps)
     others = left_over(done, specs)
 
