@@ -2,8 +2,8 @@
 
 import asyncio
 import time
-from collections.abc import Callable, Collection
-from contextlib import aclosing
+from collections.abc import AsyncIterator, Callable, Collection
+from contextlib import aclosing, asynccontextmanager
 from functools import partial
 
 from covey import limits
@@ -19,6 +19,7 @@ from covey.model.updates.lingering import rollout_lingering_ns
 
 from .app import print_warnings
 from .last_output import LastOutput
+from .show.concerned_tasks import ConcernedTasks
 from .show.convergence import (
     Convergence,
     DataWaitWatch,
@@ -55,17 +56,20 @@ async def converge(
     timeout_s: float,
     revision_before: int = 0,
     stuck: Collection[str] = (),
+    volumes: Collection[str] = (),
 ) -> Progress:
     """Wait until the service has reached its goal and kept it for a while. Return the last assessment.
 
     Raises FailedPrecondition if the update has failed or the time is up, NotFound if the service
     is removed, and Unavailable if the manager is lost. The operation continues in all cases.
-    For `revision_before`, see `assess_service`; for `stuck`, `DataWaitWatch`. However it ends, it warns of data that
-    the service went on without, and of forced stops.
+    For `revision_before`, see `assess_service`; for `stuck`, `DataWaitWatch`; for `volumes`, `ConcernedTasks`.
+    However it ends, it warns of data that the service went on without, and of forced stops.
     """
     loop = asyncio.get_running_loop()
     stops = ForcedStops(None if goal is ConvergeGoal.TASKS else revision_before)
-    watching = _Watching(cluster, service_id, stops.note)
+    watching = _Watching(
+        cluster, service_id, stops.note, ConcernedTasks(volumes) if goal is ConvergeGoal.TASKS else None
+    )
     assess = partial(assess_service, goal=goal, revision_before=revision_before)
     reader = loop.create_task(watching.run())
     try:
@@ -79,6 +83,38 @@ async def converge(
     finally:
         print_warnings(() if watching.newest is None else _last_warnings(watching.newest, stops))
         await cancel_and_wait(reader)
+
+
+@asynccontextmanager
+async def following(
+    cluster: ClusterClient, service_id: str, revision_before: int | None, show: Callable[[Progress], None]
+) -> AsyncIterator[None]:
+    """Show each state of a service meanwhile, and judge none. It ends with the warnings of `converge`.
+
+    For `revision_before`, see `ForcedStops`.
+    """
+    stops = ForcedStops(revision_before)
+
+    def note(moment: Progress) -> None:
+        stops.note(moment)
+        show(moment)
+
+    watching = _Watching(cluster, service_id, note)
+    reader = asyncio.create_task(watching.run())
+    try:
+        yield
+    finally:
+        print_warnings(() if watching.newest is None else _last_warnings(watching.newest, stops))
+        await cancel_and_wait(reader, reraise=True)
+
+
+async def with_last_output(cluster: ClusterClient, service_id: str, failure: str) -> str:
+    """Add to the failure of a service what its failed task has printed."""
+    try:
+        moment = await until_service(cluster, service_id, lambda _: True, limits.converge_reconnect_s)
+    except NotFound:  # its output went with it
+        return failure
+    return await _with_cause(cluster, failure, moment)
 
 
 async def until_service(
@@ -182,8 +218,14 @@ def _too_late(moment: Progress | None, assess: Callable[[Progress], Convergence]
 class _Watching:
     """Keeps only the newest state from a watch. `note` is called with each one."""
 
-    def __init__(self, cluster: ClusterClient, service_id: str, note: Callable[[Progress], None]) -> None:
-        self._note = note
+    def __init__(
+        self,
+        cluster: ClusterClient,
+        service_id: str,
+        note: Callable[[Progress], None],
+        concerned: ConcernedTasks | None = None,
+    ) -> None:
+        self._note, self._concerned = note, concerned
         self._cluster = cluster
         self._service_id = service_id
         self._news = asyncio.Event()
@@ -197,8 +239,8 @@ class _Watching:
             try:
                 async with aclosing(self._cluster.watch_service(self._service_id)) as moments:
                     async for moment in moments:
-                        self.newest, lost = moment, None
-                        self._note(moment)
+                        self.newest, lost = self._concerned.of(moment) if self._concerned else moment, None
+                        self._note(self.newest)
                         self._news.set()
                 self._ended = NotFound("the service was removed in the meantime")
             except Unavailable as error:

@@ -26,7 +26,9 @@ async def switch_to_standby(cluster: ClusterClient, move: PlannedMove, *, quiet:
             raise FailedPrecondition(f"{error}\n{mover.outcome}".strip()) from error
 
 
-async def moved_services(cluster: ClusterClient, ids: Sequence[str]) -> tuple[list[WaitTarget], float]:
+async def moved_services(
+    cluster: ClusterClient, ids: Sequence[str], volumes: Sequence[str] = ()
+) -> tuple[list[WaitTarget], float]:
     """Return those of these services that can be waited for, and how long the slowest may take to stop."""
     waited, stop_s = list[WaitTarget](), limits.converge_stop_margin_s
     for id in ids:
@@ -36,5 +38,5 @@ async def moved_services(cluster: ClusterClient, ids: Sequence[str]) -> tuple[li
             continue
         stop_s = max(stop_s, stop_target(detail).timeout_s)
         if not detail.revision.spec.mode.kind.job:
-            waited.append(WaitTarget(id, detail.service.name))
+            waited.append(WaitTarget(id, detail.service.name, volumes=tuple(volumes)))
     return waited, stop_s

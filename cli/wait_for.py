@@ -28,6 +28,7 @@ class WaitTarget:
     timeout_s: float = limits.converge_timeout_s
     revision_before: int = 0
     image: str = ""  # that the command has asked for, as `image_of` gives it
+    volumes: tuple[str, ...] = ()  # only the tasks that mount one of these are waited for
 
 
 def image_of(detail: ServiceDetail) -> str:
@@ -85,7 +86,9 @@ async def _converge_and_judge(cluster: ClusterClient, service: WaitTarget, quiet
     id, goal, before = service.service_id, service.goal, service.revision_before
     is_update = goal is ConvergeGoal.UPDATE or before > 0
     try:
-        moment = await converge(cluster, id, goal, ProgressDisplay(quiet), service.timeout_s, before)
+        moment = await converge(
+            cluster, id, goal, ProgressDisplay(quiet), service.timeout_s, before, volumes=service.volumes
+        )
     except RolledBackError as error:
         await judge_update(cluster, error.detail, waits=False, quiet=quiet)  # it may know why
         raise

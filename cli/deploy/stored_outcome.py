@@ -19,7 +19,7 @@ from covey.model.updates.history import AUTOMATIC
 from covey.model.updates.releases import changed_services, numbered
 from covey.statemachine.backoff import Backoff
 
-_POLL_S, _POLL_S_MAX = 0.05, 0.5
+_POLL_S, _POLL_S_MAX = 0.05, 0.25
 
 
 class StoredOutcome:
@@ -51,9 +51,11 @@ class StoredOutcome:
                 f"Stack {self._stack} no longer has release {self._number}.",
             )
 
-    async def until(self, holds: Callable[[ReleaseVerdict], bool]) -> ReleaseVerdict:
+    async def until(
+        self, holds: Callable[[ReleaseVerdict], bool], timeout_s: float = limits.converge_timeout_s
+    ) -> ReleaseVerdict:
         """Wait for a state, for a limited time. Returns the last one."""
-        poll = Poll(Backoff(_POLL_S, _POLL_S_MAX), limits.converge_timeout_s)
+        poll = Poll(Backoff(_POLL_S, _POLL_S_MAX), timeout_s)
         while not holds(verdict := await self.read()) and await poll.again():
             pass
         return verdict

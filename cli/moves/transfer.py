@@ -47,7 +47,7 @@ def _attempt(host: Host, move: PlannedMove, disks: Mapping[str, Disk], quiet: bo
 
     async def work() -> list[WaitTarget]:
         async with open_manager(host) as channel:
-            waited, stop_s = await moved_services(ClusterClient(channel), move.service_ids)
+            waited, stop_s = await moved_services(ClusterClient(channel), move.service_ids, move.volumes)
             leftovers = [name for name in move.volumes if name in target.volumes]
             with MoveDisplay(quiet) as display:
                 nodes = source.node, target.node

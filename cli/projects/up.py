@@ -179,7 +179,7 @@ async def _started(cluster: ClusterClient, step: StackStep, recreates: bool) -> 
     if service.stopped:
         await cluster.start_service(service.id, warn=print_warnings)
         echo(f"Started service {step.name}", err=True)
-        return step
+        return replace(step, action=StackAction.UPDATE)
     if step.replaces_tasks or service.hold:
         return step
     tasks = await cluster.tasks(service_id=service.id)

@@ -61,10 +61,11 @@ def wait_for_switched(host: Host, plan: RecoveryPlan, earlier: Sequence[SwitchRe
     """Wait until the services that have switched run again. Not earlier, since they may depend on restored ones."""
     records = (*earlier, *(record_of(plan, each) for each in plan.switches))
     ids = [id for each in records for id in each.service_ids]
+    volumes = [name for each in records for name in each.volumes]
 
     async def find() -> list[WaitTarget]:
         async with connect(host) as cluster:
-            return (await moved_services(cluster, list(dict.fromkeys(ids))))[0]
+            return (await moved_services(cluster, list(dict.fromkeys(ids)), volumes))[0]
 
     if ids:
         wait_for(host, run(find), quiet=False)

@@ -113,8 +113,7 @@ class Convergence:
 
     `failure` says why waiting longer does not help, if so. `summary` replaces the usual line about the number
     of tasks. If `final`, a converged service does not have to be watched any longer. `restarted_at_ns` is when
-    a task last began to run in place of one that failed quickly, by the clock of its node. With `awaits_stops`,
-    only old tasks have yet to stop.
+    a task last began to run in place of one that failed quickly, by the clock of its node.
     """
 
     slots: tuple[SlotProgress, ...]
@@ -124,7 +123,6 @@ class Convergence:
     summary: str = ""
     final: bool = False
     restarted_at_ns: int = 0
-    awaits_stops: bool = False
 
     def steady_s(self, now_ns: int) -> float:
         """Return how long a converged service must stay so. A restarted task must show that it does not fail again."""
@@ -195,14 +193,6 @@ def removal_text(detail: ServiceDetail) -> str:
 def allocation_text(detail: ServiceDetail) -> str:
     """Return a message if the service lacks a port or an address, unless waiting helps."""
     return "" if awaits_port(detail.service) else detail.service.allocation_error
-
-
-def completing_text(slot: SlotProgress, service: str) -> str:
-    """Describe a service whose command is not one that keeps running, and say what to do."""
-    return (
-        f"the command of task {service}.{slot.name} exits with code 0, and the service restarts it each "
-        "time. If it is meant to exit, use --mode replicated-job, or --restart-condition on-failure"
-    )
 
 
 def crash_loop_text(slot: SlotProgress, service: str) -> str:

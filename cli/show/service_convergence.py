@@ -10,6 +10,7 @@ from covey.model.data_waits import counted_state
 from covey.model.objects import Task
 from covey.model.quantity import counted
 from covey.model.reasons import pending_check
+from covey.model.services.completing import completing_text, keeps_completing
 from covey.model.services.failed_task import failed_task, rolled_back_tasks
 from covey.model.services.serving import is_known_healthy
 from covey.model.states import SilenceState, TaskState, UpdateState
@@ -23,7 +24,6 @@ from .convergence import (
     Convergence,
     SlotProgress,
     allocation_text,
-    completing_text,
     crash_loop_text,
     error_of,
     removal_text,
@@ -154,14 +154,12 @@ def _assess_tasks(progress: Progress, goal: ConvergeGoal, revision_before: int) 
     # A global service may match no node at all. Then nothing is desired, and it has converged with no tasks.
     ok = sum(slot.ok for slot in slots)
     complete = ok == desired and len(slots) <= max(desired, ok) and not progress.unplanned
-    restarted_ns = _last_restart_ns(progress) if revision_before else 0
     return Convergence(
         slots,
         desired,
         settled and complete,
         problem,
-        restarted_at_ns=restarted_ns,
-        awaits_stops=complete and old_tasks_running,
+        restarted_at_ns=_last_restart_ns(progress),
     )
 
 
@@ -241,7 +239,7 @@ def _problem(
         return ""
     first = failing[0]
     if first.keeps_completing:
-        return completing_text(first, detail.service.name)
+        return completing_text(detail.revision.spec, first.name)
     if first.crash_loops:
         return crash_loop_text(first, detail.service.name)
     why = f": {first.error}" if first.error else ""
@@ -266,27 +264,10 @@ def _slots_with_task(progress: Progress, only_revision: str) -> tuple[SlotProgre
             failures.get((key, task.revision_id), ""),
             per_node,
             only_revision,
-            keeps_completing=_keeps_completing(progress, task, earlier.get(key, [])),
+            keeps_completing=keeps_completing(progress.detail.revision.spec, task, earlier.get(key, [])),
         )
         for key, task in sorted(newest.items())
     )
-
-
-def _keeps_completing(progress: Progress, task: Task, earlier: list[Task]) -> bool:
-    """Tell whether the tasks before this one completed soon after their start.
-
-    One is enough if the next one comes later than the monitor period. Else it takes two in a row, since some programs
-    end once after they have set themselves up. A task is created when the one before it ends, so the managers' clock
-    shows how long that one took.
-    """
-    spec = progress.detail.revision.spec
-    delay_ns, monitor_ns = spec.task.restart.delay_ns, spec.update.monitor_ns
-    last = [each for each in earlier if each.revision_id == task.revision_id][-2:]
-    if not last or any(each.status.state is not TaskState.COMPLETE for each in last):
-        return False
-    if len(last) == 1:
-        return delay_ns > monitor_ns
-    return task.meta.created_at_ns - last[-1].meta.created_at_ns <= delay_ns + monitor_ns
 
 
 def _slots_without_task(progress: Progress, only_revision: str, filled: set[str]) -> tuple[SlotProgress, ...]:

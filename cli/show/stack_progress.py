@@ -18,26 +18,6 @@ class StackDisplay(Screen):
     def __init__(self, quiet: bool) -> None:
         super().__init__(quiet)
         self._states = dict[str, Convergence]()
-        self._outcome, self._has_said_why = "", False
-
-    def explain_wait(self, outcome: str) -> None:
-        """Say what the command still waits for, although its release has this `outcome`. A log gets that once."""
-        self._outcome = outcome
-        if not (text := self._wait_text()):
-            return
-        if self.redraws:
-            self._draw_services()
-        elif not self._has_said_why:
-            self.print(text)
-        self._has_said_why = True
-
-    def _wait_text(self) -> str:
-        awaited = [
-            f"the old tasks of {name} to stop" if each.awaits_stops else f"{name} to be ready"
-            for name, each in sorted(self._states.items())
-            if not (each.converged or each.failure)
-        ]
-        return f"{self._outcome} Waiting for {', '.join(awaited)}." if self._outcome and awaited else ""
 
     def update(self, service: str, state: Convergence) -> None:
         """Show the current progress of a service. A log gets a line when it has changed."""
@@ -51,7 +31,7 @@ class StackDisplay(Screen):
         """Draw one line per service, as many as fit on the terminal; those that are not ready come first."""
         room = self.height(_OTHER_LINES)
         ready = sum(each.converged for each in self._states.values())
-        text = Text(f"{self._wait_text() or f'{ready} of {len(self._states)} services are ready'}\n")
+        text = Text(f"{ready} of {len(self._states)} services are ready\n")
         width = max(map(len, self._states))
         for name, each in sorted(self._states.items(), key=lambda item: (item[1].converged, item[0]))[:room]:
             text.append(f"  {name.ljust(width)}  ")

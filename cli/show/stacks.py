@@ -79,8 +79,13 @@ def _paused_alone(services: Sequence[ServiceDetail]) -> set[str]:
     }
 
 
-def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[str, str]) -> str:
-    """Say what runs, which ports answer, and what is missing and why. `missing` has reasons by name of a service."""
+def summary_text(
+    name: str, services: Sequence[ServiceDetail], missing: Mapping[str, str], ending: str = ""
+) -> str:
+    """Say what runs, which ports answer, and what is missing and why. `missing` has reasons by name of a service.
+
+    If nothing is, `ending` is said in place of that the stack is complete.
+    """
     rows = [
         (
             item.service.name,
@@ -112,5 +117,5 @@ def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[
             for each, why in missing.items()
         )
     elif not waiting:
-        lines.append(f"Stack {name} is complete.")
+        lines.append(ending or f"Stack {name} is complete.")
     return "\n".join(lines)

@@ -44,6 +44,17 @@ def current_failures(
     )
 
 
+def crash_loops(tasks: Iterable[Task], now_ns: int) -> list[Task]:
+    """List the live tasks that follow failures in a row. With a short task history, only they tell of a crash loop."""
+    return [
+        task
+        for task in tasks
+        if task.quick_ends > 1
+        and task.desired_state.wants_up
+        and not (task.status.state.terminal or (task.status.state is _RUNNING and is_stable(task, now_ns)))
+    ]
+
+
 def in_order(tasks: Iterable[Task]) -> list[Task]:
     """Sort tasks, the oldest first."""
     return sorted(tasks, key=lambda each: (each.meta.created_at_ns, each.meta.version))

@@ -34,7 +34,7 @@ from covey.model.updates.paused_releases import (
 from covey.model.updates.stable_revision import stable_revision
 
 from .facts import ProblemFacts
-from .failures import FAILED_STATES, current_failures, in_order, is_stable, is_still_wanted
+from .failures import FAILED_STATES, crash_loops, current_failures, in_order, is_stable, is_still_wanted
 from .releases import is_job_of_undone_release
 
 _RUNNING = TaskState.RUNNING  # enum lookups are slow
@@ -270,13 +270,7 @@ class ServiceCheck:
         return replace(found, caused_by=self._outage(waiting))
 
     def _failing(self) -> ClusterProblem | None:
-        now_ns = self._facts.now_ns
-        # With a short task history, only the next task tells of a crash loop.
-        looping = [
-            task
-            for task in self._live
-            if task.quick_ends > 1 and not (task.status.state is _RUNNING and is_stable(task, now_ns))
-        ]
+        looping = crash_loops(self._live, self._facts.now_ns)
         if not (self.failures or looping):
             return None
         cause = (

@@ -4,6 +4,7 @@ The store gets the baseline and the outcome of a watch, and nothing in between. 
 """
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 from random import Random
 
 from msgspec.structs import replace
@@ -13,7 +14,7 @@ from covey.model.objects import AnswerCounts, ErrorWatch, Release, Service
 from covey.model.quantity import counted
 from covey.model.specs import ErrorLimit
 from covey.model.stacks import stack_of
-from covey.model.states import ReleaseOutcome
+from covey.model.states import ReleaseKind, ReleaseOutcome
 from covey.model.updates.error_limits import WatchOutcome, counts_text, judged_revisions, open_watch
 from covey.model.updates.releases import is_rolled_out
 from covey.model.updates.stable_revision import current_revision
@@ -23,14 +24,36 @@ from manager.store.view import View
 
 from .automatic_rollback import roll_back_release, roll_back_update
 from .error_judge import REQUESTS_MIN, ErrorJudge
-from .error_watches import changed_by, has_settled, is_in_force, is_still_judged, releases_of, taking_over
+from .error_watches import (
+    changed_by,
+    has_settled,
+    is_in_force,
+    is_still_judged,
+    releases_of,
+    taking_over,
+    updates_in,
+    with_changes_by_hand,
+)
 from .last_deploy import release_id
-from .outages import Outages
+from .outages import Outages, needed_by
 from .route_counts import RouteCounts
 from .stacks import services_of
 
 _LOOK_MS = 1_000
 _OVERTAKEN = "it has failed or was replaced before the watch ended"
+
+
+@dataclass(slots=True)
+class _Judging:
+    """A watch that counts. Until it `has_all` changed services in their new version, it can only fail.
+
+    It begins before that if only services are left that the route does not need, and begins again with the last one.
+    """
+
+    watch: ErrorWatch
+    judge: ErrorJudge
+    outages: Outages
+    has_all: bool
 
 
 class ErrorWatcher:
@@ -39,8 +62,9 @@ class ErrorWatcher:
     def __init__(self, counts: RouteCounts | None, rng: Random) -> None:
         self._is_active, self._counts, self._rng = counts is not None, counts or RouteCounts(), rng
         self._services, self._releases = set[str](), set[str]()  # ids of those that are watched
-        self._judges = dict[str, tuple[ErrorWatch, ErrorJudge, Outages]]()
-        self._unproven = dict[str, ErrorWatch]()  # open watches whose change has yet to look good
+        self._judges = dict[str, _Judging]()
+        self._open = dict[str, ErrorWatch]()  # as they were at the last look
+        self._good = set[str]()  # ids of the services whose open watch has looked good
         self._due_ms = 0
 
     def observe(self, changes: Iterable[Change]) -> None:
@@ -59,7 +83,8 @@ class ErrorWatcher:
             elif change.kind is Service:
                 self._services.discard(change.id)
                 self._judges.pop(change.id, None)
-                self._unproven.pop(change.id, None)
+                self._open.pop(change.id, None)
+                self._good.discard(change.id)
             elif change.kind is Release:
                 self._releases.discard(change.id)
 
@@ -75,6 +100,8 @@ class ErrorWatcher:
         self._due_ms = now_ms + _LOOK_MS
         for id in sorted(self._services):
             if (service := draft.get(Service, id)) is not None and (watch := open_watch(service)):
+                if (joined := with_changes_by_hand(draft, watch)) != watch:
+                    draft.put(service := replace(service, error_watch=(watch := joined)))
                 self._look(draft, service, watch, now_ms, now_ns)
         services = filter(None, (draft.get(Service, id) for id in self._services))
         awaited = {id for each in services if open_watch(each) for id in _judged_entries(draft, each)}
@@ -99,29 +126,54 @@ class ErrorWatcher:
             return
         if watch.before is None:
             watch = replace(watch, before=self._counts.baseline(service.name, now_ms))
-            if (earlier := self._unproven.get(service.id)) is not None:
+            earlier = self._open.get(service.id)
+            if earlier and (service.id not in self._good or (earlier.release and not watch.release)):
                 watch = taking_over(draft, service, watch, earlier)
-            self._unproven[service.id] = watch
+            self._open[service.id] = watch
+            self._good.discard(service.id)
             draft.put(replace(service, error_watch=watch))
             return
-        self._unproven[service.id] = watch
+        self._open[service.id] = watch
+        self._good.discard(service.id)
+        self._count(draft, service, watch, limit, now_ms, now_ns)
+
+    def _count(
+        self, draft: Draft, service: Service, watch: ErrorWatch, limit: ErrorLimit, now_ms: int, now_ns: int
+    ) -> None:
+        assert watch.before is not None, "the first look stores it"
         total, known = self._counts.total(service.name), self._judges.get(service.id)
-        if known is None or known[0] != watch:
-            changed = changed_by(draft, service, watch)
-            if all(has_settled(draft, each) for each in changed):
-                judge = ErrorJudge(watch.before, total, now_ms)
-                self._judges[service.id] = watch, judge, Outages(changed, now_ms)
-            return
-        _, judge, outages = known
+        changed = changed_by(draft, service, watch)
+        if known is None or known.watch != watch or not known.has_all:
+            unsettled = {each.id for each in changed if not has_settled(draft, each)}
+            has_served = len(unsettled) < len(changed) and unsettled.isdisjoint(needed_by(draft, service))
+            if known is None or known.watch != watch or not unsettled:
+                if has_served or not unsettled:
+                    judge, outages = ErrorJudge(watch.before, total, now_ms), Outages(changed, now_ms)
+                    self._judges[service.id] = _Judging(watch, judge, outages, has_all=not unsettled)
+                return
+        judge, outages = known.judge, known.outages
         excuse = outages.find_excuse(draft, service, now_ms)
         if outages.awaits_first_start:  # that uses up none of the watch's time
-            self._judges[service.id] = watch, (judge := ErrorJudge(watch.before, total, now_ms)), outages
+            known.judge = judge = ErrorJudge(watch.before, total, now_ms)
         outcome = judge.step(limit, total, excuse, now_ms, outages.crashes)
-        if judge.looks_good:
-            del self._unproven[service.id]
-        if outcome is None:
-            return
-        reason = _reason(service.name, limit, outcome, judge, watch.before)
+        if judge.looks_good and known.has_all:
+            self._good.add(service.id)
+        if outcome is WatchOutcome.FAILED or (outcome and known.has_all):
+            self._end(draft, service, limit, known, outcome, now_ms, now_ns)
+
+    def _end(
+        self,
+        draft: Draft,
+        service: Service,
+        limit: ErrorLimit,
+        known: _Judging,
+        outcome: WatchOutcome,
+        now_ms: int,
+        now_ns: int,
+    ) -> None:
+        watch, judge, outages = known.watch, known.judge, known.outages
+        release = draft.get(Release, _release_id(draft, service, watch))
+        reason = _reason(service.name, limit, outcome, judge, watch.before or AnswerCounts())
         if outcome is WatchOutcome.FAILED and outages.crashes:
             crashes = f"{outages.crashed} went down {counted(outages.crashes, 'time')}"
             reason = f"{crashes}; {reason}" if judge.counted.requests else crashes
@@ -138,10 +190,14 @@ class ErrorWatcher:
     ) -> None:
         before = {each.id: each.revision_id for each in changed_by(draft, service, watch)}
         notes: tuple[str, ...] = ()
-        if release is not None:
+        if release is None:
+            notes += roll_back_update(draft, service, watch, self._rng, now_ns)
+        else:  # the updates first, or the release's rollback would skip their services
+            for id, update in updates_in(draft, watch).items():
+                if (updated := draft.get(Service, id)) is not None:
+                    notes += roll_back_update(draft, updated, update, self._rng, now_ns)
             earlier = releases_of(draft, service, watch.earlier_releases)
             notes += roll_back_release(draft, release, watch.reason, self._rng, now_ns, earlier).notes
-        notes += roll_back_update(draft, service, watch, self._rng, now_ns)
         rolled_back = tuple(
             each.id for each in changed_by(draft, service, watch) if each.revision_id != before[each.id]
         )
@@ -165,7 +221,9 @@ def _without_watch(view: View, release: Release, now_ns: int) -> Release:
     )
     watches = [each.error_watch for each in own if each.error_watch]
     unjudged = [each.reason for each in watches if each.outcome == WatchOutcome.NOT_JUDGED]
-    if unjudged or any(each.outcome == WatchOutcome.PASSED for each in watches):
+    made = (id for each in watches if release.kind is ReleaseKind.DEPLOY for id in each.revision_ids)
+    has_ended = unjudged or any(each.outcome == WatchOutcome.PASSED for each in watches)
+    if has_ended and all(is_in_force(view, id) for id in made):  # else a change by hand has passed
         return replace(release, is_watched=False, not_judged=release.not_judged or next(iter(unjudged), ""))
     if not is_rolled_out(release):
         return release  # its rollout may still fail

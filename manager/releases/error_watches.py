@@ -8,7 +8,7 @@ from covey.model.objects import ErrorWatch, Release, Revision, Service, Task
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseOutcome
 from covey.model.updates.error_limits import judged_revisions
-from covey.model.updates.history import carries_on
+from covey.model.updates.history import carries_on, other_tasks
 from covey.model.updates.releases import UNSUCCESSFUL, changed_services
 from covey.model.updates.stable_revision import current_revision
 from manager.orchestrator.slots import is_live
@@ -103,9 +103,9 @@ def taking_over(view: View, service: Service, watch: ErrorWatch, earlier: ErrorW
 
 
 def _with_update(view: View, service: Service, watch: ErrorWatch, earlier: ErrorWatch) -> ErrorWatch:
-    """An update joins the watch of other updates. A new image also joins that of a release of other services."""
-    updated = {each.id for each in changed_by(view, service, watch)}
+    """An update joins the watch of other updates, or of a release."""
     if not earlier.release:
+        updated = {each.id for each in changed_by(view, service, watch)}
         own = (each for id in judged_revisions(earlier) if (each := view.get(Revision, id)))
         others = (each.id for each in own if each.service_id in updated or is_in_force(view, each.id))
         return replace(
@@ -114,16 +114,39 @@ def _with_update(view: View, service: Service, watch: ErrorWatch, earlier: Error
             other_revision_ids=tuple(id for id in others if id not in watch.revision_ids),
         )
     release = next(iter(releases_of(view, service, [earlier.release])), None)
-    released = changed_by(view, service, replace(earlier, other_revision_ids=()))
-    is_image = view.get(Release, watch.revision_ids[0]) is not None
-    if (
-        is_image
-        and is_still_judged(view, release, earlier)
-        and updated.isdisjoint(each.id for each in released)
-    ):
-        joined = dict.fromkeys((*earlier.other_revision_ids, *watch.revision_ids))
-        return replace(earlier, other_revision_ids=tuple(joined))
-    return watch
+    joined = _joined(earlier, watch.revision_ids)
+    return joined if is_still_judged(view, release, joined) else watch
+
+
+def with_changes_by_hand(view: View, watch: ErrorWatch) -> ErrorWatch:
+    """Return the watch of a release, which also judges the later updates of the services that it judges."""
+    found = list[str]()
+    for revision in filter(None, (view.get(Revision, id) for id in watch.revision_ids if watch.release)):
+        if (service := view.get(Service, revision.service_id)) is None:
+            continue
+        current = current_revision(view, service)
+        is_other = (
+            other_tasks(revision, current) or revision.spec.endpoint.routes != current.spec.endpoint.routes
+        )
+        own = filter(None, (view.get(Revision, id) for id in judged_revisions(watch)))
+        is_judged = any(each.service_id == service.id and carries_on(each, current) for each in own)
+        if is_other and not (is_judged or current.restores or current.deploy):
+            found.append(current.id)
+    return _joined(watch, found)
+
+
+def _joined(watch: ErrorWatch, revision_ids: Iterable[str]) -> ErrorWatch:
+    return replace(watch, other_revision_ids=tuple(dict.fromkeys((*watch.other_revision_ids, *revision_ids))))
+
+
+def updates_in(view: View, watch: ErrorWatch) -> dict[str, ErrorWatch]:
+    """Return the updates that have joined the watch of a release, as a watch for each service, by its id."""
+    found = dict[str, ErrorWatch]()
+    for revision in filter(None, (view.get(Revision, id) for id in watch.other_revision_ids)):
+        first = ErrorWatch(revision_before=revision.number - 1, reason=watch.reason)
+        own = found.get(revision.service_id, first)
+        found[revision.service_id] = replace(own, revision_ids=(*own.revision_ids, revision.id))
+    return found
 
 
 def changed_by(view: View, service: Service, watch: ErrorWatch) -> list[Service]:

@@ -2,6 +2,7 @@
 
 | the service that is down | excused |
 |---|---|
+| the route does not need it: neither is it the route's own, nor does `depends_on` lead to it | no |
 | the change has left it alone | yes |
 | its node is down, or somebody has stopped it | yes |
 | it was changed, and has not served since then or since an excused outage | until its start deadline or a pause |
@@ -38,7 +39,7 @@ class Outages:
     def find_excuse(self, view: View, routed: Service, now_ms: int) -> str:
         """Take the next look. Returns the name of a service whose outage is an excuse; empty if there is none."""
         changed = filter(None, (view.get(Service, id) for id in sorted(self._changed)))
-        needed = {each.id for each in _with_dependencies(view, [routed])}
+        needed = needed_by(view, routed)
         other, starting, down = "", "", list[str]()
         for service in _with_dependencies(view, [routed, *changed]):
             tasks, spec = view.find(Task, BY_SERVICE, service.id), current_revision(view, service).spec
@@ -48,7 +49,7 @@ class Outages:
             serving = [task for task in tasks if serves(view, task)]
             if service.id in self._changed:
                 self._follow(view, service, serving, now_ms, is_needed=is_needed)
-            if serving:
+            if serving or not is_needed:
                 continue
             down.append(service.id)
             deadline_ms, since_ms = (
@@ -78,10 +79,15 @@ class Outages:
             lost = [view.get(Task, each.id) or each for each in before]
             if now_ms < self._recovered_ms or not all(_ended_by_itself(view, each) for each in lost):
                 self._starting_ms[service.id] = now_ms
-            elif is_needed or not _has_completed(lost):
+            elif is_needed or not (_has_completed(lost) or _lacks_dependency(view, service)):
                 self.crashes, self.crashed = self.crashes + 1, service.name
         if serving:
             self._starting_ms.pop(service.id, None)
+
+
+def needed_by(view: View, routed: Service) -> set[str]:
+    """Return the ids of a service with a route, and of all that `depends_on` leads to from there."""
+    return {each.id for each in _with_dependencies(view, [routed])}
 
 
 def _is_idle(tasks: Sequence[Task]) -> bool:
@@ -89,6 +95,13 @@ def _is_idle(tasks: Sequence[Task]) -> bool:
     if any(task.desired_state.wants_up for task in tasks):
         return False
     return not tasks or max(tasks, key=age_key).status.state is not TaskState.FAILED
+
+
+def _lacks_dependency(view: View, service: Service) -> bool:
+    """Tell whether a service may have crashed for another one that is down."""
+    others = (each for each in _with_dependencies(view, [service]) if each.id != service.id)
+    groups = (view.find(Task, BY_SERVICE, each.id) for each in others)
+    return any(not (_has_completed(tasks) or any(serves(view, task) for task in tasks)) for tasks in groups)
 
 
 def _has_completed(tasks: Sequence[Task]) -> bool:

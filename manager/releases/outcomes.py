@@ -4,9 +4,12 @@
 |---|---|
 | its update is paused, also for a dependency, or was rolled back by its failure action | failed |
 | a job: a task has failed for good; any other: more slots than its failure ratio allows | failed |
-| outside a rolling update, its tasks do not all run within the start deadline | failed |
+| it lacks a port or an address, or its command keeps completing | failed |
+| its tasks, or those that it waits for, will not get their files until somebody acts | failed |
+| outside a rolling update, its tasks do not all run, or a routed port stays closed, until the start deadline | failed |
+| the status lists it as failing, and its failure ratio allows none | not decided yet |
 | a job has completed; any other: its update is complete, and its tasks run | succeeded |
-| it has no rolling update, as when it is new, and its tasks have run for as long as commands wait | succeeded |
+| it has no rolling update, as when it is new, and its tasks have run for a moment | succeeded |
 | it was changed again or removed, while tasks failed | failed |
 | the same, while it was held, at its canaries, or had no healthy task | abandoned |
 | the same, at any other moment | replaced |
@@ -16,16 +19,22 @@ Scaling, a restart and a new version of a secret or config are no such changes: 
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from covey import limits
+from covey.model.data_waits import waits_for_ever
 from covey.model.names import place_name
 from covey.model.objects import Release, ReleasedService, Revision, Service, Task
 from covey.model.quantity import deadline_text
+from covey.model.reasons import TaskReason
+from covey.model.released_texts import awaits_port
+from covey.model.routing.closed_routes import closed_route_text
+from covey.model.services.completing import completing_text, keeps_completing
+from covey.model.services.dependencies import held_for
 from covey.model.services.serving import is_healthy
 from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.states import DependencyCondition, ReleaseOutcome, RestartCondition, TaskState, UpdateState
@@ -40,6 +49,8 @@ from covey.model.updates.history import (
 )
 from covey.model.updates.releases import UNSUCCESSFUL, changed_services, is_unfit
 from covey.model.updates.stable_revision import current_revision
+from covey.problems.failures import crash_loops, current_failures
+from manager.orchestrator.dependency_graph import find_named
 from manager.orchestrator.holds import describe_failed_task, has_slot_failed
 from manager.orchestrator.plan_context import PlanContext
 from manager.orchestrator.slots import age_key, is_live
@@ -48,6 +59,7 @@ from manager.store.lookup import history_of
 from manager.store.view import BY_SERVICE, View
 
 _FAILED = (TaskState.FAILED, TaskState.REJECTED)
+_LOOK_MS = 1_000  # time alone ends what the status calls failing
 
 
 class ServiceOutcome(NamedTuple):
@@ -68,12 +80,14 @@ class StartTimer:
     """Since when a service is to have its tasks, and since when these `tasks` have all run.
 
     `has_lacked_tasks`: some began to run after the update, whose monitor has not watched them.
+    `without_files_ms`: since when a task cannot get its files.
     """
 
     since_ms: int | None = None
     tasks: frozenset[str] = frozenset()
     running_since_ms: int = 0
     has_lacked_tasks: bool = False
+    without_files_ms: int | None = None
 
 
 TimerOf = Callable[[Revision], StartTimer]
@@ -87,7 +101,7 @@ def with_outcomes(plan: PlanContext, release: Release, timer_of: TimerOf) -> Rel
             return verdict
         service = plan.draft.get(Service, entry.service_id)
         assert service is not None, "a removed service counts as replaced"
-        return _judge_current(plan, service, timer_of)
+        return _judge_current(plan, service, entry, timer_of)
 
     return _with_verdicts(plan.draft, release, judge, plan.now_ns)
 
@@ -133,7 +147,7 @@ def _has_recovered(plan: PlanContext, entry: ReleasedService, timer_of: TimerOf)
     if may_be_back and not same_settings(current, history[entry.revision].spec):
         return False
     return has_slots(plan, current_revision(plan.draft, service)) and (
-        _judge_current(plan, service, timer_of) == _SUCCEEDED
+        _judge_current(plan, service, entry, timer_of) == _SUCCEEDED
     )
 
 
@@ -182,13 +196,19 @@ def _judge_replaced(view: View, release: Release, entry: ReleasedService) -> Ser
     return ServiceOutcome(ReleaseOutcome.ABANDONED if is_skipped(revision) else ReleaseOutcome.REPLACED)
 
 
-def _judge_current(plan: PlanContext, service: Service, timer_of: TimerOf) -> ServiceOutcome:
+def _judge_current(
+    plan: PlanContext, service: Service, entry: ReleasedService, timer_of: TimerOf
+) -> ServiceOutcome:
     """Judge the rollout of the current revision of a service."""
     revision, status = current_revision(plan.draft, service), service.update_status
     if status.state.paused:
         return ServiceOutcome(ReleaseOutcome.FAILED, status.message)
     if service.stopped:
         return ServiceOutcome(ReleaseOutcome.ABANDONED, "it was stopped during its rollout")
+    if service.allocation_error and not (service.hold or awaits_port(service)):
+        return ServiceOutcome(ReleaseOutcome.FAILED, service.allocation_error)
+    if why := _lacking_files(plan, service, timer := timer_of(revision)):
+        return ServiceOutcome(ReleaseOutcome.FAILED, why)
     if status.state.in_progress or service.hold or service.trial:
         return _IN_PROGRESS
     if not has_slots(plan, revision):
@@ -198,32 +218,83 @@ def _judge_current(plan: PlanContext, service: Service, timer_of: TimerOf) -> Se
             return ServiceOutcome(ReleaseOutcome.FAILED, why)
         has_completed = is_up(plan, service, DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY)
         return _SUCCEEDED if has_completed else _IN_PROGRESS
-    return _IN_PROGRESS if service.awaited else _judge_tasks(plan, service, revision, timer_of(revision))
+    if service.awaited:
+        return _IN_PROGRESS
+    before = history_of(plan.draft, service.id).get(entry.revision_before)
+    is_updated = status.state is not UpdateState.NONE and (before is None or other_tasks(before, revision))
+    return _judge_tasks(plan, service, revision, timer, is_updated=is_updated)
+
+
+def with_awaited(view: View, service: Service) -> Iterator[Service]:
+    """Yield a service, and all that must be ready before its new tasks start."""
+    queue, seen = [service], {service.id}
+    for each in queue:
+        yield each
+        for dependency in (*each.awaited, *held_for(each)):
+            if (found := find_named(view, dependency.service)) is not None and found.id not in seen:
+                seen.add(found.id)
+                queue.append(found)
+
+
+def _lacking_files(plan: PlanContext, service: Service, timer: StartTimer) -> str:
+    """Name a task that cannot get its files. That may pass in a moment: the same deploy may stop another server."""
+    for each in with_awaited(plan.draft, service):
+        for task in filter(is_live, plan.draft.find(Task, BY_SERVICE, each.id)):
+            if waits_for_ever(task):
+                wait_s = limits.converge_data_wait_s
+            elif task.status.reason == TaskReason.AWAITS_SERVER:
+                wait_s = limits.converge_server_wait_s
+            else:
+                continue
+            if timer.without_files_ms is None:
+                timer.without_files_ms = plan.now_ms
+            is_due = _is_due(plan, timer.without_files_ms + int(wait_s * 1000))
+            return _describe(current_revision(plan.draft, each), [task]) if is_due else ""
+    timer.without_files_ms = None
+    return ""
 
 
 def _judge_tasks(
-    plan: PlanContext, service: Service, revision: Revision, timer: StartTimer
+    plan: PlanContext, service: Service, revision: Revision, timer: StartTimer, *, is_updated: bool
 ) -> ServiceOutcome:
-    """Judge a service by its tasks: it is new, was scaled up, or its update is complete, maybe despite failures."""
-    slots, config = _Slots(plan.draft, revision), revision.spec.update
+    """Judge a service by its tasks: it is new, keeps them, or its update is complete, maybe despite failures."""
+    slots, spec = _Slots(plan.draft, revision), revision.spec
     if slots.are_too_many(failed := [each for each in slots.not_running if has_slot_failed(revision, each)]):
         return ServiceOutcome(ReleaseOutcome.FAILED, _describe(revision, failed[0]))
+    ordered = (sorted(each, key=age_key) for each in slots.not_running)
+    if slots.are_too_many(ended := [e for e in ordered if keeps_completing(spec, e[-1], e[:-1])]):
+        place = place_name(spec.mode.kind, ended[0][-1])
+        return ServiceOutcome(ReleaseOutcome.FAILED, completing_text(spec, place))
     if timer.since_ms is None:
         timer.since_ms = plan.now_ms
     if slots.missing > slots.tolerated:
         timer.tasks, timer.has_lacked_tasks = frozenset(), True
-        deadline_ms = config.start_deadline_ns // 1_000_000
-        if not deadline_ms or not _is_due(plan, timer.since_ms + deadline_ms):
-            return _IN_PROGRESS
-        why = f": {_describe(revision, slots.not_running[0])}" if slots.not_running else ""
-        return ServiceOutcome(ReleaseOutcome.FAILED, f"not running within {deadline_text(deadline_ms)}{why}")
+        why = _describe(revision, slots.not_running[0]) if slots.not_running else ""
+        return _until_deadline(plan, revision, timer.since_ms, "not running", why)
     if (ids := frozenset(task.id for task in slots.running)) != timer.tasks:
         timer.tasks, timer.running_since_ms = ids, plan.now_ms
-    was_monitored = service.update_status.state is not UpdateState.NONE and not timer.has_lacked_tasks
-    watch_ms = 0 if was_monitored else limits.converge_stable_ms
-    if any(task.quick_ends for task in slots.running):
-        watch_ms = max(watch_ms, limits.restart_stable_ms)
+    if why := closed_route_text(spec, slots.running):
+        return _until_deadline(plan, revision, timer.since_ms, "not reachable", why)
+    tasks = plan.draft.find(Task, BY_SERVICE, service.id)
+    failing = current_failures(plan.draft, service, revision, tasks, plan.now_ns)
+    if (failing := failing or crash_loops(tasks, plan.now_ns)) and slots.tolerated < 1:
+        plan.wake_at(plan.now_ms + _LOOK_MS)
+        since_ms = timer.running_since_ms + limits.restart_stable_ms
+        return _until_deadline(plan, revision, since_ms, "not stable", _describe(revision, failing))
+    watch_ms = 0 if is_updated and not timer.has_lacked_tasks else limits.converge_stable_ms
     return _SUCCEEDED if _is_due(plan, timer.running_since_ms + watch_ms) else _IN_PROGRESS
+
+
+def _until_deadline(
+    plan: PlanContext, revision: Revision, since_ms: int, what: str, why: str
+) -> ServiceOutcome:
+    """Let a service fail for `what` it still is at its start deadline."""
+    deadline_ms = revision.spec.update.start_deadline_ns // 1_000_000
+    if not deadline_ms or not _is_due(plan, since_ms + deadline_ms):
+        return _IN_PROGRESS
+    return ServiceOutcome(
+        ReleaseOutcome.FAILED, f"{what} within {deadline_text(deadline_ms)}{why and f': {why}'}"
+    )
 
 
 def _is_due(plan: PlanContext, at_ms: int) -> bool:

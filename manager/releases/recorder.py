@@ -13,7 +13,7 @@ from manager.orchestrator.plan_context import PlanContext
 from manager.store.draft import Draft
 from manager.store.transaction import Change
 
-from .outcomes import StartTimer, has_recovered, with_outcomes
+from .outcomes import StartTimer, has_recovered, with_awaited, with_outcomes
 from .stacks import services_of, stored_history
 
 
@@ -89,6 +89,8 @@ class OutcomeRecorder:
             for each in changed_services(stored):
                 if each.outcome is ReleaseOutcome.IN_PROGRESS or (may_recover and is_unfit(stored)):
                     watched.add(each.service_id)
+                    if service := plan.draft.get(Service, each.service_id):
+                        watched.update(one.id for one in with_awaited(plan.draft, service))
         if watched:
             self._watched[stack], self._timers[stack] = watched, timers
         if (wake_ms := plan.take_wake()) is not None:

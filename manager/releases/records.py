@@ -180,26 +180,22 @@ def _has_changed(view: View, before: Service | None, after: Service) -> bool:
 def _changed(
     view: View, before: Service | None, after: Service, earlier: ReleasedService | None = None
 ) -> ReleasedService:
-    """Describe a service that a release changes, and perhaps has in an `earlier` part. Not every change has a rollout."""
+    """Describe a service that a release changes, and perhaps has in an `earlier` part. What runs nothing is done."""
     old, new = current_revision(view, before) if before else None, current_revision(view, after)
-    has_rollout = (
-        new.spec.schedule is None
-        and not after.stopped
-        and (
-            old is None
-            or other_tasks(old, new)
-            or new.spec.mode.replicas > old.spec.mode.replicas
-            or after.update_status.state.unfinished
-            or after.trial is not None
-        )
+    is_idle_job = new.spec.mode.kind.job and not (
+        old is None
+        or other_tasks(old, new)
+        or new.spec.mode.replicas > old.spec.mode.replicas
+        or after.update_status.state.unfinished
     )
+    is_judged = new.spec.schedule is None and not (after.stopped or is_idle_job)
     settings = changed_settings(view, old.spec, new.spec) if old else []
     return replace(
         released(new),
         changed=True,
         changes=first_names([*(earlier.changes if earlier else ()), *settings]),
         revision_before=earlier.revision_before if earlier else old.number if old else 0,
-        outcome=ReleaseOutcome.IN_PROGRESS if has_rollout else ReleaseOutcome.SUCCEEDED,
+        outcome=ReleaseOutcome.IN_PROGRESS if is_judged else ReleaseOutcome.SUCCEEDED,
     )
 
 

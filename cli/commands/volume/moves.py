@@ -109,7 +109,7 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
             for left, node_id in done.left:
                 if node_id not in same_host:
                     echo(old_copy_text(left, NodeNames(nodes).typed(node_id)))
-            return (await moved_services(cluster, done.service_ids))[0]
+            return (await moved_services(cluster, done.service_ids, [name]))[0]
 
     with restarts.reporting():
         waited = run(work)

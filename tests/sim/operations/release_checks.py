@@ -5,13 +5,12 @@ from dataclasses import dataclass
 from cli.show import release_verdict
 from cli.show.release_verdict import differs
 from covey.model.objects import Release, Revision, Service, Task
-from covey.model.states import HealthState, ReleaseKind, ReleaseOutcome, TaskState, UpdateState
+from covey.model.states import HealthState, ReleaseKind, ReleaseOutcome, TaskState
 from covey.model.updates.error_limits import WatchOutcome
 from covey.model.updates.history import AUTOMATIC
 from manager.releases.last_deploy import release_id
 from manager.releases.stacks import stored_history
 from manager.store.transaction import Commit
-from manager.store.view import BY_SERVICE
 from tests.sim.checkers import InvariantViolation
 from tests.sim.operations.promise import Promise
 from tests.sim.operations.releases import new_releases, new_revisions
@@ -24,7 +23,7 @@ _STABLE_MS = 2_000
 
 
 class ZeroMeansServed(Promise):
-    """A deploy exits with 0 only if its files have served. This plays the command, unless somebody interrupts it."""
+    """A deploy exits with 0 only if what it has changed has served. This plays the command, unless it is interrupted."""
 
     def __init__(self, world) -> None:
         super().__init__(world)
@@ -53,7 +52,9 @@ class ZeroMeansServed(Promise):
             return
         self.exit_codes.add(code)
         self.world.trace(f"$ the deploy of release {number} exits with {code}")
-        for name, revision in left.items() if code == 0 else ():
+        own = self.world.tables.get(Release, release_id(STACK, number))
+        changed = {each.name for each in own.services if each.changed} if own and code == 0 else set()
+        for name, revision in ((name, each) for name, each in left.items() if name in changed):
             if (name, image_of(revision.spec)) not in self._served and self._ever_had_slots(revision):
                 raise InvariantViolation(f"release {number} exits with 0, but its {name} has never served")
 
@@ -73,27 +74,7 @@ class ZeroMeansServed(Promise):
             each.name for each in entries if differs(each, left[each.name].spec, specs.get(each.name))
         ]
         is_good = release_verdict.verdict_of(history, number, differing).is_good
-        states = [is_good, *(self._runs(name) for name in left if name not in differing)]
-        return 1 if False in states else None if None in states else 0
-
-    def _runs(self, name: str) -> bool | None:
-        """Whether a service runs its newest revision, as the command's progress shows it; None while it may yet."""
-        tables = self.world.tables
-        service = find_service(tables, name)
-        state = service and service.update_status.state
-        if service is None or state.paused:
-            return False
-        current = inspect(tables, service)
-        if state is UpdateState.ROLLBACK_COMPLETED and current.author == AUTOMATIC:
-            return False
-        if state.in_progress or service.hold or service.trial:
-            return None
-        revisions = self.world.history.revisions
-        tasks = tables.find(Task, BY_SERVICE, service.id)
-        own = [t for t in tasks if revisions[t.revision_id].restart_generation == current.restart_generation]
-        good = TaskState.COMPLETE if current.spec.mode.kind.job else TaskState.RUNNING
-        wanted = 1 if current.spec.mode.kind.job else current.spec.mode.replicas
-        return True if sum(task.status.state is good for task in own) >= wanted else None
+        return None if is_good is None else int(not is_good)
 
 
 @dataclass

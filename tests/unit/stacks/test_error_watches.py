@@ -185,3 +185,43 @@ def test_it_needs_a_route_and_a_sensible_time() -> None:
         check_service(replace(ROUTED, endpoint=EndpointSpec()))
     with pytest.raises(InvalidArgument, match="use 30s to 1h"):
         check_service(replace(ROUTED, error_limit=ErrorLimit(5, 10**9)))
+
+
+@pytest.mark.parametrize("worker", ["image=w:2 depends=mailer", "image=w:2 cpus=99"])
+def test_a_service_that_the_route_does_not_need_excuses_nothing(shop: WatchedShop, worker: str) -> None:
+    shop.deploy(mailer="constraint=node.id==nowhere", worker="image=w:1")
+    shop.serve(400)
+    shop.deploy(web="image=bad", worker=worker)
+    shop.serve(40)
+    assert (shop.watch.outcome, shop.image("web")) == (WatchOutcome.FAILED, "web:1")
+
+
+@pytest.mark.parametrize("seconds", [1, 8])
+@pytest.mark.parametrize("name", ["nginx", "web"])
+def test_a_change_by_hand_is_undone_with_the_faulty_release(
+    shop: WatchedShop, name: str, seconds: int
+) -> None:
+    before = shop.revision(f"svc-{name}").spec.task
+    shop.deploy(web="image=bad")
+    shop.serve(seconds)
+    shop.change(name, "digest=a")
+    shop.serve(50)
+    assert (shop.watch.outcome, shop.image("web")) == (WatchOutcome.FAILED, "web:1")
+    assert shop.revision(f"svc-{name}").spec.task == before
+    assert shop.outcomes[-1] == "rollback succeeded"
+
+
+def test_a_fix_by_hand_stays_and_is_no_success_of_the_release(shop: WatchedShop) -> None:
+    shop.deploy(web="image=bad")
+    shop.serve(15)
+    shop.change("web", "image=web:2")
+    shop.serve(80)
+    assert (shop.outcomes, shop.image("web")) == (["deploy replaced"], "web:2")
+
+
+def test_a_harmless_change_by_hand_lets_a_good_release_succeed(shop: WatchedShop) -> None:
+    shop.deploy(web="image=web:2")
+    shop.serve(20)
+    shop.change("nginx", "digest=a")
+    shop.serve(80)
+    assert shop.outcomes == ["deploy succeeded"]

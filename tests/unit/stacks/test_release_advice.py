@@ -2,8 +2,6 @@
 
 import pytest
 
-from cli.show.convergence import Convergence
-from cli.show.stack_progress import StackDisplay
 from cli.show.stack_rollbacks import mixed_releases_text
 from cli.show.stacks import summary_text
 from covey.client.views import ServiceDetail
@@ -131,14 +129,3 @@ def test_a_failed_rollback_is_one_problem_and_is_not_to_be_rolled_back() -> None
 def test_a_summary_has_no_advice_for_an_update_that_is_no_longer_paused() -> None:
     said = summary_text("s", [], {"web": "paused; `covey service update web` continues it"})
     assert said.endswith("1 of 1 services of stack s are not in their desired state:\n  web: paused")
-
-
-def test_a_wait_after_the_success_is_explained_once(capsys: pytest.CaptureFixture[str]) -> None:
-    with StackDisplay(quiet=False) as display:
-        display.update("a", Convergence((), 0, False, awaits_stops=True))
-        display.update("b", Convergence((), 1, False))
-        display.update("c", Convergence((), 0, True))
-        for _ in range(2):
-            display.explain_wait("It has succeeded.")
-    said = "".join(capsys.readouterr())
-    assert said.count("It has succeeded. Waiting for the old tasks of a to stop, b to be ready.") == 1
