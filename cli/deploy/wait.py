@@ -35,7 +35,7 @@ from covey.wire.metadata import stale_reads
 
 from .stored_outcome import StoredOutcome
 
-_FAILING = (ProblemKind.SERVICE_FAILING, ProblemKind.SERVICE_RESTARTING)
+_FAILING = (ProblemKind.SERVICE_FAILING, ProblemKind.SERVICE_RESTARTING, ProblemKind.UPDATE_PAUSED)
 
 
 class Shows(Enum):

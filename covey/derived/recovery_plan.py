@@ -65,6 +65,13 @@ class RecoveryPlan(Struct, frozen=True):
     down_at_ns: int = 0
 
 
+def effects_of(plan: RecoveryPlan) -> list[tuple[object, ...]]:
+    """Return what a confirmation of a plan covers: neither times, nor ids, nor the chosen nodes."""
+    switches = ((e.slots, e.move.volumes, bool(e.skipped), len(e.warnings)) for e in plan.switches)
+    steps = ((e.slot, e.backups, e.force, e.stop, bool(e.skipped), len(e.warnings)) for e in plan.steps)
+    return [*switches, *steps]
+
+
 def record_of(plan: RecoveryPlan, switch: RecoverySwitch) -> SwitchRecord:
     """Return the record of a planned switch, without its restores."""
     move = switch.move

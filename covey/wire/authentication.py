@@ -33,6 +33,7 @@ from .metadata import (
     RELAY,
     STALE,
     read_code,
+    read_digest,
     read_user,
 )
 from .method import CERTIFIED_PEOPLE, Caller, Method, Role
@@ -75,6 +76,7 @@ def _call_options(metadata: Mapping[str, str]) -> dict[str, Any]:
         "user": read_user(metadata),
         "accepts_risk": metadata.get(ACCEPT_RISK) == "1",
         "risk_code": read_code(metadata),
+        "plan_digest": read_digest(metadata),
     }
 
 

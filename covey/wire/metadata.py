@@ -27,6 +27,7 @@ RELAY: Final = "covey-relay"
 USER: Final = "covey-user"
 ACCEPT_RISK: Final = "covey-accept-risk"
 RISK_CODE: Final = "covey-risk-code"
+PLAN_DIGEST: Final = "covey-plan"
 LEVEL: Final = "covey-level"  # the feature level of the program that calls
 
 MetadataPairs = tuple[tuple[str, str], ...]
@@ -74,6 +75,16 @@ def code_metadata(code: str) -> MetadataPairs:
     return ((RISK_CODE, code),) if code else ()
 
 
+def plan_metadata(digest: str) -> MetadataPairs:
+    """Say that a change is to be made only if its plan has this digest."""
+    return ((PLAN_DIGEST, digest),) if digest else ()
+
+
+def read_digest(metadata: Mapping[str, str]) -> str:
+    """Read the digest of the plan that the caller has confirmed."""
+    return _plain(metadata.get(PLAN_DIGEST, ""))
+
+
 def read_user(metadata: Mapping[str, str]) -> str:
     """Read the name of the user, without characters that a terminal cannot show."""
     return _plain(metadata.get(USER, ""))
@@ -113,5 +124,6 @@ def on_behalf_of(caller: Caller) -> MetadataPairs:
         *user_metadata(caller.user),
         *risk_metadata(caller.accepts_risk),
         *code_metadata(caller.risk_code),
+        *plan_metadata(caller.plan_digest),
         *stale,
     )

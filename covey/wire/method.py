@@ -69,6 +69,7 @@ class Caller(Struct, frozen=True):
     stack: str = ""  # of a pipeline
     accepts_risk: bool = False  # `--accept-risk`
     risk_code: str = ""  # it accepts only the risks with this code
+    plan_digest: str = ""  # it has confirmed only the plan with this digest
 
     def __str__(self) -> str:
         """Name the caller in a log line or a refusal."""

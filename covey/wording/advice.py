@@ -50,7 +50,9 @@ def advice_command(advice: Advice, names: NodeNames) -> str:
     """Return the command that follows an advice; empty if Covey has none for it."""
     command = " && ".join(_WORDS[e.kind][1].format_map(_words(e, names)) for e in advice_steps(advice))
     if services := " ".join(advice.stop):
-        return f"covey service stop {services} && {command} && covey service start {services}"
+        is_backup = advice.kind is AdviceKind.RESTORE_BACKUP  # one that cannot be read must stop nothing
+        read = f"covey backup ls {advice.source.partition(':')[0] or advice.service} && " if is_backup else ""
+        return f"{read}covey service stop {services} && {command} && covey service start {services}"
     return command
 
 

@@ -25,9 +25,13 @@ def url(*parts: object, **query: object) -> str:
     return ("/".join(quote(str(part), safe="") for part in parts) or "./") + (f"?{given}" if given else "")
 
 
-def stack_url(name: str) -> str:
+def stack_url(name: str, **query: object) -> str:
     """Return the address of a stack. Its name is the value of a label, which may be no part of a path, such as `..`."""
-    return url("stacks", name) if re.fullmatch(r"\w[\w.-]*", name) else url("stacks", name=name)
+    return (
+        url("stacks", name, **query)
+        if re.fullmatch(r"\w[\w.-]*", name)
+        else url("stacks", name=name, **query)
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,8 +58,8 @@ class Visit:
     """What the page has put here when it was last made for this reader."""
 
     def here(self, **changes: object) -> str:
-        """Return the address of this page, with other values in its query."""
-        return url(*self.path, **{**self.query, **changes})
+        """Return the address of this page, with other values in its query, and without the notice of an action."""
+        return url(*self.path, **{**self.query, "done": "", **changes})
 
     def number(self, name: str, default: int) -> int:
         """Return a whole number of the form or the query. Raises `InvalidArgument`."""

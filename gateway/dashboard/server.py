@@ -30,6 +30,7 @@ from covey.model.states import ClientRole
 from gateway.http_server import has_left
 
 from . import access
+from .confirmations import Confirmations
 from .history_reader import HistoryReader
 from .live_cluster import LiveCluster
 from .node_readings import NodeReadings
@@ -87,7 +88,7 @@ async def serve(
         done.pop().result()
     finally:
         await runner.cleanup()
-        await site.forget()
+        await site.close()
         for task in tasks:
             task.cancel()
         await asyncio.wait(tasks)
@@ -110,6 +111,7 @@ class _Site:
         self._usage = UsageRecorder(cluster)
         self._readings = NodeReadings()
         self._history = HistoryReader[object]()
+        self._confirmations = Confirmations[tuple[int, str | SeeOther]]()
         self._root = f"/{token}/"
 
     async def forget(self) -> None:
@@ -117,6 +119,10 @@ class _Site:
         await self._usage.stop()
         await self._readings.stop()
         await self._history.stop()
+
+    async def close(self) -> None:
+        await self._confirmations.stop()
+        await self.forget()
 
     async def forget_when_refused(self) -> None:
         while True:
@@ -177,7 +183,10 @@ class _Site:
         if request.method == "GET" and web.WebSocketResponse().can_prepare(request):
             return await _send_events(request, partial(self._keep_live, route, request))
         form = {name: value for name, value in (await request.post()).items() if isinstance(value, str)}
-        status, answer = await self._answer(route, self._visit(request, form))
+        make = partial(self._answer, route, self._visit(request, form))
+        is_confirmation = request.method == "POST" and "ticket" in form
+        key = request.path, frozenset(form.items())
+        status, answer = await (self._confirmations.once(key, make) if is_confirmation else make())
         if isinstance(answer, SeeOther):
             return web.Response(status=303, headers={"Location": self._root + answer.to.removeprefix("./")})
         return web.Response(status=status, text=answer, content_type="text/html")

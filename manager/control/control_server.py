@@ -8,6 +8,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from random import Random
 
+from covey.client.views import NodePlan
 from covey.errors import InvalidArgument, Unavailable
 from covey.feature_level import needed_by_managers
 from covey.model.names import listed
@@ -22,6 +23,7 @@ from covey.wire.codec import from_message, to_message
 from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control import clusters, nodes, rebalancing
+from manager.control.dryrun.confirmations import check_confirmed
 from manager.control.dryrun.node_plan import plan_node_update
 from manager.control.networks.network_server import GetAppliedVersions, NetworkServer
 from manager.control.paging import split_pages
@@ -191,6 +193,9 @@ class ControlServer:
         return plan
 
     async def _update_node(self, request: pb.UpdateNodeRequest, caller: Caller) -> pb.UpdateNodeResponse:
+        await check_confirmed(
+            caller, self._plan_node_update, pb.PlanNodeUpdateRequest(update=request), NodePlan
+        )
         change = self._node_change(request)
 
         def write(draft: Draft) -> tuple[Node, list[str]]:

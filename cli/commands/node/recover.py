@@ -1,6 +1,7 @@
 """`covey node recover`: brings back the data of a lost node."""
 
 import time
+from collections.abc import Awaitable, Callable
 
 import click
 from click import echo
@@ -20,7 +21,7 @@ from cli.terminal import is_terminal
 from covey.client.backups import BackupClient
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.derived.recovery_plan import RecoveryPlan
+from covey.derived.recovery_plan import RecoveryPlan, effects_of
 from covey.errors import FailedPrecondition, NotFound
 from covey.wording.node_recovery import plan_text, question_text, switch_warnings, to_do_text
 
@@ -81,7 +82,7 @@ def recover(
     restarts = DependentRestarts(host, spared=no_restart)
     earlier = [] if planned else run(lambda: watch_earlier(host, restarts, node=name))
     plan = run(ask)
-    if not confirm_plan(plan, restarts, yes=yes, planned=planned):
+    if not confirm_plan(plan, ask, restarts, yes=yes, planned=planned):
         return
     failed = run(lambda: carry_out(host, plan))
     left = run(lambda: ask(plan.is_removed)) if _has_work(plan) else plan
@@ -103,19 +104,39 @@ def cancel_recovery(host: Host, planned: bool, node: str = "", service: str = ""
     run(lambda: cancel_switches(host, node, service))
 
 
-def confirm_plan(plan: RecoveryPlan, restarts: DependentRestarts, *, yes: bool, planned: bool) -> bool:
-    """Show a plan, and ask on a terminal. Returns whether it is to be carried out."""
+def confirm_plan(
+    plan: RecoveryPlan,
+    ask: Callable[[], Awaitable[RecoveryPlan]],
+    restarts: DependentRestarts,
+    *,
+    yes: bool,
+    planned: bool,
+) -> bool:
+    """Show a plan, and ask on a terminal. Returns whether it is to be carried out. `ask` makes the plan again."""
+    services = _show_plan(plan, restarts)
+    if planned:
+        echo("This is only a plan; nothing was changed.")
+        return False
+    if _has_work(plan) and not yes and is_terminal(0):
+        if not click.confirm(question_text(plan), err=True):
+            raise click.ClickException("nothing was restored")
+        if effects_of(present := run(ask)) != effects_of(plan):
+            _show_plan(present, restarts)
+            raise click.ClickException(
+                "nothing was restored, because the plan has changed since it was shown; the new one is above, so "
+                "run the command again to confirm that"
+            )
+    restarts.begin_now(services)
+    return True
+
+
+def _show_plan(plan: RecoveryPlan, restarts: DependentRestarts) -> list[str]:
+    """Returns the services that it recovers."""
     slots = [slot for each in plan.switches if not each.skipped for slot in each.slots]
     services = services_of([*slots, *(each.slot for each in plan.steps if not each.skipped)])
     echo("\n".join([plan_text(plan, time.time_ns()), *run(lambda: restarts.plan(services))]))
     print_warnings([*switch_warnings(plan), *(text for each in plan.steps for text in each.warnings)])
-    if planned:
-        echo("This is only a plan; nothing was changed.")
-        return False
-    if _has_work(plan) and not yes and is_terminal(0) and not click.confirm(question_text(plan), err=True):
-        raise click.ClickException("nothing was restored")
-    restarts.begin_now(services)
-    return True
+    return services
 
 
 def _has_work(plan: RecoveryPlan) -> bool:

@@ -53,7 +53,7 @@ def recover(host: Host, name: str, yes: bool, cancel: bool, planned: bool, no_re
             return await BackupClient(cluster.channel).plan_recovery("", service=name)
 
     plan = run(ask)
-    if not confirm_plan(plan, restarts, yes=yes, planned=planned):
+    if not confirm_plan(plan, ask, restarts, yes=yes, planned=planned):
         return
     skipped = any(e.skipped for e in plan.switches) or any(e.skipped and not e.is_note for e in plan.steps)
     with restarts.reporting():

@@ -1,12 +1,13 @@
 """Scales, stops, starts, restarts, rolls back and promotes services, and drains and activates nodes.
 
-A GET shows the plan and the command, in a form with the version of the object for which the plan was made. The POST is
-for that version only: if the object has changed, nothing is done, and the new plan is shown. A risky change
-needs a confirmation, which sends the code of the plan's risks.
+A GET shows the plan and the command, in a form with the digest of that plan. The POST is for that plan only: if the
+manager would now do something else, nothing is done, and the new plan is shown. A risky change needs a confirmation,
+which sends the code of the plan's risks.
 """
 
 # shell: asks a manager for plans, and for changes
 
+import secrets
 import shlex
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
@@ -16,8 +17,9 @@ from msgspec.structs import replace
 
 from covey.client import actions
 from covey.client.cluster import ClusterClient
+from covey.client.plan_digests import confirming, plan_digest
 from covey.client.risk_codes import accepting
-from covey.client.views import Plan, ServiceDetail
+from covey.client.views import NodePlan, Plan, ServiceDetail, StackRollback
 from covey.errors import Conflict, InvalidArgument, Refused
 from covey.model.difference import FieldChange
 from covey.model.names import node_name
@@ -120,7 +122,7 @@ async def plan_for_service(visit: Visit) -> Html:
         title=action.title,
         button=action.button,
         command=f"covey service {action.words}",
-        fields={**action.fields, "version": service.meta.version},
+        fields={**action.fields, "revision": detail.revision.number, **plan_fields(plan)},
         subject=("services", service.name, service.name),
         changes=[each for each in plan.changes if each.path != FORCE],
         lines=lines,
@@ -133,11 +135,12 @@ async def plan_for_service(visit: Visit) -> Html:
 
 async def act_on_service(visit: Visit) -> SeeOther:
     """Do what the plan showed."""
-    client = confirmed_client(visit)
-    detail = await client.get_service(visit.match["name"])
-    action = _service_action(visit, client, detail)
-    done = await act_if_unchanged(visit, detail.service.meta.version, action.fields, action.act)
-    return SeeOther(url("services", detail.service.name) if done else visit.here(**action.fields, changed=1))
+    detail = await visit.client().get_service(visit.match["name"])
+    fields = _service_action(visit, visit.client(), detail).fields
+    action = _service_action(visit, confirmed_client(visit, *fields, "revision"), detail)
+    if visit.number("revision", 0) == detail.revision.number and await is_done(action.act):
+        return SeeOther(url("services", detail.service.name, done=1))
+    return SeeOther(visit.here(**fields, changed=1))
 
 
 def _wanted(visit: Visit, node: Node) -> NodeSpec:
@@ -160,7 +163,7 @@ async def plan_for_node(visit: Visit) -> Html:
         title=f"{verb} {name}",
         button=verb,
         command=f"covey node update --availability {after} {shlex.quote(name) if is_unique else node.id}",
-        fields={"version": node.meta.version},
+        fields=plan_fields(plan),
         subject=("nodes", node.id, name),
         changes=[FieldChange("availability", before, after)] if before != after else [],
         lines=lines,
@@ -175,26 +178,24 @@ async def act_on_node(visit: Visit) -> SeeOther:
     """Do what the plan showed."""
     client = confirmed_client(visit)
     node = await client.get_node(visit.match["node"])
-    version = node.meta.version
-    done = await act_if_unchanged(
-        visit, version, {}, partial(client.update_node, node.id, version, _wanted(visit, node))
-    )
-    return SeeOther(url("nodes", node.id) if done else visit.here(changed=1))
+    done = await is_done(partial(client.update_node, node.id, node.meta.version, _wanted(visit, node)))
+    return SeeOther(url("nodes", node.id, done=1) if done else visit.here(changed=1))
 
 
-def confirmed_client(visit: Visit) -> ClusterClient:
-    """Return a client that accepts the risks which the form has confirmed, and no others."""
-    return accepting(visit.client(), visit.form.get("risk", ""))
+def plan_fields(plan: Plan | NodePlan | StackRollback) -> dict[str, str]:
+    """Return the fields by which a form confirms this plan, once."""
+    return {"plan": plan_digest(plan), "ticket": secrets.token_hex(8)}
 
 
-async def act_if_unchanged(
-    visit: Visit, version: int, fields: Mapping[str, int], act: Callable[[], Awaitable[object]]
-) -> bool:
-    """Act if the form is for this version, which the manager checks again; tells whether it was."""
-    if missing := [name for name in (*fields, "version") if not visit.form.get(name)]:
+def confirmed_client(visit: Visit, *fields: str) -> ClusterClient:
+    """Return a client that carries out only the plan and the risks which a form with these fields has confirmed."""
+    if missing := [name for name in (*fields, "plan") if not visit.form.get(name)]:
         raise InvalidArgument(f"the form has no {missing[0]}; open the plan, and use its button")
-    if visit.form["version"] != str(version):
-        return False
+    return accepting(confirming(visit.client(), visit.form["plan"]), visit.form.get("risk", ""))
+
+
+async def is_done(act: Callable[[], Awaitable[object]]) -> bool:
+    """Act through a `confirmed_client`. Tells whether the plan was still the same."""
     try:
         await act()
     except Conflict:

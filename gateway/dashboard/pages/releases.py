@@ -12,15 +12,15 @@ from covey.errors import NotFound, Refused
 from covey.model.difference import FieldChange, changes
 from covey.model.objects import ReleasedService
 from covey.model.stacks import IMAGE_LABEL, stack_of
-from covey.model.updates.releases import find_release, numbered
+from covey.model.updates.releases import find_release, is_unfit, numbered
 from covey.wording.history import FORCE
 from covey.wording.plan import task_lines
 from covey.wording.releases import image_text, shown_services, target_text
 
 from ..page import Html, SeeOther, Visit, stack_url
-from .actions import act_if_unchanged, confirmed_client
+from .actions import confirmed_client, is_done, plan_fields
 from .service import network_names
-from .services import shown_release
+from .services import shown_release, undoing
 
 ROLLBACK_PATH = "stacks/{name}/rollback"
 
@@ -38,7 +38,8 @@ async def release(visit: Visit) -> Html:
     name, number = visit.match["name"], visit.match["number"]
     if not (number.isascii() and number.isdigit() and len(number) < 10):
         raise NotFound(f"{number!r} is not the number of a release")
-    found = find_release(numbered(await visit.client().stack_history(name)), int(number), name)
+    releases = numbered(await visit.client().stack_history(name))
+    found = find_release(releases, int(number), name)
     specs = {(each.service_id, each.number): each.spec for each in visit.tables.revision.values()}
     changed, shown, networks = list[ChangedService](), shown_services(found), network_names(visit)
     for each in shown:
@@ -48,6 +49,8 @@ async def release(visit: Visit) -> Html:
     return Html(
         "release.html",
         shown=shown_release(found),
+        undo=undoing(releases, found),
+        may_return=not (found.unrestorable or is_unfit(found)),
         changed=changed,
         unchanged=[(each.name, image_text(each)) for each in found.services if each not in shown],
     )
@@ -61,11 +64,6 @@ def _without_repeats(found: Iterable[FieldChange]) -> list[FieldChange]:
 async def _members(visit: Visit) -> dict[str, ServiceDetail]:
     found = await visit.client().services()
     return {e.service.id: e for e in found if stack_of(e.revision.spec.labels) == visit.match["name"]}
-
-
-def _version(members: Iterable[ServiceDetail]) -> int:
-    """A stack has no version. This number grows with each change of a service, also outside a release."""
-    return sum(each.revision.number for each in members)
 
 
 async def plan_rollback(visit: Visit) -> Html:
@@ -99,14 +97,13 @@ async def plan_rollback(visit: Visit) -> Html:
             for e in steps
         ],
         command=f"covey stack rollback {f'--to {to} ' if to else ''}{shlex.quote(name)}",
-        fields={"to": to, "last": last, "version": _version(members.values())},
+        fields={"to": to, "last": last, **plan_fields(plan)},
     )
 
 
 async def roll_back(visit: Visit) -> SeeOther:
     """Do what the plan showed."""
     name, to, last = visit.match["name"], visit.number("to", 0), visit.number("last", 0)
-    act = partial(confirmed_client(visit).roll_back_stack, name, to=to, last_release=last)
-    version = _version((await _members(visit)).values())
-    is_done = await act_if_unchanged(visit, version, {"to": to, "last": last}, act)
-    return SeeOther(stack_url(name) if is_done else visit.here(to=to, changed=1))
+    client = confirmed_client(visit, "to", "last")
+    done = await is_done(partial(client.roll_back_stack, name, to=to, last_release=last))
+    return SeeOther(stack_url(name, done=1) if done else visit.here(to=to, changed=1))

@@ -5,6 +5,7 @@
 import asyncio
 from collections import Counter
 from collections.abc import Sequence
+from functools import partial
 from typing import NamedTuple
 
 from covey import limits
@@ -12,9 +13,10 @@ from covey.errors import CoveyError, NotFound
 from covey.model.objects import Release
 from covey.model.stacks import maker_of, stack_of
 from covey.model.states import ReleaseOutcome
+from covey.model.updates.releases import is_unfit, numbered, undone_by_default
 from covey.wording import releases
 
-from ..page import Html, Visit
+from ..page import Html, Visit, url
 from .states import TONES, ShownService, Standing, Tone, by_name, shown_services
 
 _OUTCOME_TONES: dict[ReleaseOutcome, Tone] = {
@@ -33,6 +35,13 @@ class ShownRelease(NamedTuple):
     standing: Standing
     images: Sequence[tuple[str, str]]
     remarks: Sequence[str]
+
+
+class Undo(NamedTuple):
+    """A button, and the address of its plan."""
+
+    title: str
+    address: str
 
 
 class ShownStack(NamedTuple):
@@ -116,6 +125,7 @@ async def stack(visit: Visit) -> Html:
     found, tables = _stacks(visit).get(name), visit.tables
     if found is None:
         raise NotFound(f"there is no stack {name!r}")
+    deploys = numbered(each.release for each in reversed(history))
     networks = [each for each in tables.network.values() if stack_of(each.spec.labels) == name]
     files = [each for each in tables.file.values() if stack_of(each.spec.labels) == name]
     return Html(
@@ -125,6 +135,7 @@ async def stack(visit: Visit) -> Html:
         networks=sorted(networks, key=lambda each: each.spec.name),
         files=sorted(files, key=lambda each: (each.spec.kind, each.spec.name)),
         history=history,
+        undo=undoing(deploys, deploys[-1]) if deploys else None,
         history_error=history_error,
     )
 
@@ -137,6 +148,21 @@ async def _history(visit: Visit, name: str) -> tuple[list[ShownRelease], str]:
     except (CoveyError, TimeoutError) as error:
         return [], str(error) or "no manager has answered in time"
     return [shown_release(each) for each in reversed(found)], ""
+
+
+def undoing(history: Sequence[Release], release: Release) -> Undo | None:
+    """Return the button that takes a stack to the time before a release, if there is one.
+
+    A rollback is undone by a return to the release before it, unless that has failed.
+    """
+    title, address = f"Undo release {release.number}", partial(url, "stacks", release.stack, "rollback")
+    if release in undone_by_default(history):
+        is_first = all(each.changed and not each.revision_before for each in release.services)
+        return None if is_first else Undo(title, address())
+    before = history[-2] if release == history[-1] and history[:-1] else None
+    if before is None or before.unrestorable or is_unfit(before):
+        return None
+    return Undo(title, address(to=before.number))
 
 
 def shown_release(release: Release) -> ShownRelease:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from covey.client.backups import BackupClient
 from covey.client.chosen_nodes import bound_slots
 from covey.client.stored_volumes import read_volumes
-from covey.derived.known_copies import KnownCopy
+from covey.derived.known_copies import BACKUP_KINDS, KnownCopy
 from covey.errors import Unavailable
 from covey.model.backups import series_by_copy
 from covey.model.binding_owners import services_of
@@ -93,12 +93,15 @@ async def volume(visit: Visit) -> Html:
     """List all known copies of one volume, also if no node has it any more."""
     name = visit.match["name"]
     copies, unread = await _known_copies(visit, name)
+    has_backups = any(each.kind in BACKUP_KINDS for each in copies)
+    series = await BackupClient(visit.client().channel).known_series() if has_backups else []
     return Html(
         "volume.html",
         name=name,
         paged=visit.paged(copies),
         owners=data_owners(copies),
         notes=copy_notes,
+        failures={each.id: error for each in series if (error := each.error or each.check_error)},
         unread=unread,
     )
 

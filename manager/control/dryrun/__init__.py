@@ -10,6 +10,7 @@ do.
 * `simulation`: the copy, the leader, the agents and the clock.
 * `plan_report`: the steps that people read, made from what was committed in the simulation.
 * `node_plan`: the same for a change of a node, which concerns many services.
+* `confirmations`: refuses a change whose plan is no longer the one that was confirmed.
 * `dry_runner`: takes the copy, and runs the simulation in another thread, one at a time, while the manager goes on.
 
 What always holds: nothing here can change the store, for a simulation has only copies. It is a forecast, and the report

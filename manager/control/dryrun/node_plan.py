@@ -12,6 +12,7 @@ from covey.model.states import Availability
 from covey.model.updates.stable_revision import stable_revision
 from covey.v1 import control_pb2 as pb
 from covey.v1 import types_pb2
+from manager.orchestrator.drain import MOVES_CHECK_MS
 from manager.orchestrator.slots import is_live
 from manager.store.draft import Draft
 from manager.store.tables import Tables
@@ -47,7 +48,7 @@ def plan_node_update(
     simulation = Simulation(tables, rng, now_ns)
     simulation.apply_change(write)
     simulation.on_change = note
-    ended = simulation.run(reports.keys(), is_cancelled)
+    ended = simulation.run(reports.keys(), is_cancelled, quiet_ms=MOVES_CHECK_MS)
     answer = pb.PlanNodeUpdateResponse(
         warnings=[*_left_running(tables, node), *([] if ended else [INCOMPLETE])]
     )

@@ -29,7 +29,7 @@ class Simulation:
         self.tables = tables
         self.on_change: Callable[[Change], None] = lambda _change: None
         self._begun_ns = now_ns
-        self._now_ms = 0
+        self._now_ms = self._changed_ms = 0
         self._databases = dict[str, TaskStatus]()  # by service
         self._leader = Leader(tables, rng, self._now_ms, self._now_ns, rebalances=rebalances)
         # Tasks for which an agent may have something to do.
@@ -48,12 +48,18 @@ class Simulation:
         return before
 
     def run(
-        self, service_ids: Collection[str], is_cancelled: Callable[[], bool], *, rests: bool = True
+        self,
+        service_ids: Collection[str],
+        is_cancelled: Callable[[], bool],
+        *,
+        rests: bool = True,
+        quiet_ms: int = 0,
     ) -> bool:
         """Plan and let agents act, in turn, until nothing is left to do; tells whether it came to that.
 
         It does not if it needs too many passes, or is cancelled. Planning comes first, so that a job's tasks have not
-        ended when the leader sees the change. With `rests`, timers are not waited for once the services are at rest.
+        ended when the leader sees the change. With `rests`, timers are not waited for once the services are at rest,
+        unless they are due within `quiet_ms` of the last change of a task.
         """
         due_ms = self._leader.wake_at_ms
         if due_ms is not None and due_ms <= PLANNER_DEBOUNCE_MS:
@@ -66,7 +72,7 @@ class Simulation:
             wake_at_ms = self._leader.wake_at_ms
             if wake_at_ms is None:
                 return True
-            is_timer = wake_at_ms > self._now_ms + PLANNER_DEBOUNCE_MS
+            is_timer = wake_at_ms > max(self._now_ms, self._changed_ms + quiet_ms) + PLANNER_DEBOUNCE_MS
             if rests and is_timer and all(map(self._is_at_rest, service_ids)):
                 return True
             self._now_ms = max(self._now_ms, wake_at_ms)
@@ -92,7 +98,7 @@ class Simulation:
     def _observe(self, commit: Commit) -> None:
         for change in commit.changes:
             if change.kind is Task:
-                self._changed_tasks[change.id] = None
+                self._changed_tasks[change.id], self._changed_ms = None, self._now_ms
                 self.on_change(change)
         self._leader.step(Changed(commit))
 

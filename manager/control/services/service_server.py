@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from random import Random
 
 from covey import limits
+from covey.client.views import Plan
 from covey.errors import FailedPrecondition, NotFound, Unavailable
 from covey.feature_level import FEATURE_LEVEL
 from covey.io.waiting import give_way
@@ -21,6 +22,7 @@ from covey.wire.codec import to_message
 from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.diagnostics.explainer import Explainer
+from manager.control.dryrun.confirmations import check_confirmed
 from manager.control.dryrun.dry_runner import DryRunner, WriteChange
 from manager.control.paging import split_pages
 from manager.control.stacks.makers import check_member
@@ -115,6 +117,16 @@ class ServiceServer:
     async def _update_service(
         self, request: pb.UpdateServiceRequest, caller: Caller
     ) -> pb.UpdateServiceResponse:
+        plan = pb.PlanServiceRequest(
+            service_id=request.service_id,
+            version=request.version,
+            spec=request.spec,
+            resolve_image=request.resolve_image,
+            force=request.force,
+            scale=request.scale,
+            feature_level=request.feature_level,
+        )
+        await self._check_confirmed(caller, plan)
         spec, warnings = await self._specs.checked(
             request.spec,
             request.resolve_image,
@@ -165,12 +177,20 @@ class ServiceServer:
             raise FailedPrecondition(f"{service.name} keeps its image: {problem}")
         return pb.UpdateServiceImageResponse(warnings=(await self._update_service(update, caller)).warnings)
 
+    async def _check_confirmed(self, caller: Caller, plan: pb.PlanServiceRequest) -> None:
+        await check_confirmed(caller, self._plan_service, plan, Plan)
+
     def _author(self, draft: Draft, caller: Caller) -> str:
         return details.author_of(draft, caller, self._node_id)
 
     async def _roll_back_service(
         self, request: pb.RollBackServiceRequest, caller: Caller
     ) -> pb.RollBackServiceResponse:
+        plan = pb.PlanServiceRequest(
+            service_id=request.service_id, version=request.version, roll_back=True, revision=request.revision
+        )
+        await self._check_confirmed(caller, plan)
+
         def roll_back(draft: Draft) -> pb.RollBackServiceResponse:
             def present_spec() -> ServiceSpec:
                 return current_revision(draft, changes.get_service(draft, request.service_id)).spec
@@ -200,6 +220,10 @@ class ServiceServer:
     async def _promote_service(
         self, request: pb.PromoteServiceRequest, caller: Caller
     ) -> pb.PromoteServiceResponse:
+        plan = pb.PlanServiceRequest(
+            service_id=request.service_id, version=request.version, promote=True, force=request.force
+        )
+        await self._check_confirmed(caller, plan)
         await self._store.update(
             lambda draft: changes.promote_service(
                 draft, request.service_id, time.time_ns(), force=request.force, version=request.version
@@ -208,6 +232,9 @@ class ServiceServer:
         return pb.PromoteServiceResponse()
 
     async def _stop_service(self, request: pb.StopServiceRequest, caller: Caller) -> pb.StopServiceResponse:
+        await self._check_confirmed(
+            caller, pb.PlanServiceRequest(service_id=request.service_id, stopped=True)
+        )
         await self._store.update(
             lambda draft: changes.stop_service(draft, request.service_id, request.precondition)
         )
@@ -216,6 +243,10 @@ class ServiceServer:
     async def _start_service(
         self, request: pb.StartServiceRequest, caller: Caller
     ) -> pb.StartServiceResponse:
+        await self._check_confirmed(
+            caller, pb.PlanServiceRequest(service_id=request.service_id, stopped=False)
+        )
+
         def start(draft: Draft) -> list[str]:
             _start(draft, request.service_id)
             return check_change(draft, accepted=caller.accepts_risk, code=caller.risk_code)

@@ -11,6 +11,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
+from covey.client.views import StackRollback
 from covey.derived.database_volumes import kept_server
 from covey.errors import Conflict, CoveyError, FailedPrecondition, Refused
 from covey.feature_level import needed_by_managers
@@ -26,6 +27,7 @@ from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
+from manager.control.dryrun.confirmations import check_confirmed
 from manager.control.dryrun.dry_runner import DryRunner
 from manager.control.files.changes import check_file
 from manager.control.networks.settings import check_settings
@@ -120,6 +122,10 @@ class StackServer:
     async def _roll_back_stack(
         self, request: pb.RollBackStackRequest, caller: Caller
     ) -> pb.RollBackStackResponse:
+        shown = pb.RollBackStackRequest(
+            name=request.name, to=request.to, last_release=request.last_release, plan=True
+        )
+        await check_confirmed(caller, self._roll_back_stack, shown, StackRollback)
         author = author_of(self._store, caller, self._node_id)
 
         def write(draft: Draft, rng: Random = self._rng) -> RolledBackStack:

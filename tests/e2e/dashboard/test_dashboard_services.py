@@ -183,16 +183,17 @@ def test_only_whole_forms_act_and_none_if_read_only(dev: DevCluster, dashboard: 
     dev.create("web", f"{dev.web}:1")
     dev.covey("service", "restart", "web")
     version, own = detail(dev, "web").service.meta.version, {"Origin": dashboard.origin}
-    for form in (f"version={version}", "replicas=2", f"version={version}&replicas=-1"):
+    plan = f"revision=2&plan={'0' * 16}"
+    for form in (plan, "replicas=2&revision=2", f"{plan}&replicas=-1", f"{plan}x&replicas=2"):
         assert dashboard.request("services/web/scale", form.encode(), own)[0] == 400, form
-    assert dashboard.request("services/web/scale", f"version={version}&replicas=2".encode())[0] == 403
+    assert dashboard.request("services/web/scale", f"{plan}&replicas=2".encode())[0] == 403
     paths = [f"services/web/{each}" for each in ("scale", "restart", "rollback", "promote")]
     actions = re.compile(r'href="services/web/(scale|restart|rollback)')
     assert len(actions.findall(dashboard.request("services/web/history")[1])) == 4
     with run_dashboard(dev.paths.socket("m1"), "--read-only") as reading:
         status, history = reading.request("services/web/history")
         assert (status, actions.findall(history)) == (200, [])
-        form = f"version={version}&replicas=2&to=0".encode()
+        form = f"{plan}&replicas=2&to=0".encode()
         for path in (*paths, "nodes/w1/drain", "nodes/w1/activate"):
             assert reading.request(path)[0] == 403
             assert reading.request(path, form, {"Origin": reading.origin})[0] == 403
@@ -292,7 +293,7 @@ def test_a_viewer_reads_logs_and_usage_and_gets_no_action(dev: DevCluster, tmp_p
         dev.until("the line", lambda: "| hello" in get("/logs/download"))
         dev.until("figures", lambda: "iB / " in get("/usage"))
         dev.until("the history", lambda: "CPU: mean" in get("/usage?range=5m"))
-        form = f"version={detail(dev, 'web').service.meta.version}&replicas=2"
+        form = f"revision=1&plan={'0' * 16}&replicas=2"
         assert "is read-only" in get("/scale", "-d", form, "-H", f"Origin: {reading.origin}")
     assert detail(dev, "web").desired == 1
     dev.covey("cluster", "client-certificate", "--revoke", "v")

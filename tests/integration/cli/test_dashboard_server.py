@@ -16,13 +16,17 @@ from tests.support.monitoring.dashboard import Dashboard, run_dashboard
 from tests.support.waiting import TIMEOUT_S
 
 
+def form_of(plan: str) -> bytes:
+    """Return what the button of a plan sends, with its risks accepted."""
+    fields = re.findall(r'(?:type="hidden"|id="accept-risk") name="(\w+)" value="(\w+)"', plan)
+    return "&".join(map("=".join, fields)).encode()
+
+
 def confirm(dashboard: Dashboard, path: str) -> str:
-    """Accept the risks of a plan, press its button, and return the plan."""
+    """Press the button of a plan twice, and return the plan."""
     _, plan = dashboard.request(path)
-    form = "&".join(
-        map("=".join, re.findall(r'(?:type="hidden"|id="accept-risk") name="(\w+)" value="(\w+)"', plan))
-    )
-    assert "Nothing was done" not in dashboard.request(path, form.encode(), {"Origin": dashboard.origin})[1]
+    for _ in range(2):
+        assert 'id="done"' in dashboard.request(path, form_of(plan), {"Origin": dashboard.origin})[1]
     return plan
 
 
@@ -101,10 +105,9 @@ def test_a_release_is_opened_and_its_stack_rolled_back(tmp_path: Path) -> None:
             assert pages.count('id="rollback"') == (2 if each is dashboard else 0)
         paths = ("releases/3", "releases/x", "rollback?to=9")
         assert [dashboard.request(f"stacks/s/{each}")[0] for each in paths] == [404] * 3
-        origin, stale = {"Origin": dashboard.origin}, b"to=1&last=2&version=3"
+        origin, stale = {"Origin": dashboard.origin}, form_of(dashboard.request("stacks/s/rollback?to=1")[1])
         assert viewer.request("stacks/s/rollback", stale, {"Origin": viewer.origin})[0] == 403
 
-        assert 'name="version" value="3"' in dashboard.request("stacks/s/rollback?to=1")[1]
         assert (
             run_command(["--host", cluster.host, "service", "update", "-d", "--image", "web:3", "s_web"]) == 0
         )

@@ -6,16 +6,18 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from covey.client.plan_digests import plan_digest
 from covey.client.views import NodePlan, PlanAction
 from covey.errors import Conflict
 from covey.model.objects import Node
 from covey.model.specs import ContainerSpec, Placement, ServiceMode, ServiceSpec, TaskSpec
-from covey.model.states import Availability, ServiceModeKind
+from covey.model.states import Availability, ServiceModeKind, TaskState
 from covey.wire.codec import from_message
 from covey.wording.plan import node_plan_lines, node_plan_warnings
 from manager.control.dryrun.node_plan import plan_node_update
 from manager.control.nodes import update_node
 from manager.store.tables import Tables
+from tests.support.planners.data_cluster import DataCluster
 from tests.support.planners.planner_cluster import PlannerCluster
 
 TASK = TaskSpec(ContainerSpec(image="web:1"))
@@ -94,3 +96,30 @@ def test_an_active_node_gets_global_and_pending_tasks_and_no_others() -> None:
 def test_a_node_that_has_changed_is_refused() -> None:
     with pytest.raises(Conflict):
         plan_of(running(), "a", Availability.DRAIN, behind=1)
+
+
+def test_a_database_is_planned_to_stop_once_the_others_have_left() -> None:
+    cluster = DataCluster()
+    cluster.only("a")
+    db = cluster.deploy()
+    cluster.create(WEB)
+    cluster.run(2)
+    cluster.only("a", "b")
+    plan = plan_of(cluster, "a", Availability.DRAIN)
+    assert ("db", "STOP", "a") in steps(plan)
+    assert not any("deadline" in each for each in node_plan_warnings(plan))
+    cluster.set_node("a", availability=Availability.DRAIN)
+    cluster.run(3)
+    assert not cluster.running(db)
+
+
+def test_the_digest_tells_which_services_stop_but_not_which_tasks_or_where_they_go() -> None:
+    cluster = running(WEB)
+    shown = plan_digest(plan_of(cluster, "a", Availability.DRAIN))
+    cluster.node("d")
+    cluster.report(next(each for each in cluster.live("svc-web") if each.node_id == "b"), TaskState.FAILED)
+    cluster.run(20)
+    assert plan_digest(plan_of(cluster, "a", Availability.DRAIN)) == shown
+    cluster.create(PINNED)
+    cluster.run(2)
+    assert plan_digest(plan_of(cluster, "a", Availability.DRAIN)) != shown

@@ -48,7 +48,8 @@ def test_the_best_copy_at_hand_is_named_however_many_newer_ones_are_out_of_reach
         ),
         (
             Advice(AdviceKind.RESTORE_BACKUP, source="s", force=True, stop=("db", "web")),
-            "covey service stop db web && covey backup restore --force s && covey service start db web",
+            "covey backup ls s && covey service stop db web && covey backup restore --force s && "
+            "covey service start db web",
         ),
     ],
 )
