@@ -81,6 +81,7 @@ What always holds:
 * At most one task of a slot is meant to run, except during an update, a drain or a move that starts the new task first.
 * A replacement is written with desired state READY, so that its image is there in time. It becomes RUNNING once its delay
   is over and the tasks before it have stopped, or have exceeded their stop timeout.
+* While a rollout is paused, its revision gets no further slot, as long as another one is left (`has_failed`).
 * All lasting state is in the store. A new leader starts without trackers, restarts the timers, and continues.
 
 Where new things go: another kind of slot is a file next to `jobs`, and a line in

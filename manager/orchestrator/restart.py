@@ -57,7 +57,7 @@ def _fill_empty_slot(ctx: ServiceContext, slot: Slot) -> None:
     """Make a task in a slot where none is meant to run, unless the slot is spent."""
     last = ctx.last_task(slot)
     if last is None:
-        ctx.create(slot, ctx.revision, ctx.target_state)
+        ctx.create(slot, ctx.revision_for_new_slots(), ctx.target_state)
         return
     if ctx.is_job and ctx.is_stale(last):  # the first task of a new iteration
         _create_replacement(ctx, slot, last)

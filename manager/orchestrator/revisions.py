@@ -4,6 +4,7 @@ Pure functions. The control API makes revisions with them; the orchestrator dele
 """
 
 from collections.abc import Collection, Iterable, Sequence
+from itertools import pairwise
 from random import Random
 
 from msgspec.structs import replace
@@ -24,7 +25,9 @@ from covey.model.updates.history import (
     is_skipped,
     last_served,
     only_runs_again,
+    only_scales,
     other_tasks,
+    same_settings,
 )
 from covey.model.updates.task_changes import needs_new_tasks
 
@@ -69,8 +72,9 @@ def next_revision(
 def adopt(service: Service, current: Revision | None, revision: Revision) -> Service:
     """Return `service` with `revision` as its current one.
 
-    A new restart generation supersedes any earlier rollout, and resets the update status. A smaller change (a scale)
-    leaves a running rollout alone, resumes a paused one, and clears the status of a completed rollback.
+    A new restart generation supersedes any earlier rollout, and resets the update status. A smaller change
+    leaves a running rollout alone, and clears the status of a completed rollback. It resumes a paused one, unless it
+    only scales the service.
 
     A new service waits for those that it depends on: see `start_order`. One that a deploy holds stays so, and its
     status goes on saying why. A job that only runs again keeps its previous revision, which Docker's rollback restores.
@@ -82,7 +86,7 @@ def adopt(service: Service, current: Revision | None, revision: Revision) -> Ser
     anew = current is None or current.restart_generation != revision.restart_generation
     if not service.hold and (anew or service.update_status.state is UpdateState.ROLLBACK_COMPLETED):
         service = replace(service, update_status=UpdateStatus())
-    elif not service.hold:
+    elif not (service.hold or (current is not None and only_scales(current.spec, revision.spec))):
         service = resume(service)
     if service.update_status.is_restart and current is not None and other_tasks(current, revision):
         service = replace(service, update_status=replace(service.update_status, is_restart=False))
@@ -211,7 +215,8 @@ def begin_rollback(
 def prunable(service: Service, revisions: Sequence[Revision], in_use: Collection[str]) -> list[Revision]:
     """List the revisions to delete: beyond the history limit, and neither current, previous nor in use.
 
-    The targets of rollbacks, also of its stack, are kept too, however often the service was scaled since.
+    Scaling and restarts have a limit of their own, so they displace no other revision. The targets of rollbacks, also
+    of its stack, are kept too.
     """
     kept = {*revision_ids_in_force(service), service.previous_revision_id, *in_use}
     if service.hold:
@@ -228,4 +233,13 @@ def prunable(service: Service, revisions: Sequence[Revision], in_use: Collection
     served = [last_served(r, revisions) for r in revisions if r.id in kept]
     kept.update(r.id for r in served if r is not None)
     by_age = sorted(revisions, key=lambda r: r.number, reverse=True)
+    changes = [later for later, earlier in pairwise(by_age) if not _repeats(earlier, later)] + by_age[-1:]
+    kept.update(r.id for r in changes[: limits.revisions_kept_per_service])
     return [r for r in by_age[limits.revisions_kept_per_service :] if r.id not in kept]
+
+
+def _repeats(earlier: Revision, later: Revision) -> bool:
+    """Tell whether a revision has only scaled or restarted the service by hand, and `earlier` can stand for it."""
+    if later.deploy or later.restores or is_skipped(earlier) != is_skipped(later):
+        return False
+    return same_settings(earlier.spec, later.spec)

@@ -301,6 +301,8 @@ def _complete_when_done(ctx: ServiceContext, rollout: RolloutTracker, slots: lis
 def keep_one(ctx: ServiceContext, slot: Slot, tasks: Sequence[Task]) -> None:
     """Stop all but the best of several tasks of a slot: one that serves is better than one that is being prepared.
 
+    A revision that has failed takes no slot from a task that is as good.
+
     If the best one is about to leave a drained node, its replacement stays too, unless that must leave as well. The
     replacement of a move stays.
     """
@@ -312,6 +314,7 @@ def keep_one(ctx: ServiceContext, slot: Slot, tasks: Sequence[Task]) -> None:
         key=lambda t: (
             ctx.serves(t),
             is_healthy(t),
+            ctx.has_failed and ctx.is_stale(t),
             not drain.is_leaving(ctx, t),
             not ctx.is_stale(t),
             t.status.state,

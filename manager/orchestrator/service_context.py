@@ -13,6 +13,7 @@ from covey.model.services.schedules import last_run, running_run
 from covey.model.services.serving import serves
 from covey.model.services.slot_key import SlotKey, slot_key
 from covey.model.states import TaskState
+from covey.model.updates.history import is_skipped
 from covey.model.updates.lingering import linger_of
 from covey.model.updates.stable_revision import stable_revision
 from covey.model.volumes import writes_files
@@ -50,6 +51,8 @@ class ServiceContext:
     """Whether the tasks of a revision are stale, where that is the same on every node. A cache of `is_stale`."""
     over_max_replicas: set[str] | None = None
     """See `_exceeds_max_replicas`."""
+    earlier_revision: Revision | None = None
+    """A cache of `revision_for_new_slots`."""
     missing_slots: int = 0
     """How many slots are to be opened once everything else is done: see `wanted_slots.SlotsToOpen`."""
     predecessors: dict[SlotKey, list[Task]] = field(default_factory=dict[SlotKey, list[Task]])
@@ -72,6 +75,11 @@ class ServiceContext:
     def is_job(self) -> bool:
         """Tell whether tasks are meant to end by themselves."""
         return self.revision.spec.mode.kind.job
+
+    @property
+    def has_failed(self) -> bool:
+        """Tell whether the rollout of its revision is paused. That revision then gets no further slot."""
+        return self.service.update_status.state.paused and not (self.service.hold or self.service.trial)
 
     @property
     def run(self) -> int:
@@ -152,7 +160,12 @@ class ServiceContext:
         """Return the task to which the restart policy applies: the newest; of a job, preferably one of this iteration.
 
         One that was meant to run until this pass comes first. Newer ones beside it were of an update that was undone.
+        If that has failed, the slot belongs to the task that was last written: it has outlasted the others.
         """
+        if self.has_failed:
+            return max(
+                slot.tasks, key=lambda t: (self._was_wanted(t), t.meta.version, age_key(t)), default=None
+            )
         if not self.is_job:
             return max(slot.tasks, key=lambda task: (self._was_wanted(task), age_key(task)), default=None)
         return max(slot.tasks, key=lambda task: (not self.is_stale(task), age_key(task)), default=None)
@@ -208,6 +221,17 @@ class ServiceContext:
             return None
         revision = self.plan.revision(hold.serving_revision_id)
         return revision if require_used(self.plan.draft, revision.spec) else None
+
+    def revision_for_new_slots(self) -> Revision:
+        """Return its revision; if that has failed, the one that worked before, as long as a slot still has that."""
+        if not self.has_failed:
+            return self.revision
+        if self.earlier_revision is None:
+            tasks = (task for slot in self.slots.values() for task in slot.tasks if self._was_wanted(task))
+            earlier = map(self.plan.revision, {task.revision_id for task in tasks if self.is_stale(task)})
+            usable = (e for e in earlier if not is_skipped(e) and require_used(self.plan.draft, e.spec))
+            self.earlier_revision = max(usable, key=attrgetter("number"), default=self.revision)
+        return self.earlier_revision
 
     def of_candidate(self, slots: dict[SlotKey, Slot]) -> "ServiceContext":
         """Return the context of the canaries, which have these slots and the current revision."""

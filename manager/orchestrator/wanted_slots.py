@@ -74,7 +74,7 @@ def _adjust_replicated(ctx: ServiceContext) -> list[Slot]:
             if ctx.plan.exhausted:
                 break
             slot = ctx.slots[SlotKey(number)] = Slot(SlotKey(number))
-            ctx.create(slot, ctx.revision, TaskState.RUNNING)
+            ctx.create(slot, ctx.revision_for_new_slots(), TaskState.RUNNING)
     return list(ctx.slots.values())
 
 
@@ -136,7 +136,7 @@ def _fills_more_than_a_pass(ctx: ServiceContext, missing: int) -> bool:
 
     Not during rollouts and drains: they must see new slots, and read the whole service in each pass anyway.
     """
-    in_progress = ctx.service.update_status.state.in_progress or ctx.plan.drain_until_ms or ctx.predecessors
+    in_progress = ctx.service.update_status.state.unfinished or ctx.plan.drain_until_ms or ctx.predecessors
     waits = ctx.service.hold or ctx.service.trial or ctx.silent_predecessors
     return missing > ctx.plan.objects_left // 2 and not in_progress and not waits
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Container, Mapping, Sequence
 from covey.derived.bindings import is_database, is_separate
 from covey.model.objects import Service, Task
 from covey.model.reasons import TaskReason
-from covey.model.services.serving import serves
+from covey.model.services.serving import is_known_healthy, serves
 from covey.model.services.slot_key import SlotKey
 from covey.model.states import TaskState
 from covey.model.updates.stable_revision import stable_revision
@@ -30,6 +30,8 @@ def removal_order(
     not serve go first if they have no data, or it is declared as separate and is not that of a database or a member.
 
     Others go `_by_spread`, but promoted canaries stay longer than the tasks that an update replaces (`is_stale`).
+
+    During a rollout, the slots without volumes of their own are sorted `_by_health` first.
     """
     spec, indexed = stable_revision(view, service).spec, Indexed(view)
     writes = any(not each.read_only for each in local_mounts(spec))
@@ -40,13 +42,35 @@ def removal_order(
         are_alike = is_separate(spec) and not (has_members(spec) or is_database(spec, tasks))
         spare = (key for key in live if are_alike or not (has_data or key.number in with_data))
         idle = {key for key in spare if not any(serves(view, each) for each in live[key])}
-        return sorted(live, key=lambda key: (key in idle, key), reverse=True)
+        ranked = sorted(live, key=lambda key: (key in idle, key), reverse=True)
+        return ranked if with_data and not are_alike else _by_health(ranked, service, live, is_stale)
     ranked = _by_spread(live, drained)
     if spec.canary is not None:
         ranked.sort(
             key=lambda key: any(e.status.state is TaskState.RUNNING and not is_stale(e) for e in live[key])
         )
-    return ranked
+    return _by_health(ranked, service, live, is_stale)
+
+
+def _by_health(
+    ranked: list[SlotKey],
+    service: Service,
+    live: Mapping[SlotKey, Sequence[Task]],
+    is_stale: Callable[[Task], bool],
+) -> list[SlotKey]:
+    """Put the broken slots of an unfinished rollout first. If it is paused, old tasks outlast new ones.
+
+    A new task that follows crashes counts as broken even while it runs.
+    """
+    state = service.update_status.state
+    if not state.unfinished or service.hold or service.trial:
+        return ranked
+
+    def worth(task: Task) -> tuple[bool, bool]:
+        is_old = is_stale(task)
+        return is_known_healthy(task) and (is_old or not task.quick_ends), state.paused and is_old
+
+    return sorted(ranked, key=lambda key: max(map(worth, live[key]), default=(False, False)))
 
 
 def _by_spread(live: Mapping[SlotKey, Sequence[Task]], drained: Container[str]) -> list[SlotKey]:

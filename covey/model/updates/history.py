@@ -148,6 +148,11 @@ def _stable_target(trial: Trial, kept: Mapping[str, Revision]) -> Revision | Non
     return stable and (last_served(stable, kept.values()) or stable)
 
 
+def only_scales(before: ServiceSpec, after: ServiceSpec) -> bool:
+    """Tell whether an update changes the number of replicas, and nothing else."""
+    return before.mode != after.mode and replace(before, mode=after.mode) == after
+
+
 def only_runs_again(before: ServiceSpec, after: ServiceSpec) -> bool:
     """Tell whether an update does nothing but run a job, as `covey service restart` does."""
     return after.mode.kind.job and _unforced(before) == _unforced(after)

@@ -16,7 +16,7 @@ from manager.store.view import View
 from .access_notes import access_warnings
 from .backup_notes import backup_warnings
 from .image_volumes import used_volumes
-from .notes import dependency_warnings, port_warnings
+from .notes import dependency_warnings, paused_warnings, port_warnings
 from .route_notes import route_warnings
 from .sidecars import sidecar_warnings
 from .standby_notes import standby_warnings
@@ -74,6 +74,8 @@ def _of_service(view: View, origin: SpecOrigin, change: SpecChange) -> Iterator[
     )
     if spec.depends_on != (() if before is None else before.depends_on):
         yield from dependency_warnings(view, spec)
+    if own is not None and not is_rollback:
+        yield from paused_warnings(view, spec, own, force=change.force)
     yield from variable_warnings(view, spec, before)
     yield from sidecar_warnings(view, spec, before)
     if origin is not SpecOrigin.DEPLOY:

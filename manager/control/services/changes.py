@@ -148,7 +148,8 @@ def update_service(
     """Give a service a new spec, as a new revision. If nothing has changed, resume a paused update instead.
 
     `force` replaces all tasks, even if nothing has changed, and runs a scheduled job now. `docker_wording` comes with
-    the updates of Docker's clients. With `scale`, both sides of a trial get the number of replicas in `spec`.
+    the updates of Docker's clients. With `scale`, both sides of a trial get the number of replicas in `spec`, and
+    nothing is resumed.
     """
     service = _get_unchanged(draft, service_id, version)
     current = current_revision(draft, service)
@@ -158,13 +159,13 @@ def update_service(
         return
     mode = spec.mode
     spec = requested_spec(draft, current, _with_serving_number(draft, service, spec), force=force)
-    if scale := scale and service.trial is not None:
+    if scales_trial := scale and service.trial is not None:
         spec = replace(spec, mode=mode)  # also if the candidate is to scale itself
-    if spec == current.spec and not (scale and mode != stable_revision(draft, service).spec.mode):
+    if spec == current.spec and not (scales_trial and mode != stable_revision(draft, service).spec.mode):
         if docker_wording:
             draft.put(with_wording(current, docker_wording))
             draft.touch(_updated_to_same(resume(service)))
-        elif (after := resume(service)) != service:
+        elif not scale and (after := resume(service)) != service:
             draft.put(after)
         return
     _admit(draft, spec, current.spec, together)

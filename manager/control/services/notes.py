@@ -21,6 +21,7 @@ from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, RunState, ServiceModeKind, TaskState, UpdateOrder
 from covey.model.updates.canaries import canaries_text
 from covey.model.updates.error_limits import limit_text, watch_text
+from covey.model.updates.history import changes_tasks, only_scales
 from covey.model.updates.lingering import linger_of
 from covey.model.volumes import writes_files
 from covey.validation.containers import log_doubts
@@ -51,6 +52,25 @@ def kept_replicas_warnings(asked: ServiceSpec, stored: ServiceSpec) -> list[str]
     return [
         f"{stored.name} has {stored.mode.replicas} replicas, not {asked.mode.replicas}, since "
         "it autoscales; to change that, change min and max of its autoscaling"
+    ]
+
+
+def paused_warnings(view: View, spec: ServiceSpec, before: ServiceSpec, *, force: bool) -> list[str]:
+    """Say what a scale or a restart means for a service whose rollout has failed."""
+    service = find_named(view, spec.name)
+    if service is None or not service.update_status.state.paused or service.hold or service.trial:
+        return []
+    name, status = spec.name, service.update_status
+    noun = "rollback" if status.state.rollback else "update"
+    if only_scales(before, spec):
+        return [f"service {name}: its {noun} has failed, and stays paused; see `covey service why {name}`"]
+    restarts = force or spec.task.force_update != before.task.force_update
+    if status.is_restart or not restarts or changes_tasks(before, spec):
+        return []
+    back = "" if status.state.rollback else f"; `covey service rollback {name}` returns to what worked"
+    return [
+        f"service {name}: a restart rolls out its failed {noun} (image {spec.task.container.image}) to all tasks, "
+        f"also in place of healthy ones{back}"
     ]
 
 

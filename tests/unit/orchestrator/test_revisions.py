@@ -191,9 +191,11 @@ def test_only_a_restart_or_a_standstill_starts_the_update_status_anew() -> None:
     running = replace(service, update_status=UpdateStatus(state=UpdateState.UPDATING))
     assert adopt(running, two, three).update_status.state is UpdateState.UPDATING
     paused = replace(service, update_status=UpdateStatus(state=UpdateState.PAUSED))
-    assert adopt(paused, two, three).update_status.state is UpdateState.UPDATING
+    assert adopt(paused, two, three).update_status.state is UpdateState.PAUSED, "it only scales"
+    labelled = replace(three, spec=replace(three.spec, labels={"a": "b"}))
+    assert adopt(paused, two, labelled).update_status.state is UpdateState.UPDATING
     half_back = replace(service, update_status=UpdateStatus(state=UpdateState.ROLLBACK_PAUSED))
-    assert adopt(half_back, two, three).update_status.state is UpdateState.ROLLBACK_STARTED
+    assert adopt(half_back, two, labelled).update_status.state is UpdateState.ROLLBACK_STARTED
     back = replace(service, update_status=UpdateStatus(state=UpdateState.ROLLBACK_COMPLETED))
     assert adopt(back, two, three).update_status.state is UpdateState.NONE, "a scale did not fail for that"
     done = replace(service, update_status=UpdateStatus(state=UpdateState.COMPLETED))
@@ -203,7 +205,7 @@ def test_only_a_restart_or_a_standstill_starts_the_update_status_anew() -> None:
 
 
 def test_old_revisions_are_forgotten_unless_something_refers_to_them() -> None:
-    revisions = [Revision(id=f"r{n}", service_id="s", number=n) for n in range(1, 16)]
+    revisions = [Revision(id=f"r{n}", service_id="s", number=n, deploy=n) for n in range(1, 16)]
     service = Service(id="s", revision_id="r15", previous_revision_id="r2")
     gone = {r.id for r in prunable(service, revisions, {"r4"})}
     assert gone == {"r1", "r3", "r5"}
