@@ -29,7 +29,7 @@ def server_directory(title: str, spec: ServiceSpec, declared: Collection[str] = 
     if is_directory_chosen(title, spec) or title != _POSTGRES.title:
         container = spec.task.container
         return data_directory(title, (*container.command, *container.args), container.env)
-    if major := _major_version(spec.task.container.image):
+    if major := major_version(spec.task.container.image):
         return f"{_POSTGRES_HOME}/{major}/docker" if major >= _FIRST_VERSIONED else _POSTGRES.directory
     targets = {*map(mounted_at, declared), *(mounted_at(each.target) for each in spec.task.container.mounts)}
     return _POSTGRES.directory if _POSTGRES.directory in targets else _SOME_VERSION
@@ -81,7 +81,7 @@ def unnamed_data(spec: ServiceSpec, declared: Collection[str] = ()) -> list[str]
     return others or ([usual_volume(directory)] if directory else [])
 
 
-def _major_version(image: str) -> int:
+def major_version(image: str) -> int:
     """Read the version of PostgreSQL from a tag such as `18.1-alpine`, or an extension's `2.23-pg18`; else 0."""
     name, _, tag = image.partition("@")[0].rpartition("/")[2].partition(":")
     found = re.search(r"\bpg(\d\d?)\b" if name in ("pgvector", "timescaledb") else r"^(\d\d?)(?!\d)", tag)

@@ -6,6 +6,7 @@ bindings and the volumes, and foresees nothing that the scheduler will do. `cove
 * `check`: applies the rules to a draft, and turns their risks into warnings or a refusal.
 * `comparison`: the two specs of a service, and the volumes that each gets.
 * `paths`: other files or another data directory at a path.
+* `versions`: an earlier image of a database, and another major version of PostgreSQL with the steps to it.
 * `placement`: services that are kept off their volumes, change their scope, or begin a volume that has a copy.
 * `databases`: replicas that cannot share a volume, second servers, and databases whose volume has no name.
 * `nodes`: removed nodes, and folders that a move leaves.

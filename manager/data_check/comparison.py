@@ -4,6 +4,8 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from covey.derived.bindings import counts_as_written, uses_own_node
 from covey.derived.database_servers import DatabaseServer, database_server, is_tool
 from covey.derived.lost_data import backups_of
@@ -11,9 +13,11 @@ from covey.derived.waits import data_wait_ns, service_wait_ns
 from covey.derived.wanted_volumes import Want, WantedVolumes
 from covey.model.binding_owners import owning_slot
 from covey.model.node_names import NodeNames
-from covey.model.objects import Binding, Node, Service, Task, Volume
+from covey.model.objects import Binding, Node, Revision, Service, Task, Volume
+from covey.model.services.timeline import has_lasted
 from covey.model.specs import FOREVER_NS, Mount, ServiceSpec
 from covey.model.states import TaskState, VolumeState
+from covey.model.updates.history import same_image
 from covey.model.updates.stable_revision import current_revision, stable_revision
 from covey.model.volume_sharing import most_replicas
 from covey.model.volumes import is_common, is_folder, volume_name
@@ -84,13 +88,32 @@ class Comparison(NamedTuple):
         """That of the service."""
         return self.new.spec.name
 
+    @property
+    def rollback(self) -> Revision | None:
+        """The revision that the change makes, if it is a rollback."""
+        made = current_revision(self.new.view, self.new.service)
+        is_new = self.before.get(Revision, made.id) is None
+        return made if is_new and made.restores else None
+
 
 def comparisons(draft: Draft, service: Service) -> Iterator[Comparison]:
     """Yield the pairs of specs of a changed service. While canaries run, its stable tasks have one of their own."""
     before, earlier = draft.base, draft.base.get(Service, service.id)
     for revision_of in (current_revision, stable_revision)[: 2 if service.trial else 1]:
         old = None if earlier is None else Side(before, earlier, revision_of(before, earlier).spec)
-        yield Comparison(before, old, Side(draft, service, revision_of(draft, service).spec))
+        new = Side(draft, service, revision_of(draft, service).spec)
+        yield Comparison(before, old and _last_to_run(old, new), new)
+
+
+def _last_to_run(old: Side, new: Side) -> Side:
+    """Skip the image that a database leaves if all its tasks have exited at once: it has refused the files."""
+    if same_image(old.spec, new.spec) or old.server is None:
+        return old
+    tasks = sorted(filter(has_lasted, old.tasks), key=lambda each: each.meta.created_at_ns)
+    specs = [each.spec for task in tasks if (each := old.view.get(Revision, task.revision_id))]
+    if not specs or any(same_image(each, old.spec) for each in specs):
+        return old
+    return Side(old.view, old.service, replace(specs[-1], mode=old.spec.mode))
 
 
 def is_written(view: View, volume: Volume) -> bool:

@@ -1,6 +1,6 @@
 """The rules `cannot-share`, `second-server` and `anonymous-data`, which are mostly about databases."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from covey.derived.bindings import split_names
 from covey.derived.database_servers import OWN_VOLUMES
@@ -18,7 +18,7 @@ from covey.model.volume_sharing import SEPARATE, USE_SEPARATE, most_replicas, sp
 from covey.model.volumes import is_common, is_folder, local_mounts
 from covey.wording.unnamed_data import unnamed_data_text
 from manager.store.draft import Draft
-from manager.store.view import BY_NODE, BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME, View
 from manager.volumes.homes import Indexed, allowed_nodes, satisfied
 
 from .comparison import Comparison, Side, is_written, volume_text
@@ -177,9 +177,15 @@ def drained_data(draft: Draft) -> Iterator[Risk]:
                 yield _unnamed_risk(draft, spec, task, paths[0])
 
 
-def renamed_database(draft: Draft) -> Iterator[Risk]:
+def renamed_database(draft: Draft, removed_later: Collection[str]) -> Iterator[Risk]:
     """Yield the anonymous volumes of a removed database, if the change creates another such server with new ones."""
-    created, removed = dict[str, str](), list[Side]()
+    later = (
+        each
+        for name in sorted(removed_later)
+        for each in draft.base.find(Service, BY_NAME, BY_NAME.value(name))
+    )
+    removed = [Side(draft.base, each, current_revision(draft.base, each).spec) for each in later]
+    created = dict[str, str]()
     for change in draft.changes():
         match change.before, change.after:
             case None, Service() as new if kept_volumes(spec := current_revision(draft, new).spec):

@@ -1,4 +1,4 @@
-"""The rules `other-files` and `other-directory`: a service would no longer find its data at a path."""
+"""The rules by which a service would no longer find its data at a path, or be unable to read it."""
 
 import posixpath
 import shlex
@@ -19,17 +19,22 @@ from covey.derived.database_volumes import (
 )
 from covey.model.binding_owners import owning_slot
 from covey.model.node_names import NodeNames
-from covey.model.objects import Binding, Node, Revision, Storage, Task, Volume
+from covey.model.objects import Binding, Node, Release, Revision, Storage, Task, Volume
 from covey.model.project_data import is_kept, is_kept_name
 from covey.model.risks import Risk, RiskKind
 from covey.model.specs import Mount, ServiceSpec
+from covey.model.stacks import stack_of
 from covey.model.states import MountKind, VolumeState
 from covey.model.storage import may_hold_data, mount_at, storage_at, storage_of, storage_text
 from covey.model.templates.expansion import mounted_at
+from covey.model.updates.history import AUTOMATIC, same_image
+from covey.model.updates.releases import is_unfit, numbered
 from covey.model.volume_states import USABLE
 from covey.model.volumes import bound_directory, is_folder, writable_volumes
+from manager.store.lookup import history_of
 from manager.store.view import BY_BOUND, BY_VOLUME, View
 
+from . import versions
 from .comparison import Comparison, Side, is_written
 
 
@@ -50,11 +55,41 @@ class _Held(NamedTuple):
 def path_risks(change: Comparison) -> list[Risk]:
     """List the paths with data that get other files. If there are none, a database may still look elsewhere."""
     held = list(_of_users(change) if change.old is None else _of_spec(change.old))
-    found = dict[str, Risk]()
+    found = {each.path: each for each in _other_version(change, held)}
     for each in (*held, *_hidden(change, held)):
         if each.path not in found and (risk := _other_files(change, each)):
             found[each.path] = risk
     return list(found.values() or _other_directory(change, held))
+
+
+def _other_version(change: Comparison, held: list[_Held]) -> Iterator[Risk]:
+    """Yield the risk of another image for the files of a database, wherever it mounts them."""
+    old, new = change.old, change.new
+    if old is None or old.server is None or same_image(old.spec, new.spec):
+        return
+    for each in (each for each in held if each.mount in old.server.mounts):
+        paths = (mounted_at(mount.target) for mount in new.spec.task.container.mounts)
+        places = [place for path in paths if (place := _storage_at(change, each, path))]
+        keeps_files = any(_contains(e, each.storage) or _contains(each.storage, e) for e in places)
+        if change.rollback is not None:
+            risk = versions.earlier_image(old, new, each.path) if keeps_files else None
+        elif keeps_files or not _gets_filled_volume(change):
+            risk = versions.other_major(old, new, each.mount, keeps_files=keeps_files)
+        else:
+            risk = None
+        if risk is not None:
+            yield risk
+            return
+
+
+def _contains(outer: Storage, inner: Storage) -> bool:
+    is_same_place = (outer.volume, outer.server) == (inner.volume, inner.server)
+    return is_same_place and PurePosixPath(inner.path).is_relative_to(outer.path)
+
+
+def _gets_filled_volume(change: Comparison) -> bool:
+    mounts = change.new.server.mounts if change.new.server else ()
+    return any(_written(change.before, each.source) for each in mounts if not is_kept(each))
 
 
 def _of_spec(side: Side) -> Iterator[_Held]:
@@ -156,7 +191,9 @@ def _other_files(change: Comparison, held: _Held) -> Risk | None:
     is_renewed = (
         is_kept(held.mount) and mount is not None and is_kept(mount) and mount.target == held.mount.target
     )
-    if new == held.storage or is_renewed or (new is not None and _is_prepared(change, held, new)):
+    if new == held.storage or is_renewed:
+        return None
+    if _undoes_failed_mount(change, held) if new is None else _is_prepared(change, held, new):
         return None
     names = NodeNames(change.before.all(Node))
     where = f" on node {names.shown(held.node_id)}" if change.before.get(Node, held.node_id) else ""
@@ -166,6 +203,24 @@ def _other_files(change: Comparison, held: _Held) -> Risk | None:
         f"{where}; {_remedy(change, held, new, names.typed(held.node_id) if where else 'NODE')}"
     )
     return Risk(RiskKind.OTHER_FILES, change.name, held.path, f"{_named(held.mount)} {_named(mount)}", text)
+
+
+def _undoes_failed_mount(change: Comparison, held: _Held) -> bool:
+    """Tell whether a rollback only takes off a mount that a failed change has added. Its files stay where they are.
+
+    A database would go on without its rows, so its own mounts never count.
+    """
+    old, back = change.old, change.rollback
+    if old is None or back is None or (old.server is not None and held.mount in old.server.mounts):
+        return False
+    view = change.new.view
+    if back.author == AUTOMATIC:
+        return True
+    history = history_of(view, old.service.id)
+    added = [e for e in history.values() if e.number > back.restores and mount_at(e.spec, held.path)]
+    releases = numbered(each for each in view.all(Release) if each.stack == stack_of(old.spec.labels))
+    failed = {each.number for each in releases if is_unfit(each)}
+    return bool(added) and all(each.abandoned or each.deploy in failed for each in added)
 
 
 def _named(mount: Mount | None) -> str:

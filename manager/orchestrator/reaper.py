@@ -5,7 +5,7 @@ import sys
 from covey import limits
 from covey.model.objects import Revision, Task
 from covey.model.one_offs import may_have_files
-from covey.model.services.timeline import may_have_run
+from covey.model.services.timeline import has_lasted, may_have_run
 from covey.model.states import HealthState, TaskState
 from covey.model.volumes import writes_files
 from manager.store.view import BY_SERVICE
@@ -67,21 +67,24 @@ def _trim_history(ctx: ServiceContext, slot: Slot, kept: int) -> None:
     bounded = ctx.restarts_max > 0
     counted = {task.id for task in restart.attempts(ctx, slot, last)} if bounded else set[str]()
     needed = {last.id, *(_keeping_files(slot) if ctx.revision.spec.one_off is not None else ())}
-    excess, writer = len(slot.tasks) - kept, _last_writer(ctx, slot)
+    excess, writers = len(slot.tasks) - kept, _last_writers(ctx, slot)
     for task in sorted(slot.tasks, key=lambda t: (t.id in counted, age_key(t))):
         if excess <= 0 or ctx.plan.exhausted:
             return
         if task.status.state.terminal and task.id not in needed and not jobs.proves_done(ctx, task):
-            if task is not writer:  # that one stays beyond the limit
+            if task.id not in writers:  # those stay beyond the limit
                 ctx.plan.delete(task)
                 slot.drop(task)
             excess -= 1
 
 
-def _last_writer(ctx: ServiceContext, slot: Slot) -> Task | None:
-    """Return the last task of a slot that has run, if it could write files. Its status says what they are."""
-    last = max(filter(may_have_run, slot.tasks), key=age_key, default=None)
-    return last if last and writes_files(ctx.plan.revision(last.revision_id).spec) else None
+def _last_writers(ctx: ServiceContext, slot: Slot) -> set[str]:
+    """Return the last task of a slot that has run, and the last that has lasted, if they could write files.
+
+    The status of the first says what these are. The second tells `manager.data_check` which image has last had them.
+    """
+    last = (max(filter(test, slot.tasks), key=age_key, default=None) for test in (may_have_run, has_lasted))
+    return {each.id for each in last if each and writes_files(ctx.plan.revision(each.revision_id).spec)}
 
 
 def _keeping_files(slot: Slot) -> list[str]:

@@ -5,6 +5,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.model.objects import Revision, Service
+from covey.model.updates.history import AUTOMATIC
 from covey.model.updates.stable_revision import current_revision
 from manager.data_check.check import find_risks
 from manager.store.draft import Draft
@@ -18,7 +19,7 @@ def data_obstacle(
 ) -> str:
     """Say what the check would report of a rollback to `target`; empty if nothing."""
     current, draft = current_revision(view, service), Draft(view)
-    back = revisions.rollback_revision(service, current, target, rng, author="")
+    back = revisions.rollback_revision(service, current, target, rng, author=AUTOMATIC)
     if with_replicas:
         back = replace(back, spec=replace(back.spec, mode=target.spec.mode))
     draft.put(back)

@@ -11,6 +11,7 @@ stored").
 * `outcomes`: when a service, and with it its release, has succeeded or failed.
 * `recorder`: the planner that stores outcomes, and deletes the history of a removed stack.
 * `rollback_plan`: which services a rollback restores, and which it skips.
+* `created_services`: takes routes and ports back from those that it skips because they are new.
 * `automatic_rollback`: lets a planner fail a release, and roll it back.
 * `error_watches`: opens the watches of `--update-max-errors` for a release or a new image. `error_watcher`: the planner
   that ends them, by `error_judge`, from the answers in `route_counts` and the excuses in `outages`.

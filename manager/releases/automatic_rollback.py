@@ -26,6 +26,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import history_of
 from manager.store.view import BY_SERVICE
 
+from .created_services import TakenBack, record_taken, take_back
 from .last_deploy import released
 from .records import record_image_changes, record_rollback
 from .rollback_plan import RollbackPlan, plan_undo
@@ -50,7 +51,7 @@ def roll_back_release(
     )
     if release.kind is not ReleaseKind.DEPLOY or release.id != releases[-1].id:
         plan = RollbackPlan(notes=["Nothing was rolled back: it is not the last deploy of its stack"])
-    plan = _carry_out(
+    plan, taken = _carry_out(
         draft, plan, rng, now_ns, f"rolling back release {release.number}: {without_advice(reason)}"
     )
     draft.put(release := replace(release, notes=tuple(plan.notes)))
@@ -67,6 +68,7 @@ def roll_back_release(
             author=AUTOMATIC,
             now_ns=now_ns,
         )
+        record_taken(draft, release.stack, taken)
     return draft.get(Release, release.id) or release
 
 
@@ -89,7 +91,7 @@ def roll_back_update(
     stack = stack_of(current_revision(draft, service).spec.labels)
     services = services_of(draft, stack) if stack else {service.name: service}
     plan = plan_undo(draft, services, [Release(services=entries)])
-    plan = _carry_out(draft, plan, rng, now_ns, f"rolling back update: {watch.reason}")
+    plan, _ = _carry_out(draft, plan, rng, now_ns, f"rolling back update: {watch.reason}")
     for each in (
         each for each in images if each.outcome in (ReleaseOutcome.IN_PROGRESS, ReleaseOutcome.FAILED)
     ):
@@ -111,9 +113,11 @@ def _failed(release: Release, reason: str, now_ns: int) -> Release:
     )
 
 
-def _carry_out(draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, message: str) -> RollbackPlan:
+def _carry_out(
+    draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, message: str
+) -> tuple[RollbackPlan, list[TakenBack]]:
     """Write a plan, without the services that it would take data from. Returns what was done."""
-    done = RollbackPlan(removed=plan.removed, notes=list(plan.notes))
+    done = RollbackPlan(removed=plan.removed, created=plan.created, notes=list(plan.notes))
     for each in plan.services:
         if why := data_obstacle(draft, each.service, each.target, rng, with_replicas=each.with_replicas):
             skipped = SkippedRollback(each.service.revision_id, now_ns, why)
@@ -124,14 +128,15 @@ def _carry_out(draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, messa
     try:
         _write(Draft(draft), done, rng, now_ns, message)  # a refusal must leave nothing
     except Refused as error:
-        return RollbackPlan(notes=[f"Nothing was rolled back: {error}"])
-    _write(draft, done, rng, now_ns, message)
+        return RollbackPlan(notes=[f"Nothing was rolled back: {error}"]), []
+    taken = _write(draft, done, rng, now_ns, message)
+    done.notes += (each.note for each in taken)
     done.notes += (
         f"Job {each.service.name} runs again in its earlier version; that undoes no changes to data"
         for each in done.services
         if each.is_job and _has_to_run(draft, each.service.id)
     )
-    return done
+    return done, taken
 
 
 def _has_to_run(draft: Draft, service_id: str) -> bool:
@@ -144,11 +149,13 @@ def _has_to_run(draft: Draft, service_id: str) -> bool:
     return not any(each.revision_id in same and each.status.state is TaskState.COMPLETE for each in tasks)
 
 
-def _write(draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, message: str) -> None:
+def _write(draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, message: str) -> list[TakenBack]:
+    """Write a plan, and return the routes and ports that it takes back."""
     for service in plan.removed:  # first, as they may have the ports of others
         draft.put(replace(service, pending_delete=True))
-    wanted, together = plan.services, {each.service.name for each in plan.services}
-    services = [
+    wanted, names = plan.services, {each.service.name for each in plan.services}
+    together = names | {each.name for each in plan.created}
+    for each in wanted:
         restore(
             draft,
             trials.after_promotion(each.service),
@@ -160,10 +167,11 @@ def _write(draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, message: 
             versions=each.rotated,
             together=together,
         )
-        for each in wanted
-    ]
-    for each, service in zip(wanted, services, strict=True):
-        spec = current_revision(draft, service).spec
+    taken = take_back(draft, plan, rng, AUTOMATIC)
+    if risk := next((each.risk for each in taken if each.risk), ""):
+        raise FailedPrecondition(risk)
+    for each in wanted:
+        spec = current_revision(draft, draft.get(Service, each.service.id) or each.service).spec
         if not require_used(draft, spec):
             raise FailedPrecondition(f"a network of revision {each.target.number} of {spec.name} was removed")
         claim_routes(draft, spec, each.current.spec)
@@ -171,5 +179,6 @@ def _write(draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, message: 
         ports = [one for port in spec.endpoint.ports for one in port.opened() if one.published_port]
         for other in services_naming(draft, {port.published_port for port in ports}):
             is_taken = any(map(PortIndex(ports).excludes, claimed_ports(draft, other)))
-            if is_taken and other.name not in together and not other.pending_delete:
+            if is_taken and other.name not in names and not other.pending_delete:
                 raise FailedPrecondition(f"service {other.name} has taken a port of {spec.name}")
+    return taken

@@ -7,7 +7,6 @@ from functools import cached_property
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.derived.database_servers import database_server
 from covey.errors import FailedPrecondition
 from covey.model.objects import Release, ReleasedService, Revision, Service, Task
 from covey.model.services.dependencies import run_once
@@ -15,7 +14,7 @@ from covey.model.specs import ServiceSpec, files_of
 from covey.model.stacks import IMAGE_LABEL
 from covey.model.states import ReleaseKind, RestartCondition, TaskState
 from covey.model.updates.history import based_on, last_served, same_image, same_settings
-from covey.model.updates.releases import revision_before
+from covey.model.updates.releases import changed_services, revision_before
 from covey.model.updates.stable_revision import current_revision
 from covey.protections import with_protections
 from manager.orchestrator.revision_files import with_versions
@@ -44,6 +43,7 @@ class RollbackPlan:
 
     `other_images` has the current revisions of the services whose image was changed after the last release, and stays;
     `later_images` has those whose image goes back all the same. `skipped` names the services that stay different.
+    `created` are the services that the undone releases have made, and that stay.
     """
 
     services: list[ServiceRollback] = field(default_factory=list[ServiceRollback])
@@ -52,6 +52,7 @@ class RollbackPlan:
     other_images: list[Revision] = field(default_factory=list[Revision])
     later_images: list[Revision] = field(default_factory=list[Revision])
     removed: list[Service] = field(default_factory=list[Service])
+    created: list[Service] = field(default_factory=list[Service])
     skipped: list[str] = field(default_factory=list[str])
 
 
@@ -60,7 +61,7 @@ def plan_undo(
 ) -> RollbackPlan:
     """Plan to give each service that these consecutive releases have changed what last served before them.
 
-    If the last one is undone `wholly`, its jobs and databases go back too, and the services that it created are removed.
+    If the last one is undone `wholly`, its jobs go back too, and the services that it created are removed.
     """
     plan = RollbackPlan()
     for member in _members(view, services, undone):
@@ -70,6 +71,8 @@ def plan_undo(
             member.add_removal(plan)
         elif number is not None:
             member.add_rollback(plan, number, is_whole=is_whole)
+        if number and any(not e.revision_before for e in member.changes_in(undone)):
+            plan.created.append(member.service)  # it goes back to its first version that worked
         member.add_other_image(plan, floor=number or 0)
         if len(plan.notes) + len(plan.other_images) > noted:
             plan.skipped.append(member.service.name)
@@ -147,7 +150,7 @@ def _members(view: View, services: Mapping[str, Service], releases: Sequence[Rel
         each.service_id: each
         for release in releases
         for each in release.services
-        if each.changed or release.kind is ReleaseKind.DEPLOY
+        if each.changed or each.changes or release.kind is ReleaseKind.DEPLOY
     }
     return [
         _Member(view, each, entries.get(each.id, ReleasedService()), is_job=name in jobs)
@@ -180,6 +183,10 @@ class _Member:
     def _tasks(self) -> Sequence[Task]:
         return self._view.find(Task, BY_SERVICE, self.service.id)
 
+    def changes_in(self, releases: Sequence[Release]) -> list[ReleasedService]:
+        """List how these releases have changed the service."""
+        return [e for each in releases for e in changed_services(each) if e.service_id == self.service.id]
+
     def lacks(self, wanted: ReleasedService) -> bool:
         """Tell whether a return to a release needs a revision that is no longer kept."""
         if not wanted.revision or wanted.revision in self.history or self.is_job:
@@ -209,6 +216,7 @@ class _Member:
         """Plan to remove a service that a release has created."""
         if self._as_released(0) is None:
             plan.notes.append(f"Skipped {self.service.name}: it was changed after the deploy that created it")
+            plan.created.append(self.service)
         else:
             plan.removed.append(self.service)
 
@@ -229,6 +237,7 @@ class _Member:
         name, asked = self.service.name, self.history.get(number)
         target = asked if asked is None or is_named else last_served(asked, self.history.values())
         if not number:
+            plan.created.append(self.service)
             why = "the deploy created it, and a rollback removes nothing"
             if released is None and not self.is_job:
                 undo = f"`covey service rollback {name}` undoes its last update"
@@ -288,12 +297,6 @@ class _Member:
             )
         if released is None:
             return f"it was changed after the deploy; {by_hand} undoes both changes"
-        specs = (self._current.spec, target.spec)
-        if not same_image(*specs) and any(database_server(each, self._tasks) for each in specs):
-            return (
-                f"it is a database, and its earlier image {target.spec.task.container.image} may "
-                f"be unable to read the data any more; if it can, run {by_hand}"
-            )
         return ""
 
     def _rollback(self, target: Revision, asked: Revision, released: Revision) -> ServiceRollback:

@@ -29,8 +29,8 @@ def rollback(host: Host, name: str, to: int | None, planned: bool, detach: bool,
 
     Without --to, it undoes the last release and the failed ones directly before it, and a second call changes nothing.
 
-    Nothing is removed, and data stays as it is. Jobs without a schedule, services that were changed after the last
-    deploy, and databases whose image would change are skipped. But --to also undoes a later change of an image. The
-    exit code is 1 if all that differs was skipped. STACK can also be a project of `covey compose`.
+    Nothing is removed, and data stays as it is. Jobs without a schedule and services that were changed after the last
+    deploy are skipped. But --to also undoes a later change of an image. The earlier image of a database may need
+    --accept-risk. The exit code is 1 if all that differs was skipped. STACK can also be a project of `covey compose`.
     """
     roll_back_stack(host, name, to or 0, planned=planned, detach=detach, quiet=quiet)

@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from covey import limits
 from covey.model.objects import Task
 from covey.model.states import HealthState, TaskState
 
@@ -119,3 +120,15 @@ def may_have_run(task: Task) -> bool:
     if state is TaskState.SHUTDOWN:
         return task.status.exit_code is not None or Stage.RELEASED in task.timeline.reached_ms
     return state >= TaskState.STARTING and state is not TaskState.REJECTED
+
+
+def has_lasted(task: Task) -> bool:
+    """Tell whether a task has started, and is not known to have exited at once."""
+    reached = task.timeline.reached_ms
+    started_ms, stopped_ms = (
+        reached.get(Stage.STARTED, reached.get(Stage.RELEASED)),
+        reached.get(Stage.STOPPED),
+    )
+    if started_ms is None or stopped_ms is None:
+        return may_have_run(task)
+    return stopped_ms - started_ms > limits.converge_stable_ms

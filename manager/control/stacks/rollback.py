@@ -21,6 +21,7 @@ from covey.wording.text import short
 from manager.control.services.change_warnings import rollback_warnings
 from manager.control.services.changes import claim_endpoint, get_service, roll_back_service
 from manager.control.services.kept_protections import kept_by_rollback
+from manager.releases.created_services import record_taken, take_back
 from manager.releases.last_deploy import deploys_in, released
 from manager.releases.records import record_rollback
 from manager.releases.rollback_plan import (
@@ -86,11 +87,14 @@ def roll_back_stack(
         return RolledBackStack(tuple(parts), tuple(other_images), (*plan.notes, *advice), to, (), skipped)
     of_range = () if _left_nothing(draft, undone) else tuple(_risks_of_range(undone))
     notes = [*_notes_on_range(undone), *plan.notes]
-    together = {each.service.name for each in plan.services}
+    together = {each.name for each in (*(one.service for one in plan.services), *plan.created)}
     restored = [_write(draft, each, together, rng, now_ns, author) for each in plan.services]
+    taken = take_back(draft, plan, rng, author)
+    notes += (each.note for each in taken)
     for each, revision in zip(plan.services, restored, strict=True):
         with _naming(each.service):
-            claim_endpoint(draft, revision.spec, each.current.spec)
+            spec = current_revision(draft, get_service(draft, each.service.id)).spec
+            claim_endpoint(draft, spec, each.current.spec)
         parts.append(_part(draft, each.current, revision))
         notes += (f"Service {each.service.name} {text}" for text in _remarks(each, revision.spec, target))
     warnings = rollback_warnings(
@@ -99,7 +103,9 @@ def roll_back_stack(
     warnings += _warnings_on_target(target)
     before = [each.service for each in plan.services]
     record_rollback(draft, releases, before, restores=to, notes=plan.notes, author=author, now_ns=now_ns)
-    risks = (*of_range, *other_images, *map(_later_image_text, plan.later_images))
+    record_taken(draft, stack, taken)
+    opened = (each.risk for each in taken if each.risk)
+    risks = (*of_range, *opened, *other_images, *map(_later_image_text, plan.later_images))
     return RolledBackStack(tuple(parts), tuple(warnings), tuple(dict.fromkeys(notes)), to, risks, skipped)
 
 

@@ -38,6 +38,6 @@ def risks_of_redeploying(name: str, specs: StackSpecs, *, by_compose: bool) -> l
         cluster.wait(30)
         return [each.text for each in risks]
 
-    deploy("1")
+    deploy("17.1")
     assert any(map(may_have_run, cluster.tables.all(Task))), "or there would be no data to lose"
-    return deploy("1") + deploy("2")
+    return deploy("17.1") + deploy("17.2")

@@ -36,7 +36,10 @@ class WatchedShop(PlannerCluster):
         self.file = StackFile(self)
         self.file.services["nginx"] = ROUTED
         self.deploy(
-            db="image=postgres:16", migrate="mode=replicated-job", web="depends=db", nginx="depends=web"
+            db="image=postgres:16 volume=data",
+            migrate="mode=replicated-job",
+            web="depends=db",
+            nginx="depends=web",
         )
         self.run(10)
         self.serve(10)

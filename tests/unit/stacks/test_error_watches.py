@@ -28,7 +28,7 @@ def test_a_release_fails_by_a_service_behind_the_route(shop: WatchedShop) -> Non
     assert [shop.image(each) for each in ("web", "migrate", "db")] == ["web:1", "bad", "postgres:17"]
     assert shop.outcomes == ["deploy failed", "rollback succeeded"]
     assert (shop.watch.outcome, shop.watch.rolled_back) == (WatchOutcome.FAILED, ("svc-web",))
-    assert [each.partition(":")[0] for each in shop.watch.notes] == ["Skipped db", "Skipped migrate"]
+    assert [each.partition(":")[0] for each in shop.watch.notes] == ["Skipped migrate", "Skipped db"]
     assert "200 of 200 requests with a server error (limit: 5%; before: 0 of 100" in shop.watch.reason
 
 

@@ -278,14 +278,6 @@ def test_a_rollback_says_if_it_returns_to_an_image_of_a_pipeline() -> None:
     )
 
 
-@pytest.mark.parametrize("image", ["etcd", "rabbitmq"])
-def test_more_databases_than_those_with_dumps_are_skipped(image: str) -> None:
-    world = started()
-    world.play(f"deploy db image={image}:3\nrun 1s\ndeploy db image={image}:4\nrun 7s")
-    assert "Skipped db: it is a database" in roll_back(world).notes[0]
-    assert running(world, "db") == [f"{image}:4"]
-
-
 # --- the records of 0.6.0 ---
 
 
@@ -343,13 +335,13 @@ def fail(world: World) -> Release:
 
 def test_a_planner_rolls_back_one_release_without_its_job_and_database() -> None:
     world = deployed(app="monitor=1s")
-    world.play("deploy db image=postgres:16 monitor=1s; worker image=w:1 monitor=1s\nrun 2s")
+    world.play("deploy db image=postgres:16 volume=data monitor=1s; worker image=w:1 monitor=1s\nrun 2s")
     world.play("break x:1\ndeploy worker image=w:2; exporter image=x:1 restart=none\nrun 3s")
     world.play("deploy app image=app:2 replicas=2; migrate image=m:2; db image=postgres:17")
     world.run(6)
     release = fail(world)
     assert (outcomes(world)[-3:], release.reason) == (["failed", "failed", "succeeded"], "errors")
-    assert [note.partition(":")[0] for note in release.notes] == ["Skipped db", "Skipped migrate"]
+    assert [note.partition(":")[0] for note in release.notes] == ["Skipped migrate", "Skipped db"]
     assert images(world) + running(world, "db") == ["app:1", "w:2", "postgres:17"]
     assert world.service("svc-app").update_status.state is UpdateState.ROLLBACK_COMPLETED
     assert (history(world)[-1].author, history(world)[-1].restores) == ("covey", 3)
@@ -360,7 +352,7 @@ def test_a_planner_rolls_back_nothing_if_one_service_cannot_go_back() -> None:
     world.file.services["app"] = replace(
         world.file.services["app"], endpoint=world.file.services["worker"].endpoint
     )
-    world.play("deploy worker image=w:2; new image=n:1 publish=81:80")
+    world.play("deploy worker image=w:2\nrun 1s\ncreate new image=n:1 publish=81:80")
     world.run(6)
     assert fail(world).notes == ("Nothing was rolled back: service new has taken a port of app",)
     assert images(world) == ["app:1", "w:2"]

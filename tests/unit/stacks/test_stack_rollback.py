@@ -10,8 +10,8 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Release, Service, StoredFile, UpdateStatus
 from covey.model.problem import ProblemSeverity
 from covey.model.services.autoscaling import with_replicas
-from covey.model.specs import EndpointSpec, Mount, Schedule, ServiceMode, ServiceSpec
-from covey.model.states import MountKind, ServiceModeKind, UpdateState
+from covey.model.specs import EndpointSpec, Schedule, ServiceMode, ServiceSpec
+from covey.model.states import ServiceModeKind, UpdateState
 from covey.wire.codec import from_message
 from manager.control.files.changes import update_file
 from manager.control.services.changes import roll_back_service
@@ -97,25 +97,6 @@ def test_what_is_skipped_is_named(world: StackStore) -> None:
         assert f"Skipped shop_{text}" in said
 
 
-@pytest.mark.parametrize(
-    "db",
-    [
-        service("db", "registry.example:5000/library/postgres:16"),
-        service("db", "quay.example/coreos/etcd:v3.6"),
-        service("db", "rabbitmq:4.1"),
-        replace(service("db"), backup_database="redis"),
-        with_container(service("db"), mounts=(Mount(MountKind.VOLUME, "data", "/var/lib/mysql"),)),
-    ],
-)
-def test_a_database_goes_back_only_if_its_image_stays(world: StackStore, db: ServiceSpec) -> None:
-    world.deploy(stack(old := with_container(db, image_digest="sha256:1")))
-    world.deploy(stack(with_container(old, user="other")))
-    assert (roll_back(world), world.spec("db").task.container.user) == ("", "")
-    world.deploy(stack(with_container(db, image_digest="sha256:2")))
-    assert "Skipped shop_db: it is a database" in roll_back(world)
-    assert world.spec("db").task.container.image_digest == "sha256:2"
-
-
 @pytest.mark.parametrize(("continues", "image"), [(False, "web:2"), (True, "web:1")])
 def test_pruning_is_a_deploy_unless_it_continues_one(world: StackStore, continues: bool, image: str) -> None:
     world.deploy(stack(service("web"), service("old")))
@@ -169,12 +150,14 @@ def test_stricter_limits_stay(world: StackStore) -> None:
     assert world.spec("web").endpoint.allow_from == ("192.0.2.0/24",)
 
 
-def test_ports_are_swapped_back_but_not_taken_from_a_new_service(world: StackStore) -> None:
+def test_ports_are_swapped_back_but_not_taken_from_a_service_that_stays(world: StackStore) -> None:
     for first, second in ((81, 82), (82, 81)):
         world.deploy(stack(service("a", port=first), service("b", port=second)))
     roll_back(world)
     assert world.spec("a").endpoint.ports[0].published_port == 81
-    world.deploy(stack(service("a"), service("c", port=81)))
+    world.deploy(stack(service("a", port=81), service("c")))
+    world.deploy(stack(service("a"), service("c")))
+    world.update("c", replace(world.spec("c"), endpoint=service("c", port=81).endpoint))
     with pytest.raises(ResourceExhausted, match="service shop_a: port 81/tcp is taken by service shop_c"):
         roll_back(world)
 

@@ -92,6 +92,6 @@ def test_an_automatic_rollback_leaves_out_what_the_check_would_report(writes: bo
         return end if is_new and task.status.state is failing else None
 
     cluster.fails = fails
-    updated(cluster, lambda spec: mounting(volume(), volume("new", "/new"))(spec_with(spec, ["image=bad"])))
+    updated(cluster, lambda spec: mounting(volume("new"))(spec_with(spec, ["image=bad"])))
     assert (cluster.revision("svc-db").spec == first.spec) != writes
-    assert ("at /new at risk" in cluster.service("svc-db").update_status.message) == writes
+    assert ("at /data at risk" in cluster.service("svc-db").update_status.message) == writes
