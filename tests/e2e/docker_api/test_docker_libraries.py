@@ -31,7 +31,7 @@ def test_docker_py_manages_services_and_what_they_use(dev: DevCluster) -> None:
     assert client.configs.get(config.id).attrs["Spec"]["Data"] == "aGVsbG8="
     service = client.services.create(
         dev.tools,
-        command=["sh", "-c", "cat /run/secrets/key; exec idle"],
+        command=["sh", "-c", "cat /run/secrets/key; httpd; exec idle"],
         name="talk",
         mode=ServiceMode("replicated", replicas=2),
         networks=[network.id],

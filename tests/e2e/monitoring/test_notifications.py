@@ -10,7 +10,7 @@ import pytest
 
 from devcluster import namespaces, nodes
 from devcluster.paths import OUTSIDE, address_of
-from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.clusters.dev_cluster import READY_AT_ONCE, DevCluster
 from tests.support.clusters.managers import several_managers
 from tests.support.monitoring.receivers import TOKEN, Receivers, receivers
 from tests.support.routes.node_proxies import SHOP
@@ -112,7 +112,7 @@ def test_a_night_gives_the_expected_messages_and_no_others(tmp_path: Path) -> No
         dev.create(
             "db", "--constraint", "node.hostname==w1", "--mount", "source=rows,target=/d", f"{dev.web}:1"
         )
-        dev.create("shop", *manager, "--route", "shop.test=81", f"{dev.web}:1")
+        dev.create("shop", *manager, *READY_AT_ONCE, "--route", "shop.test=81", f"{dev.web}:1")
         root = written(tmp_path / "root.pem", dev.until("the root", lambda: dev.covey("route", "ca")))
         expected, client = list[str](), RouteClient(dev.paths.netns(OUTSIDE), address_of("m1"), Path(root))
 

@@ -17,6 +17,7 @@ import pytest
 
 from devcluster import namespaces
 from devcluster.paths import OUTSIDE, address_of, ipv6_of
+from tests.support.clusters.dev_cluster import READY_AT_ONCE
 from tests.support.clusters.managers import SeveralManagers, several_managers
 from tests.support.networks import kernel_view
 from tests.support.networks.echoes import KERNEL, Answer, Echoes, ask, resolved
@@ -282,7 +283,9 @@ def deploy(dev: SeveralManagers) -> None:
     dev.covey("network", "create", "--ipv6", "shop")
     dev.covey("network", "create", "--ipv6", "--opt", "encrypted", "vault")
     for name, more in flags.items():
-        dev.create(name, "--mode", "global", "--network", "shop", "--network", "vault", *more, dev.tools)
+        dev.create(
+            name, "--mode=global", "--network=shop", "--network=vault", *READY_AT_ONCE, *more, dev.tools
+        )
     for node in dev.config.nodes:  # or the kernel tells of a few refusals only
         namespaces.run(dev.paths.netns(node), ["sysctl", "-qw", "net.ipv4.icmp_ratemask=0"])
         namespaces.run(dev.paths.netns(node), ["sysctl", "-qw", "net.ipv6.icmp.ratelimit=0"])

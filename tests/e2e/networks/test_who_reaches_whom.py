@@ -15,7 +15,7 @@ import pytest
 
 from devcluster import nodes
 from devcluster.paths import OUTSIDE, address_of, ipv6_of
-from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.clusters.dev_cluster import READY_AT_ONCE, DevCluster
 from tests.support.clusters.managers import several_managers
 from tests.support.networks import kernel_view
 from tests.support.networks.echoes import Echoes, ask, connects
@@ -49,8 +49,8 @@ def published(port: int, target: int, *more: str) -> list[str]:
 
 def create(dev: DevCluster, *placement: str) -> None:
     limited = *published(LIMITED, 81), *published(HOST_MODE, 83, "mode=host"), f"--allow-from={LISTED}"
-    dev.create("public", *placement, *published(PUBLIC, 81), dev.tools)
-    dev.create("limited", *placement, *limited, dev.tools)
+    dev.create("public", *placement, *READY_AT_ONCE, *published(PUBLIC, 81), dev.tools)
+    dev.create("limited", *placement, *READY_AT_ONCE, *limited, dev.tools)
 
 
 def tasks(dev: DevCluster, service: str) -> list[Path]:

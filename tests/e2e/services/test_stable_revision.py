@@ -70,6 +70,7 @@ def test_the_port_and_the_number_of_a_preview_wait_for_its_promotion(dev: DevClu
         "80",
         "--publish-add",
         f"{PORT}:8000",
+        "--env-add=PORT=8000",
     )
     assert "it keeps its ports and 2 replicas until the promotion" in dev.covey(
         "service", "update", *other, "web"

@@ -38,6 +38,13 @@ Row = dict[str, object]
 ANSWER = re.compile(r"version=(\S+) task=(\S+) node=(\S+) client=(\S+)")
 T = TypeVar("T")
 SHORT_DELAYS = ("--update-monitor", "100ms", "--rollback-monitor", "100ms", "--restart-delay", "100ms")
+READY_AT_ONCE = (
+    "--health-cmd=true",
+    "--health-interval=1m",
+    "--health-start-period=1m",
+    "--health-start-interval=200ms",
+)
+"""For a service that does not listen on its routed or published ports, which would be ready only after a minute."""
 
 
 def remove_cluster(paths: ClusterPaths) -> None:
@@ -115,7 +122,7 @@ class DevCluster:
     def until_ready(self, service: str) -> None:
         """Wait until exactly the desired tasks run, and all nodes send them traffic.
 
-        Their programs may still be starting: without a health check, wait for the first answer or line, too.
+        Their programs may still be starting: without a health check or a port, wait for the first answer or line, too.
         """
 
         def is_ready() -> bool:

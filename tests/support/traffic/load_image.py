@@ -14,6 +14,7 @@ from devcluster.paths import REGISTRY, ClusterPaths
 _SCRIPT = Path(__file__).parent / "keepalive_server.py"
 _PYTHON = Path(sys.executable).resolve()
 _FLAGS = ("-I", "-S")
+SERVER = (str(_PYTHON), *_FLAGS, "/server.pyc")
 _LOADED = (
     "import json, sys; known = set(sys.modules); exec(sys.argv[1]);"
     "found = {name: getattr(module, '__file__', None) for name, module in sys.modules.items()};"
@@ -34,7 +35,7 @@ def push(place: ClusterPaths) -> str:
 
 def _image(version: str) -> oci_layout.Image:
     config: dict[str, object] = {
-        "Entrypoint": [str(_PYTHON), *_FLAGS, "/server.pyc"],
+        "Entrypoint": list(SERVER),
         "Env": ["PATH=/bin:/usr/bin", f"VERSION={version}"],
         "WorkingDir": "/",
         "ExposedPorts": {"80/tcp": {}},

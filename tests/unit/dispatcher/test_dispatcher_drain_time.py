@@ -1,9 +1,10 @@
-"""The service's current drain time counts, also for tasks that were created before it was changed."""
+"""The service's current drain time and routes count, also for tasks that were created before they were changed."""
 
 from msgspec.structs import replace
 
 from covey.model.assignments import Assignments
 from covey.model.objects import ClusterVersion, Meta, NodeDescription, Revision, Service, Task
+from covey.model.specs import HttpRoute
 from covey.model.states import TaskState, UpdateOrder
 from covey.statemachine import Tick
 from manager.dispatcher.assignments import SentForms, assignment_set
@@ -57,6 +58,29 @@ def test_the_agent_knows_the_drain_time_before_the_stop() -> None:
     (assignments,) = [message for message in sent if isinstance(message, Assignments)]
     assert [each.desired_state for each in assignments.changed.tasks] == [TaskState.SHUTDOWN]
     assert [each.spec.endpoint.drain_ns for each in assignments.changed.revisions] == [0]
+
+
+def test_the_agent_learns_at_once_that_a_route_has_another_port() -> None:
+    def routed(revision: Revision, port: int) -> Revision:
+        endpoint = replace(revision.spec.endpoint, routes=(HttpRoute("shop.test", target_port=port),))
+        return replace(revision, spec=replace(revision.spec, endpoint=endpoint))
+
+    tables = two_nodes_one_service()
+    change(tables, routed(tables.get(Revision, "r1"), 80))
+    sessions = Sessions(tables)
+    described = NodeDescription(hostname="host1", data_address="192.0.2.1")
+    sessions.step(Registered("s", "n1", "192.0.2.9", described, ClusterVersion()))
+    newer = replace(routed(tables.get(Revision, "r1"), 81), id="r2", meta=Meta(), number=2)
+    effects = [
+        *sessions.step(
+            CommitApplied(change(tables, newer, replace(tables.get(Service, "web"), revision_id="r2")))
+        )
+    ]
+    effects += sessions.step(Tick(1_000))
+    (sent,) = [e.message for e in effects if isinstance(e, SendUpdate) and isinstance(e.message, Assignments)]
+    assert [(each.id, each.spec.endpoint.routes) for each in sent.changed.revisions] == [
+        ("r1", newer.spec.endpoint.routes)
+    ]
 
 
 def test_tasks_of_older_revisions_get_the_current_order_of_updates() -> None:
