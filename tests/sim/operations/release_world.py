@@ -25,6 +25,12 @@ from tests.sim.operations.release_checks import (
     RollbacksKeepData,
     ZeroMeansServed,
 )
+from tests.sim.operations.routed_ports import (
+    RoutedPortsAreOpen,
+    mend_route,
+    release_route,
+    release_slow_server,
+)
 from tests.sim.operations.told import Told, Typed, find_service, inspect
 from tests.sim.operations.world import OperatorWorld
 
@@ -123,6 +129,8 @@ COMMANDS: dict[Command, int] = {
     release_and_be_overtaken: 3,
     commands.roll_back_deploy: 6,
     add_exporter: 2,
+    release_route: 4,
+    release_slow_server: 2,
     commands.deploy: 1,
     commands.deploy_again: 1,
     commands.update: 1,
@@ -157,7 +165,7 @@ class _ReleaseOperator(Operator):
         self.world.clock.after(self._patience.choice(self._waits_ms), super().work)
 
     def mend(self) -> bool:
-        return self.type(mend_faulty) or super().mend()
+        return self.type(mend_faulty) or self.type(mend_route) or super().mend()
 
 
 class ReleaseWorld(OperatorWorld):
@@ -171,6 +179,7 @@ class ReleaseWorld(OperatorWorld):
         is_shop, faults = seed % 2 == 0, self.faults
         self.operator = _ReleaseOperator(self, is_shop=is_shop)
         self.promises += [kind(self) for kind in (ZeroMeansServed, ErrorsAreJudged, RollbacksKeepData)]
+        self.promises.append(RoutedPortsAreOpen(self))
         self.faulty_ms = self.failed_ms = self.host_fault_ms = -1e9
         faults.kinds = [faults.crash, faults.transfer_leadership] if faults.managers > 1 else [faults.crash]
         faults.duration_ms, faults.interval_ms = 70_000, faults.rng.choice((3_000, 6_000, 15_000))
@@ -210,4 +219,4 @@ class ReleaseWorld(OperatorWorld):
         return self.clock.now_ms - max(self.failed_ms, self.faulty_ms) > 65_000
 
     def is_stuck(self, told: Told) -> bool:
-        return stack.is_faulty(told.asked) or super().is_stuck(told)
+        return stack.is_faulty(told.asked) or stack.has_closed_route(told.asked) or super().is_stuck(told)

@@ -11,7 +11,7 @@ from manager.store.view import BY_SERVICE
 from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
 from tests.sim.operations.promise import Promise
-from tests.sim.operations.stack import image_of, is_bad
+from tests.sim.operations.stack import has_closed_route, image_of, is_bad
 from tests.sim.operations.told import Told, Typed, inspect
 
 _OPEN, _SUCCEEDED, _FAILED = ReleaseOutcome.IN_PROGRESS, ReleaseOutcome.SUCCEEDED, ReleaseOutcome.FAILED
@@ -127,7 +127,8 @@ class OutcomesAreTrue(Promise):
                     )
                     # The undoing of a later restart or new secret leaves what the release has asked for.
                     is_back = is_other and image_of(current.spec) == image_of(change.revision.spec)
-                    was_own = was_own and not (is_back and change.has_new_image)
+                    is_restored = current.restores == change.revision.number
+                    was_own = was_own and not (is_back and (change.has_new_image or is_restored))
                     change.was_given_up |= bool(
                         was_own and (is_paused or (is_other and current.author == "covey"))
                     )
@@ -162,6 +163,8 @@ class OutcomesAreTrue(Promise):
             waits_in_vain = service and service.hold and service.update_status.state.paused
             has_cause = (
                 is_bad(change.revision.spec)
+                or has_closed_route(change.revision.spec)
+                or self._has_closed_route(service)
                 or change.has_failed_task
                 or waits_in_vain
                 or self._is_late(change)
@@ -184,6 +187,10 @@ class OutcomesAreTrue(Promise):
         # While a node or the leader is out of touch, a crash is not reported within the monitor period.
         is_reported = world.disturbed_ms < change.at_ms and not service.stopped
         return "its image cannot run" if is_bad(spec) and is_reported else ""
+
+    def _has_closed_route(self, service: Service | None) -> bool:
+        """A later change of a route replaces no task, so the release goes on with it."""
+        return service is not None and has_closed_route(inspect(self.world.tables, service).spec)
 
     def _is_late(self, change: _Change) -> bool:
         """Whether a service has had the time of its start deadline, and a task of it does not run."""

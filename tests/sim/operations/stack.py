@@ -37,6 +37,7 @@ from covey.model.states import (
     ServiceModeKind,
     UpdateOrder,
 )
+from tests.sim.host import OPEN_PORTS
 
 STACK, SECRET = "shop", "password"
 LOGINS = ("staff", "guests")
@@ -91,6 +92,11 @@ def is_bad(spec: ServiceSpec) -> bool:
 def is_faulty(spec: ServiceSpec) -> bool:
     """Whether the tasks of a spec pass their rollout, and then let requests fail."""
     return image_of(spec).startswith(FAULTY_IMAGES)
+
+
+def has_closed_route(spec: ServiceSpec) -> bool:
+    """Whether a route leads to a port on which no image listens."""
+    return any(route.target_port not in OPEN_PORTS for route in spec.endpoint.routes)
 
 
 def volume_of(spec: ServiceSpec) -> str:
