@@ -66,6 +66,14 @@ def roll_back_without_the_check_for_data(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(rollback_data, "find_risks", lambda draft: [])
 
 
+def overlook_closed_routes(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(outcomes, "closed_route_text", lambda *_: "")
+
+
+def let_tasks_be_ready_at_their_start(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("covey.limits.task_listen_wait_ms", 0)
+
+
 @pytest.mark.parametrize(
     ("plant", "expected"),
     [
@@ -76,6 +84,8 @@ def roll_back_without_the_check_for_data(patch: pytest.MonkeyPatch) -> None:
         (trust_whichever_release_runs, "exits with 0, but"),
         (judge_no_image_change, "stored as succeeded, but its requests fail|the history says succeeded"),
         (roll_back_without_the_check_for_data, "an automatic rollback takes"),
+        (overlook_closed_routes, "its routed port is closed"),
+        (let_tasks_be_ready_at_their_start, "is ready, but does not listen yet"),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
