@@ -301,7 +301,14 @@ class StackServer:
         done = deploy_stack(draft, stack, self._rng, time.time_ns(), author)
         named = [each.name for each in stack.services] if caller.accepts_risk else []
         accepted = caller.accepts_risk or stack.is_part
-        risks = check_change(draft, accepted=accepted, code=caller.risk_code, plan=plan, named=named)
+        risks = check_change(
+            draft,
+            accepted=accepted,
+            code=caller.risk_code,
+            plan=plan,
+            named=named,
+            removed_later=stack.prunes_later,
+        )
         if stack.warns_first and done.undoes and not stack.is_part:
             raise _UnannouncedError(done.undoes)
         return done if stack.is_part else replace(done, warnings=(*risks, *done.warnings), risks=tuple(risks))

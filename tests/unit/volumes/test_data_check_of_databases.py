@@ -10,6 +10,8 @@ from covey.model.specs import Canary
 from covey.model.states import Availability
 from manager.control.services.changes import create_service, remove_service
 from manager.control.services.database_volumes import with_database_volumes
+from manager.data_check.check import check_change
+from manager.store.draft import Draft
 from tests.support.planners.data_changes import (
     OFF_HOME,
     OTHER,
@@ -212,5 +214,7 @@ def test_a_renamed_database_does_not_begin_empty(image: str, is_risk: bool) -> N
         create_service(draft, named("pg", image), cluster.rng)
 
     cluster = started(named("db", "postgres:17"))
+    create_service(draft := Draft(cluster.tables), named("pg", image), cluster.rng)
+    assert len(check_change(draft, accepted=True, removed_later={"db"})) == is_risk
     found = risks(cluster, lambda: cluster.write(rename))
     assert [(each.kind, each.service) for each in found] == [(RiskKind.ANONYMOUS_DATA, "pg")] * is_risk
