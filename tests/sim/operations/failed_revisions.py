@@ -6,14 +6,15 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from covey.model.objects import Service, Task
-from covey.model.states import ServiceModeKind, TaskState
+from covey.model.specs import ServiceSpec
+from covey.model.states import FailureAction, ServiceModeKind, TaskState
 from manager.store.draft import Draft
 from manager.store.transaction import Commit
 from manager.store.view import BY_SERVICE
 from tests.sim.checkers import InvariantViolation
 from tests.sim.operations.commands import send_update
 from tests.sim.operations.promise import Promise
-from tests.sim.operations.stack import volume_of
+from tests.sim.operations.stack import bad_image, volume_of
 from tests.sim.operations.told import Typed, inspect, serves
 
 if TYPE_CHECKING:
@@ -26,16 +27,30 @@ def _is_paused(service: Service) -> bool:
     )
 
 
-def scale_paused(operator: "Operator", draft: Draft) -> Typed | None:
-    """Scale a service whose update has failed."""
-    service = operator.choose(
-        draft,
-        lambda each, spec: (
-            _is_paused(each)
-            and spec.mode.kind is ServiceModeKind.REPLICATED
-            and not (volume_of(spec) or spec.autoscale)
-        ),
-    )
+def fail_and_scale(operator: "Operator", draft: Draft) -> Typed | None:
+    """Give a service an image that cannot run, and scale it once its update may have paused."""
+    if (service := operator.choose(draft, lambda _, spec: _is_scalable(spec) and not spec.canary)) is None:
+        return None
+    spec = bad_image(operator.rng, inspect(draft, service).spec)
+    mode, update = replace(spec.mode, replicas=2), replace(spec.update, failure_action=FailureAction.PAUSE)
+    spec = replace(spec, mode=mode, update=update)
+    send_update(operator, draft, service, spec)
+    typed = Typed("update", service.name, {service.name: spec})
+
+    def scale_later() -> None:
+        for within_ms in (3_000, 6_000):
+            operator.follow_up(_scale_paused, chance=1, within_ms=within_ms)
+
+    typed.then = scale_later
+    return typed
+
+
+def _is_scalable(spec: ServiceSpec) -> bool:
+    return spec.mode.kind is ServiceModeKind.REPLICATED and not (volume_of(spec) or spec.autoscale)
+
+
+def _scale_paused(operator: "Operator", draft: Draft) -> Typed | None:
+    service = operator.choose(draft, lambda each, spec: _is_paused(each) and _is_scalable(spec))
     if service is None:
         return None
     spec, number = inspect(draft, service).spec, operator.rng.choice((1, 1, 3, 4))

@@ -16,6 +16,7 @@ from covey.model.updates.error_limits import RouteAnswers
 from manager.store.draft import Draft
 from tests.sim.containers import RunningContainer
 from tests.sim.operations import commands, stack
+from tests.sim.operations.failed_revisions import fail_and_scale
 from tests.sim.operations.operator import Command, Operator
 from tests.sim.operations.release_checks import (
     API,
@@ -137,6 +138,7 @@ COMMANDS: dict[Command, int] = {
     commands.roll_back: 1,
     commands.promote: 1,
     commands.scale: 1,
+    fail_and_scale: 4,
 }
 SHOP_COMMANDS: dict[Command, int] = {
     release_shop: 10,
