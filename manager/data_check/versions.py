@@ -23,7 +23,8 @@ def earlier_image(old: Side, new: Side, path: str) -> Risk:
     had, gets = old.spec.task.container, new.spec.task.container
     text = (
         f"service {new.spec.name} is a database, and {had.image} has run on its files, so the earlier image "
-        f"{gets.image} may be unable to read them; if it is, you need a backup from before the update"
+        f"{gets.image} may be unable to read them; if so, you need a backup from before the update. Other services can "
+        "go back without it, by `covey service rollback SERVICE`"
     )
     return Risk(RiskKind.EARLIER_IMAGE, new.spec.name, path, f"{gets.image} {gets.image_digest}", text)
 
