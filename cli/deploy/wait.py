@@ -193,8 +193,10 @@ class _ReleaseWait:
         release, missing = verdict.release, dict[str, str]()
         first, _, reason = release.reason.partition(": ")
         failed = [each for each in changed_services(release) if each.outcome is ReleaseOutcome.FAILED]
+        paused = (each.service for each in services if each.service.update_status.state.paused)
+        pauses = {each.name: each.update_status.message for each in paused}
         for entry in sorted(failed, key=lambda each: each.name != first):
-            why = reason if entry.name == first else "it has failed too"
+            why = reason if entry.name == first else pauses.get(entry.name, "it has failed too")
             missing[entry.name] = await with_last_output(self._cluster, entry.service_id, why)
         print_warnings(note for each in services for note in each.awaited_data if note not in reason)
         if missing:

@@ -6,6 +6,7 @@ It is no part of coveyd. It listens on the caller's loopback, and calls a manage
 * `live_cluster`: the connection to a manager, and the read model that its change feed keeps up to date.
 * `access`: the checks of token, `Host` and `Origin`, and the content policy.
 * `server`: answers requests, and sends an open page again whenever it has changed.
+* `confirmations`: carries out a form once, however often it is sent.
 * `page`: what a page gets and returns. `rendering` fills `templates/` with it. `static/` has the style sheet and scripts.
 * `charts` lays out plots, `usage_recorder` keeps their samples, and `log_lines` makes text of logs.
 * `typed_times` reads the fields Since and Until.

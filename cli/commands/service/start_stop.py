@@ -159,7 +159,8 @@ def scale(host: Host, targets: tuple[str, ...], planned: bool, detach: bool, qui
                     print_plan(await plan_scaling(cluster, detail, wanted[name]), detail.revision.spec)
                     return
                 await scale_service(cluster, detail, wanted[name], warn=print_warnings)
-                held = detail.service.hold is not None  # a scale does not wait for a deploy's hold
+                # A scale neither waits for a deploy's hold, nor continues a paused update.
+                held = detail.service.hold is not None or detail.service.update_status.state.paused
                 before = 0 if held else detail.revision.number
                 waited.append(WaitTarget(detail.service.id, detail.service.name, revision_before=before))
                 echo(f"{name} scaled to {wanted[name]}")

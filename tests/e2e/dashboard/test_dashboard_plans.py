@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from covey.model.states import Availability
+from devcluster.images import samples
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.data import database_image
 
 if TYPE_CHECKING:
     from playwright.sync_api import LocatorAssertions, Page
@@ -20,6 +22,16 @@ x-quick: &quick
   deploy: {replicas: %(replicas)d, update_config: {monitor: 2s}, rollback_config: {monitor: 100ms}}
 services:
   web: {<<: *quick, image: "%(image)s", entrypoint: [sh, -c, "%(script)s"]}
+"""
+DATABASE = """
+services:
+  db:
+    image: %s
+    entrypoint: [sleep, "999"]
+    stop_grace_period: 100ms
+    volumes: [rows:/var/lib/postgresql/data]
+    deploy: {update_config: {monitor: 3s}, rollback_config: {monitor: 100ms}}
+volumes: {rows: {}}
 """
 GOOD, BROKEN = "exec sleep 999", "exit 3"
 ON_W1 = ("--constraint", "node.hostname==w1")
@@ -161,3 +173,22 @@ def test_a_backup_that_cannot_be_read_says_so_and_its_command_stops_nothing(
         dev.sweep()
         dev.covey("backup", "destination", "--rm")
         dev.covey("secret", "rm", "backups")
+
+
+@pytest.mark.campaign
+def test_the_earlier_image_of_a_database_is_a_risk_for_service_and_stack(
+    dev: DevCluster, slow: "Page", tmp_path: Path
+) -> None:
+    for maker in ("one", "two"):
+        image = database_image.push(
+            dev.paths, f"{maker}/postgres", samples.web("1" if maker == "one" else "2")
+        )
+        (file := tmp_path / "s.yml").write_text(DATABASE % image)
+        dev.covey("stack", "deploy", "-c", str(file), "shop")
+        dev.covey("exec", "shop_db", "touch", "/var/lib/postgresql/data/PG_VERSION")
+    for path in ("services/shop_db/rollback", "stacks/shop/rollback"):
+        slow.goto(path)
+        expect(slow, ".action").to_contain_text("may be unable to read them")
+    slow.locator("#accept-risk").check()
+    confirm_twice(slow)
+    dev.until("the rollback", lambda: outcomes(dev) == ["succeeded"] * 3)

@@ -178,7 +178,7 @@ def test_updates_prunes_and_failures(dev: DevCluster, shop: StackFolder) -> None
     shop.write(command="'false'", more="new: {{image: '{web}:1', ports: ['8081:80']}}")
     failed = shop.run("deploy", "--rollback-on-failure", code=1)
     assert "services of stack shop are not in their desired state:\n  shop_db: " in failed
-    assert "shop_web: not updated: it waits for shop_db" in failed
+    assert "shop_web: waits for shop_db" in failed
     assert "\n  shop_new: " not in failed, "it has not failed"
     assert "Removed service shop_new again" in failed
     assert shop.stored() == before
