@@ -21,10 +21,11 @@ from covey.wording.text import short
 from manager.control.services.change_warnings import rollback_warnings
 from manager.control.services.changes import claim_endpoint, get_service, roll_back_service
 from manager.control.services.kept_protections import kept_by_rollback
-from manager.releases.created_services import record_taken, take_back
+from manager.releases.created_services import TakenBack, record_taken, take_back
 from manager.releases.last_deploy import deploys_in, released
 from manager.releases.records import record_rollback
 from manager.releases.rollback_plan import (
+    RollbackPlan,
     ServiceRollback,
     find_unrestorable,
     plan_repetition,
@@ -87,14 +88,9 @@ def roll_back_stack(
         return RolledBackStack(tuple(parts), tuple(other_images), (*plan.notes, *advice), to, (), skipped)
     of_range = () if _left_nothing(draft, undone) else tuple(_risks_of_range(undone))
     notes = [*_notes_on_range(undone), *plan.notes]
-    together = {each.name for each in (*(one.service for one in plan.services), *plan.created)}
-    restored = [_write(draft, each, together, rng, now_ns, author) for each in plan.services]
-    taken = take_back(draft, plan, rng, author)
+    restored, taken = _write_all(draft, plan, rng, now_ns, author)
     notes += (each.note for each in taken)
     for each, revision in zip(plan.services, restored, strict=True):
-        with _naming(each.service):
-            spec = current_revision(draft, get_service(draft, each.service.id)).spec
-            claim_endpoint(draft, spec, each.current.spec)
         parts.append(_part(draft, each.current, revision))
         notes += (f"Service {each.service.name} {text}" for text in _remarks(each, revision.spec, target))
     warnings = rollback_warnings(
@@ -210,6 +206,20 @@ def _naming(service: Service) -> Iterator[None]:
     except Refused as error:
         remedy = "Nothing was changed; `covey service rollback SERVICE` rolls back a single service"
         raise reworded(error, f"service {service.name}: {error}\n{remedy}") from error
+
+
+def _write_all(
+    draft: Draft, plan: RollbackPlan, rng: Random, now_ns: int, author: str
+) -> tuple[list[Revision], list[TakenBack]]:
+    """Ports and routes may move among the services, so their claims are checked once all are written."""
+    together = {each.name for each in (*(one.service for one in plan.services), *plan.created)}
+    restored = [_write(draft, each, together, rng, now_ns, author) for each in plan.services]
+    taken = take_back(draft, plan, rng, author)
+    for each in plan.services:
+        with _naming(each.service):
+            spec = current_revision(draft, get_service(draft, each.service.id)).spec
+            claim_endpoint(draft, spec, each.current.spec)
+    return restored, taken
 
 
 def _write(
