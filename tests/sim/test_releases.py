@@ -74,12 +74,17 @@ def let_tasks_be_ready_at_their_start(patch: pytest.MonkeyPatch) -> None:
     patch.setattr("covey.limits.task_listen_wait_ms", 0)
 
 
+def continue_an_update_by_scaling(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("manager.orchestrator.revisions.only_scales", lambda *_: False)
+
+
 @pytest.mark.parametrize(
     ("plant", "expected"),
     [
         (blame_a_release_for_any_service, "claims to have changed"),
         (trust_new_services, "is stored as succeeded, but"),
         (overlook_automatic_rollbacks, "its update was paused or rolled back"),
+        (continue_an_update_by_scaling, "a failed revision replaces a healthy task"),
         (undo_good_releases, "a rollback returns to release"),
         (trust_whichever_release_runs, "exits with 0, but"),
         (judge_no_image_change, "stored as succeeded, but its requests fail|the history says succeeded"),
