@@ -2,15 +2,17 @@
 
 import os
 import socket
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from subprocess import CompletedProcess
 from typing import Protocol
 
 from covey.io import netns
 from devcluster import cluster
-from devcluster.paths import OUTSIDE, address_of
-from tests.support.clusters.dev_cluster import DevCluster
+from devcluster.cluster_config import DevClusterConfig
+from devcluster.paths import OUTSIDE, ClusterPaths, address_of
+from tests.support.clusters.dev_cluster import DevCluster, remove_cluster
 from tests.support.commands import warm_covey
 
 COMMAND_S = 1000
@@ -76,3 +78,15 @@ class DevAppCluster(DevCluster):
 
     def backup_storage(self, folder: Path) -> str:
         return f"RESTIC_REPOSITORY={folder}/backups\n"
+
+
+@contextmanager
+def own_cluster(workers: int) -> Iterator[DevAppCluster]:
+    """Run a cluster with one manager."""
+    made = DevAppCluster(ClusterPaths(f"a{os.getpid()}"), DevClusterConfig(managers=1, workers=workers))
+    try:
+        cluster.up(made.paths, made.config, lambda _step: None)
+        made.until_agents_answer()
+        yield made
+    finally:
+        remove_cluster(made.paths)
