@@ -82,7 +82,10 @@ def _steps(old: Side, new: Side, mount: Mount) -> Iterator[str]:
     if stack := stack_of(old.spec.labels):
         key = volume.removeprefix(f"{stack}_")
         yield f"# then write the image, and the volume {key}:{target}, into the files of {stack}"
-    yield f"# back to the old files, without later writes: covey service rollback --accept-risk {name}"
+    back = (
+        f"covey service rollback --to {current_revision(old.view, old.service).number} --accept-risk {name}"
+    )
+    yield f"# back to the old files, without later writes: {back}"
 
 
 def _dependents(side: Side) -> list[str]:
