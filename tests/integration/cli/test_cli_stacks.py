@@ -136,8 +136,9 @@ def test_a_bad_image_fails_every_deploy(fake_cluster: FakeCluster, tmp_path: Pat
     for _ in range(3):
         assert "it is broken" in deploy("broken", 1)
     if action == "pause":
-        for words in (("scale", "shop_web=1"), ("update", "--label-add=a=b", "shop_web")):
-            assert "the update is paused" in covey(fake_cluster, "service", *words, code=1)[1]
+        assert "stays paused" in covey(fake_cluster, "service", "scale", "shop_web=2")[1]
+        resume = ("service", "update", "--label-add=a=b", "shop_web")
+        assert "the update is paused" in covey(fake_cluster, *resume, code=1)[1]
     assert "Stack shop is complete" in deploy("web", 0)
 
 
