@@ -138,7 +138,7 @@ def test_scaling_keeps_the_healthy_task_and_uses_up_no_release(
 
     assert len(kept := healthy()) == 1
     slow.goto("services/shop_web/restart")
-    expect(slow, ".action .notice").to_contain_text(["revision 2"])
+    expect(slow, ".action .notice").to_contain_text(["rolls out its failed update"])
     slow.goto("services/shop_web/scale?replicas=1")
     confirm_twice(slow)
     for count in (2, 1) * 4:
