@@ -26,7 +26,9 @@ class ConcernedTasks:
         if self._earlier is None:
             self._earlier = _past_failures(progress)
         tasks = (
-            replace(task, status=replace(task.status, err="")) if task.id in self._earlier else task
+            replace(task, status=replace(task.status, err="", reason=""))
+            if task.id in self._earlier
+            else task
             for task in progress.tasks
         )
         return self._in_own_slots(replace(progress, tasks=tuple(tasks)))
