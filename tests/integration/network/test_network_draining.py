@@ -113,6 +113,23 @@ def listening(path: Path, port: int = 80, backlog: int = 16) -> socket.socket:
     return server
 
 
+def test_listeners_are_found_with_their_addresses(bed: Bed) -> None:
+    bed.attach(bed.hosts[0], "t1", None, published=False)
+    path = bed.hosts[0].task_path("t1")
+    with (
+        process_in(path) as pid,
+        listening(path),
+        netns.socket_inside(path, socket.AF_INET6, socket.SOCK_STREAM) as mapped,
+        netns.socket_inside(path, socket.AF_INET, socket.SOCK_STREAM) as only_bound,
+    ):
+        only_bound.bind(("0.0.0.0", 82))
+        mapped.bind(("::ffff:127.0.0.1", 81))  # as Java binds loopback
+        mapped.listen()
+        found = {(str(each.address), each.port) for each in inbound_connections.listeners(pid)}
+    assert found == {("0.0.0.0", 80), ("127.0.0.1", 81)}
+    assert inbound_connections.listeners(pid) == ()
+
+
 def test_a_task_is_drained_once_no_client_outside_waits(bed: Bed) -> None:
     first, second = bed.hosts[:2]
     bed.attach(first, "t1", None, published=False)
