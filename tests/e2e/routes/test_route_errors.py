@@ -39,6 +39,7 @@ class Site:
         web = {
             "image": f"{self.dev.web}:{version}",
             "x-route": f"shop.test={port}",
+            "ports": ["80"],  # so that a task is ready although the port of its route is closed
             "x-update-max-errors": "5%,watch=30s",
             "x-drain-time": "0s",
             "stop_grace_period": "1s",

@@ -52,23 +52,24 @@ def test_an_update_of_slow_starters_loses_no_request(dev: DevCluster, tmp_path: 
 
 
 def test_a_check_finds_its_own_task_by_name_and_a_closed_route_fails(dev: DevCluster, tmp_path: Path) -> None:
-    def deploy(port: int) -> tuple[str, ...]:
+    def deploy(port: int, code: int = 0) -> str:
         web = {
             "image": f"{dev.web}:1",
             "x-route": f"shop.test={port}",
             "healthcheck": {"test": "wget -qO- http://web/", "interval": "500ms", "start_period": "1m"},
             "volumes": [f"{tmp_path / 'app.conf'}:/etc/app.conf:ro"],
         }
-        return stack(tmp_path, **web)
+        variables = os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}
+        done = warm_covey.run(stack(tmp_path, **web), variables, 120)
+        print(said := done.stdout + done.stderr)
+        assert done.returncode == code
+        return " ".join(said.split())
 
     (tmp_path / "app.conf").write_text("first")
-    dev.covey(*deploy(80))
-    again = warm_covey.run(deploy(80), os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}, 120)
-    said = again.stdout + again.stderr
-    assert again.returncode == 0, said
+    deploy(80)
+    said = deploy(80)
     assert "No changes" in said
     assert f"does not follow changes of mounted files ({tmp_path / 'app.conf'})" in said
     assert "`configs`" in said
     dev.covey("service", "update", "--detach", "--update-start-deadline", "3s", "shop_web")
-    refusal = " ".join(dev.refused(*deploy(8080)).split())
-    assert "routed port 8080 is closed: task shop_web.1 listens only on 80;" in refusal
+    assert "routed port 8080 is closed: task shop_web.1 listens only on 80;" in deploy(8080, code=1)
