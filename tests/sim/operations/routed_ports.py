@@ -46,7 +46,7 @@ def release_slow_server(operator: Operator, draft: Draft) -> Typed:
 def mend_route(operator: Operator, draft: Draft) -> Typed | None:
     if (service := operator.choose(draft, lambda _, spec: stack.has_closed_route(spec))) is None:
         return None
-    spec = stack.good_image(operator.rng, _with_route(inspect(draft, service).spec, OPEN_PORTS[0]))
+    spec = _with_route(inspect(draft, service).spec, OPEN_PORTS[0])
     commands.send_update(operator, draft, service, spec)
     return Typed("update", service.name, {service.name: spec})
 
