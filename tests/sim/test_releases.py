@@ -66,16 +66,31 @@ def roll_back_without_the_check_for_data(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(rollback_data, "find_risks", lambda draft: [])
 
 
+def overlook_closed_routes(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(outcomes, "closed_route_text", lambda *_: "")
+
+
+def let_tasks_be_ready_at_their_start(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("covey.limits.task_listen_wait_ms", 0)
+
+
+def continue_an_update_by_scaling(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("manager.orchestrator.revisions.only_scales", lambda *_: False)
+
+
 @pytest.mark.parametrize(
     ("plant", "expected"),
     [
         (blame_a_release_for_any_service, "claims to have changed"),
         (trust_new_services, "is stored as succeeded, but"),
         (overlook_automatic_rollbacks, "its update was paused or rolled back"),
+        (continue_an_update_by_scaling, "a failed revision replaces a healthy task"),
         (undo_good_releases, "a rollback returns to release"),
         (trust_whichever_release_runs, "exits with 0, but"),
         (judge_no_image_change, "stored as succeeded, but its requests fail|the history says succeeded"),
         (roll_back_without_the_check_for_data, "an automatic rollback takes"),
+        (overlook_closed_routes, "its routed port is closed"),
+        (let_tasks_be_ready_at_their_start, "is ready, but does not listen yet"),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
