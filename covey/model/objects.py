@@ -1635,6 +1635,8 @@ class BackupSeries(Part, frozen=True):
     """For each of its volumes, the highest stamp that one of its backups may have."""
     gone_back: Annotated[BackupFinding | None, Option(since=9)] = None
     """It has had backups with higher ones: the store and the disk have gone back in time. It names the last of them."""
+    basis: Annotated[str, Option(since=9)] = ""
+    """Of the cluster's own series: a digest of what a recovery needs, from when its last attempt began."""
 
 
 class SentProblem(Part, frozen=True):

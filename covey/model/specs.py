@@ -748,6 +748,10 @@ class ServiceSpec(Spec, frozen=True):
     ] = None
     standby_ns: Annotated[int, Option(since=7, unset_at_zero=True, bounds=_STANDBY)] = 0
     """How often its volumes are sent to their standby (`covey.model.standbys`); 0: they have none."""
+    no_backup: Annotated[
+        bool, Option(since=9, managers_only=True, in_stack_files=False, label="--backup none")
+    ] = False
+    """The flag has declined the cluster's default schedule. Stack files and Docker's clients do that with a label."""
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:
@@ -905,7 +909,7 @@ class ClusterSpec(Spec, frozen=True):
     notify_secret: Annotated[str | None, Option(since=4, label="--notify")] = None
     notify_after_ns: Annotated[int | None, Option(since=4, label="notify-after", bounds=_NOTIFY_AFTER)] = None
     backup: Annotated[BackupPolicy | None, Option(since=4, label="--backup")] = None
-    """When the cluster saves its state and images. An update ends that with one that has no times; None keeps it."""
+    """When the cluster saves its state and images. Without times: never. None: by default, and an update keeps it."""
     encrypt_networks: Annotated[bool | None, Option(since=5, label="--encrypt-networks")] = None
     """Whether every overlay network is encrypted. None: nobody has chosen. An update cannot change it."""
     refuse_risky_changes: Annotated[bool | None, Option(since=7, label="--risky-changes")] = None
@@ -914,3 +918,5 @@ class ClusterSpec(Spec, frozen=True):
     """Whether new tasks and build steps are refused what Docker refuses. Clusters of earlier releases have None."""
     over_vpn: Annotated[bool | None, Option(since=9, label="overlay networks that stay in a VPN")] = None
     """Whether the nodes' own VPN encrypts the overlay networks, and they may use nothing else. An update keeps it."""
+    volume_backup: Annotated[BackupPolicy | None, Option(since=9, label="--volume-backup")] = None
+    """The schedule of the services that have none. Without times: never. None: nobody has chosen, and an update keeps it."""

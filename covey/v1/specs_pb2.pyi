@@ -534,7 +534,7 @@ class Dependency(_message.Message):
     def __init__(self, service: _Optional[str] = ..., condition: _Optional[_Union[_types_pb2.DependencyCondition, str]] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
-    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants", "autoscale", "schedule", "canary", "time_limit_ns", "one_off", "backup", "backup_command", "backup_database", "error_limit", "standby_ns")
+    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants", "autoscale", "schedule", "canary", "time_limit_ns", "one_off", "backup", "backup_command", "backup_database", "error_limit", "standby_ns", "no_backup")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -561,6 +561,7 @@ class ServiceSpec(_message.Message):
     BACKUP_DATABASE_FIELD_NUMBER: _ClassVar[int]
     ERROR_LIMIT_FIELD_NUMBER: _ClassVar[int]
     STANDBY_NS_FIELD_NUMBER: _ClassVar[int]
+    NO_BACKUP_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task: TaskSpec
@@ -580,7 +581,8 @@ class ServiceSpec(_message.Message):
     backup_database: str
     error_limit: ErrorLimit
     standby_ns: int
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., schedule: _Optional[_Union[Schedule, _Mapping]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., one_off: _Optional[_Union[OneOff, _Mapping]] = ..., backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., backup_command: _Optional[str] = ..., backup_database: _Optional[str] = ..., error_limit: _Optional[_Union[ErrorLimit, _Mapping]] = ..., standby_ns: _Optional[int] = ...) -> None: ...
+    no_backup: bool
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., schedule: _Optional[_Union[Schedule, _Mapping]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., one_off: _Optional[_Union[OneOff, _Mapping]] = ..., backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., backup_command: _Optional[str] = ..., backup_database: _Optional[str] = ..., error_limit: _Optional[_Union[ErrorLimit, _Mapping]] = ..., standby_ns: _Optional[int] = ..., no_backup: _Optional[bool] = ...) -> None: ...
 
 class ErrorLimit(_message.Message):
     __slots__ = ("percent", "watch_ns")
@@ -785,7 +787,7 @@ class DataWait(_message.Message):
     def __init__(self, single_ns: _Optional[int] = ..., others_ns: _Optional[int] = ...) -> None: ...
 
 class ClusterSpec(_message.Message):
-    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait", "autolock", "docker", "rebalance_after_ns", "routes", "closed_ingress", "new_node_routes_denied", "notify_secret", "notify_after_ns", "backup", "encrypt_networks", "over_vpn", "refuse_risky_changes", "strict_confinement")
+    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait", "autolock", "docker", "rebalance_after_ns", "routes", "closed_ingress", "new_node_routes_denied", "notify_secret", "notify_after_ns", "backup", "volume_backup", "encrypt_networks", "over_vpn", "refuse_risky_changes", "strict_confinement")
     ADDRESS_POOLS_FIELD_NUMBER: _ClassVar[int]
     SUBNET_PREFIX_LENGTH_FIELD_NUMBER: _ClassVar[int]
     VXLAN_PORT_FIELD_NUMBER: _ClassVar[int]
@@ -804,6 +806,7 @@ class ClusterSpec(_message.Message):
     NOTIFY_SECRET_FIELD_NUMBER: _ClassVar[int]
     NOTIFY_AFTER_NS_FIELD_NUMBER: _ClassVar[int]
     BACKUP_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_BACKUP_FIELD_NUMBER: _ClassVar[int]
     ENCRYPT_NETWORKS_FIELD_NUMBER: _ClassVar[int]
     OVER_VPN_FIELD_NUMBER: _ClassVar[int]
     REFUSE_RISKY_CHANGES_FIELD_NUMBER: _ClassVar[int]
@@ -826,11 +829,12 @@ class ClusterSpec(_message.Message):
     notify_secret: str
     notify_after_ns: int
     backup: BackupPolicy
+    volume_backup: BackupPolicy
     encrypt_networks: bool
     over_vpn: bool
     refuse_risky_changes: bool
     strict_confinement: bool
-    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ..., autolock: _Optional[bool] = ..., docker: _Optional[_Union[DockerSettings, _Mapping]] = ..., rebalance_after_ns: _Optional[int] = ..., routes: _Optional[_Union[RouteSettings, _Mapping]] = ..., closed_ingress: _Optional[bool] = ..., new_node_routes_denied: _Optional[bool] = ..., notify_secret: _Optional[str] = ..., notify_after_ns: _Optional[int] = ..., backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., encrypt_networks: _Optional[bool] = ..., over_vpn: _Optional[bool] = ..., refuse_risky_changes: _Optional[bool] = ..., strict_confinement: _Optional[bool] = ...) -> None: ...
+    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ..., autolock: _Optional[bool] = ..., docker: _Optional[_Union[DockerSettings, _Mapping]] = ..., rebalance_after_ns: _Optional[int] = ..., routes: _Optional[_Union[RouteSettings, _Mapping]] = ..., closed_ingress: _Optional[bool] = ..., new_node_routes_denied: _Optional[bool] = ..., notify_secret: _Optional[str] = ..., notify_after_ns: _Optional[int] = ..., backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., volume_backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., encrypt_networks: _Optional[bool] = ..., over_vpn: _Optional[bool] = ..., refuse_risky_changes: _Optional[bool] = ..., strict_confinement: _Optional[bool] = ...) -> None: ...
 
 class DockerSettings(_message.Message):
     __slots__ = ("labels", "raft")
