@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x63ovey/v1/archives.proto\x12\x08\x63ovey.v1\"a\n\x0bReadArchive\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0b\x66ollow_link\x18\x03 \x01(\x08\x12\x0e\n\x06sparse\x18\x04 \x01(\x08\x12\x11\n\tone_mount\x18\x05 \x01(\x08\"~\n\x0cWriteArchive\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x12\n\nkeep_kinds\x18\x02 \x01(\x08\x12\x13\n\x0bkeep_owners\x18\x03 \x01(\x08\x12\x16\n\x0einherit_owners\x18\x04 \x01(\x08\x12\x0e\n\x06remove\x18\x05 \x03(\t\x12\x0f\n\x07\x61s_user\x18\x06 \x01(\x08\"4\n\x0e\x41rchiveWritten\x12\r\n\x05\x62ytes\x18\x01 \x01(\x03\x12\x13\n\x0bhas_removed\x18\x02 \x01(\x08\"3\n\x0eReadPathStatus\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x13\n\x0b\x66ollow_link\x18\x02 \x01(\x08\"a\n\nPathStatus\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12\x0c\n\x04mode\x18\x03 \x01(\r\x12\x13\n\x0bmodified_ns\x18\x04 \x01(\x03\x12\x13\n\x0blink_target\x18\x05 \x01(\tb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x63ovey/v1/archives.proto\x12\x08\x63ovey.v1\"a\n\x0bReadArchive\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0b\x66ollow_link\x18\x03 \x01(\x08\x12\x0e\n\x06sparse\x18\x04 \x01(\x08\x12\x11\n\tone_mount\x18\x05 \x01(\x08\"\x90\x01\n\x0cWriteArchive\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x12\n\nkeep_kinds\x18\x02 \x01(\x08\x12\x13\n\x0bkeep_owners\x18\x03 \x01(\x08\x12\x16\n\x0einherit_owners\x18\x04 \x01(\x08\x12\x0e\n\x06remove\x18\x05 \x03(\t\x12\x0f\n\x07\x61s_user\x18\x06 \x01(\x08\x12\x10\n\x08only_new\x18\x07 \x01(\x08\"4\n\x0e\x41rchiveWritten\x12\r\n\x05\x62ytes\x18\x01 \x01(\x03\x12\x13\n\x0bhas_removed\x18\x02 \x01(\x08\"3\n\x0eReadPathStatus\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x13\n\x0b\x66ollow_link\x18\x02 \x01(\x08\"a\n\nPathStatus\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12\x0c\n\x04mode\x18\x03 \x01(\r\x12\x13\n\x0bmodified_ns\x18\x04 \x01(\x03\x12\x13\n\x0blink_target\x18\x05 \x01(\tb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,12 +33,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_READARCHIVE']._serialized_start=37
   _globals['_READARCHIVE']._serialized_end=134
-  _globals['_WRITEARCHIVE']._serialized_start=136
-  _globals['_WRITEARCHIVE']._serialized_end=262
-  _globals['_ARCHIVEWRITTEN']._serialized_start=264
-  _globals['_ARCHIVEWRITTEN']._serialized_end=316
-  _globals['_READPATHSTATUS']._serialized_start=318
-  _globals['_READPATHSTATUS']._serialized_end=369
-  _globals['_PATHSTATUS']._serialized_start=371
-  _globals['_PATHSTATUS']._serialized_end=468
+  _globals['_WRITEARCHIVE']._serialized_start=137
+  _globals['_WRITEARCHIVE']._serialized_end=281
+  _globals['_ARCHIVEWRITTEN']._serialized_start=283
+  _globals['_ARCHIVEWRITTEN']._serialized_end=335
+  _globals['_READPATHSTATUS']._serialized_start=337
+  _globals['_READPATHSTATUS']._serialized_end=388
+  _globals['_PATHSTATUS']._serialized_start=390
+  _globals['_PATHSTATUS']._serialized_end=487
 # @@protoc_insertion_point(module_scope)

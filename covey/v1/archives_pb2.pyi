@@ -21,20 +21,22 @@ class ReadArchive(_message.Message):
     def __init__(self, path: _Optional[str] = ..., name: _Optional[str] = ..., follow_link: _Optional[bool] = ..., sparse: _Optional[bool] = ..., one_mount: _Optional[bool] = ...) -> None: ...
 
 class WriteArchive(_message.Message):
-    __slots__ = ("path", "keep_kinds", "keep_owners", "inherit_owners", "remove", "as_user")
+    __slots__ = ("path", "keep_kinds", "keep_owners", "inherit_owners", "remove", "as_user", "only_new")
     PATH_FIELD_NUMBER: _ClassVar[int]
     KEEP_KINDS_FIELD_NUMBER: _ClassVar[int]
     KEEP_OWNERS_FIELD_NUMBER: _ClassVar[int]
     INHERIT_OWNERS_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
     AS_USER_FIELD_NUMBER: _ClassVar[int]
+    ONLY_NEW_FIELD_NUMBER: _ClassVar[int]
     path: str
     keep_kinds: bool
     keep_owners: bool
     inherit_owners: bool
     remove: _containers.RepeatedScalarFieldContainer[str]
     as_user: bool
-    def __init__(self, path: _Optional[str] = ..., keep_kinds: _Optional[bool] = ..., keep_owners: _Optional[bool] = ..., inherit_owners: _Optional[bool] = ..., remove: _Optional[_Iterable[str]] = ..., as_user: _Optional[bool] = ...) -> None: ...
+    only_new: bool
+    def __init__(self, path: _Optional[str] = ..., keep_kinds: _Optional[bool] = ..., keep_owners: _Optional[bool] = ..., inherit_owners: _Optional[bool] = ..., remove: _Optional[_Iterable[str]] = ..., as_user: _Optional[bool] = ..., only_new: _Optional[bool] = ...) -> None: ...
 
 class ArchiveWritten(_message.Message):
     __slots__ = ("bytes", "has_removed")

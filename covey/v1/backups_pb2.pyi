@@ -118,6 +118,42 @@ class Protection(_message.Message):
     cause: str
     def __init__(self, id: _Optional[str] = ..., until_ns: _Optional[int] = ..., cause: _Optional[str] = ...) -> None: ...
 
+class BackupFilesRequest(_message.Message):
+    __slots__ = ("name", "path")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    path: bytes
+    def __init__(self, name: _Optional[str] = ..., path: _Optional[bytes] = ...) -> None: ...
+
+class BackupFile(_message.Message):
+    __slots__ = ("path", "mode", "size_bytes", "modified_ns")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MODIFIED_NS_FIELD_NUMBER: _ClassVar[int]
+    path: bytes
+    mode: int
+    size_bytes: int
+    modified_ns: int
+    def __init__(self, path: _Optional[bytes] = ..., mode: _Optional[int] = ..., size_bytes: _Optional[int] = ..., modified_ns: _Optional[int] = ...) -> None: ...
+
+class ListBackupFilesResponse(_message.Message):
+    __slots__ = ("progress", "files")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    FILES_FIELD_NUMBER: _ClassVar[int]
+    progress: BackupProgress
+    files: _containers.RepeatedCompositeFieldContainer[BackupFile]
+    def __init__(self, progress: _Optional[_Union[BackupProgress, _Mapping]] = ..., files: _Optional[_Iterable[_Union[BackupFile, _Mapping]]] = ...) -> None: ...
+
+class ReadBackupFilesResponse(_message.Message):
+    __slots__ = ("progress", "data")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    progress: BackupProgress
+    data: bytes
+    def __init__(self, progress: _Optional[_Union[BackupProgress, _Mapping]] = ..., data: _Optional[bytes] = ...) -> None: ...
+
 class RunBackupsRequest(_message.Message):
     __slots__ = ("service", "cluster")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
@@ -333,7 +369,7 @@ class SavedBackup(_message.Message):
     def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ..., covered_paths: _Optional[_Iterable[str]] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ...) -> None: ...
 
 class LoadBackup(_message.Message):
-    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "detailed", "dump_file", "bytes", "mark")
+    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "keep_passwords", "detailed", "dump_file", "bytes", "mark")
     REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
@@ -343,6 +379,7 @@ class LoadBackup(_message.Message):
     DATABASE_FIELD_NUMBER: _ClassVar[int]
     NO_KEEP_FIELD_NUMBER: _ClassVar[int]
     RESTORED_PATHS_FIELD_NUMBER: _ClassVar[int]
+    KEEP_PASSWORDS_FIELD_NUMBER: _ClassVar[int]
     DETAILED_FIELD_NUMBER: _ClassVar[int]
     DUMP_FILE_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -356,11 +393,12 @@ class LoadBackup(_message.Message):
     database: str
     no_keep: bool
     restored_paths: _containers.RepeatedScalarFieldContainer[str]
+    keep_passwords: bool
     detailed: bool
     dump_file: DumpFile
     bytes: int
     mark: _objects_pb2.VolumeMark
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ..., restored_paths: _Optional[_Iterable[str]] = ..., detailed: _Optional[bool] = ..., dump_file: _Optional[_Union[DumpFile, _Mapping]] = ..., bytes: _Optional[int] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ..., restored_paths: _Optional[_Iterable[str]] = ..., keep_passwords: _Optional[bool] = ..., detailed: _Optional[bool] = ..., dump_file: _Optional[_Union[DumpFile, _Mapping]] = ..., bytes: _Optional[int] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
 
 class DumpFile(_message.Message):
     __slots__ = ("repository", "snapshot_id", "database")
