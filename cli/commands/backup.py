@@ -234,7 +234,7 @@ def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
 @backup.command(
     epilog=example(
         "covey backup restore shop_files --node w2",
-        "covey backup restore shop_db --into staging_db",
+        "covey backup restore --force shop_db --into staging_db",
         "covey backup restore shop_mysql --command 'mysql shop'",
         "covey backup restore cluster.images",
         "covey backup restore --force shop_files.1.shop_uploads.3fa81c09d2:5e0c77ab",
@@ -256,9 +256,11 @@ def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
 @click.option(
     "--into",
     metavar="SERVICE[.SLOT]",
-    help="Restore into this stopped service, and leave the original unchanged. Volumes are matched by their paths.",
+    help="Restore into this service, which is stopped meanwhile, and leave the original unchanged.",
 )
-@click.option("-f", "--force", is_flag=True, help="Replace existing data. The service must be stopped.")
+@click.option(
+    "-f", "--force", is_flag=True, help="Replace existing data. Without --into, stop the service first."
+)
 @click.option(
     "--no-keep", is_flag=True, help="Delete the replaced files instead of moving them to the trash."
 )

@@ -33,7 +33,15 @@ from manager.volumes.records import at_place, unused_id
 from manager.volumes.restores import is_restoring
 from manager.volumes.upgrade import require_migrated, require_upgraded_node
 
-from .restore_target import RestoreTarget, choose_node, is_bound, other_target, own_target, target_at
+from .restore_target import (
+    RestoreTarget,
+    can_restart,
+    choose_node,
+    is_bound,
+    other_target,
+    own_target,
+    target_at,
+)
 from .restore_warnings import open_way, overwrite_warnings
 from .sources import has_data, mounts_on
 
@@ -363,12 +371,8 @@ def check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
     ]
     # Tasks that are left on a volume with a fault are stopped when the restore begins.
     names = {e.name for e in plan.volumes} - {e.name for e in present if e.fault and is_bound(view, e)}
-    users = (
-        view.get(Service, task.service_id)
-        for name, task in mounted_volumes(view, node)
-        if name in names and task.desired_state.wants_up
-    )
-    if running := sorted({each.name for each in users if each is not None}):
+    users = (each for each in _users(view, node, names) if not _may_stop(view, plan, each))
+    if running := sorted({each.name for each in users}):
         raise NodeHasData(
             node,
             f"{listed(running)} {plural(len(running), 'runs', 'run')} on the data that would be replaced on {there}; "
@@ -385,6 +389,25 @@ def check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
             f"volume {listed(filled)} has data on {there}; --force replaces it, and {fate}"
             + ("" if plan.dump else ". Or choose another node with --node"),
         )
+
+
+def services_to_stop(view: View, plan: RestorePlan) -> list[Service]:
+    """List the services that a restore stops while it writes their volumes, and then starts again."""
+    target = view.get(Service, plan.service_id) if plan.volumes else None
+    found = filter(None, (target, *_users(view, plan.node, {each.name for each in plan.volumes})))
+    return list({e.id: e for e in found if _may_stop(view, plan, e) and not e.stopped}.values())
+
+
+def _may_stop(view: View, plan: RestorePlan, service: Service) -> bool:
+    """Only a restore into another service stops any, and never the original."""
+    return plan.original not in ("", service.name) and can_restart(view, service)
+
+
+def _users(view: View, node: Node, names: Collection[str]) -> Iterator[Service]:
+    """Yield the service of each task that runs on one of these volumes."""
+    for name, task in mounted_volumes(view, node):
+        if name in names and task.desired_state.wants_up and (service := view.get(Service, task.service_id)):
+            yield service
 
 
 def _check_volume(view: View, plan: RestorePlan, volume: RestoredVolume) -> None:

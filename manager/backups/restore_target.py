@@ -159,7 +159,7 @@ def _heir(view: View, source: BackupSource) -> tuple[Service, int] | None:
 
 
 def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:
-    """Return the slot that `--into` names, as `SERVICE.SLOT` or `SERVICE`. The service must be stopped.
+    """Return the slot that `--into` names, as `SERVICE.SLOT` or `SERVICE`.
 
     With `SERVICE` alone, it is the slot with the number of the original, or else the first. For a global service, the
     place is empty until the node is chosen.
@@ -175,7 +175,7 @@ def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:
         )
     if service.pending_delete:
         raise NotFound(f"service {name} is being removed; create it again")
-    if not service.stopped:
+    if not (service.stopped or can_restart(view, service)):
         raise FailedPrecondition(f"service {name} is running; stop it first: covey service stop {name}")
     count = mode.replicas + (1 if mode.kind.job else 0)
     slots = [] if mode.kind.everywhere else [str(each + 1) for each in range(count)]
@@ -184,6 +184,12 @@ def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:
     return target_at(
         view, name, service, number or (source.place if source.place in slots else "".join(slots[:1]))
     )
+
+
+def can_restart(view: View, service: Service) -> bool:
+    """Tell whether a restore can stop a service and start it again. A job or a single container would run anew."""
+    spec = stable_revision(view, service).spec
+    return not spec.mode.kind.job and spec.one_off is None
 
 
 def target_at(view: View, name: str, service: Service | None, place: str) -> RestoreTarget:

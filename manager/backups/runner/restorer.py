@@ -31,7 +31,12 @@ from covey.v1.volumes_pb2 import CreateVolume, ListVolumes
 from covey.wire.codec import from_message, to_message
 from covey.wording.advice import advice_command
 from manager.backups.planner import record_restore_error
-from manager.backups.restore_plan import RestoredVolume, RestorePlan, check_no_shared_storage
+from manager.backups.restore_plan import (
+    RestoredVolume,
+    RestorePlan,
+    check_no_shared_storage,
+    services_to_stop,
+)
 from manager.backups.restore_progress import (
     WrittenVolume,
     begin_restore,
@@ -47,7 +52,7 @@ from manager.backups.restore_progress import (
     task_of,
 )
 from manager.backups.restore_target import is_bound
-from manager.control.services.changes import start_service
+from manager.control.services.changes import start_service, stop_service
 from manager.dispatcher.call_node import CallNode, last_response
 from manager.store.draft import Draft
 from manager.store.store import Store
@@ -86,13 +91,37 @@ class Restorer:
         self._before = dict[str, NodeVolume]()  # the volumes as they were before
         self._keep = keep
         self._undo = dict[str, str]()  # by volume: the command that brings back its earlier files
+        self._stopped = list[Service]()  # by this restore
         self._may_be_written = False  # some data may have been replaced
         self._is_placed = False  # the node has written the dump as a file of a volume
         self._target = plan.service if plan.place == plan.node.id else f"{plan.service}.{plan.place}"
         self._slot = f"{plan.service}.{plan.place[:12]}"
         self._there = f"node {node_name(plan.node)}"
 
-    async def restore_volumes(self) -> AsyncGenerator[pb.BackupProgress, None]:
+    async def run(self, command: str) -> AsyncGenerator[pb.BackupProgress, None]:
+        """Carry out the plan. The services that it has stopped are started again, even if it fails.
+
+        That is safe: no task starts on half restored volumes, and none gets clients before its dump is loaded.
+        """
+        dump = self._plan.dump
+        try:
+            async with aclosing(self._load_dump(dump, command) if dump else self._restore_volumes()) as steps:
+                async for step in steps:
+                    yield step
+        finally:
+            await self._start_stopped()
+
+    async def _start_stopped(self) -> None:
+        def start(draft: Draft) -> None:
+            for each in self._stopped:
+                if (service := draft.get(Service, each.id)) is not None and not service.pending_delete:
+                    start_service(draft, each.id)
+
+        if self._stopped:
+            await self._store.update(start)
+            self._stopped = []
+
+    async def _restore_volumes(self) -> AsyncGenerator[pb.BackupProgress, None]:
         """Write the volumes, each all or nothing, and say what becomes of the slot."""
         plan = self._plan
         for step in await self._prepare():
@@ -108,6 +137,7 @@ class Restorer:
         if plan.service_id and plan.ends_load:
             # The files replace what the failed load of a dump has left.
             await self._store.update(partial(set_awaits_dump, plan=plan, awaits=False))
+        await self._start_stopped()
         if (
             service := self._store.get(Service, self._plan.service_id)
         ) is not None and not service.pending_delete:
@@ -137,7 +167,7 @@ class Restorer:
             )
         return pb.BackupProgress(note=f"{slot} does not use the restored copy; to switch to it: {switch}")
 
-    async def load_dump(self, dump: ChosenBackup, command: str) -> AsyncGenerator[pb.BackupProgress, None]:
+    async def _load_dump(self, dump: ChosenBackup, command: str) -> AsyncGenerator[pb.BackupProgress, None]:
         """Give the slot its volumes, and load the dump into its task. It gets clients only if that succeeds."""
         plan, slot = self._plan, self._slot
         is_file = any(each.dump_file for each in plan.volumes)
@@ -257,6 +287,7 @@ class Restorer:
         """Have the task load the dump, within the time limit. The node kills the command when the call ends."""
         load, limit_ns = await self._load_request(dump), self._plan.load_limit_ns
         load.command, load.database = command, self._plan.database
+        load.keep_passwords = bool(self._plan.original)
         load.restored_paths.extend(each.mount.target for each in self._plan.volumes if each.mount)
         try:
             async with asyncio.timeout(limit_ns / 1e9):
@@ -330,9 +361,10 @@ class Restorer:
             for e in (store.get(Volume, v.former_id), at_place(store, plan.node.id, v.name))
         )
         is_takeover = any(map(is_restoring, filter(None, earlier)))
-        begin = partial(begin_restore, plan=plan, finish=self._finish_advice(), now_ns=time.time_ns())
         try:
-            begun = await store.update(partial(begin, force=self._force))
+            begun, self._stopped = await store.update(partial(self._begin, now_ns=time.time_ns()))
+            if names := sorted(each.name for each in self._stopped):
+                yield pb.BackupProgress(note=f"stopping {listed(names)} until the data is restored")
             await self._wait_until_unused()
             for volume, before in zip(plan.volumes, begun, strict=True):
                 yield self._announce(volume)
@@ -344,6 +376,13 @@ class Restorer:
             if is_whole and not is_takeover and busy_volumes(store, plan):
                 end = partial(call_off_restore, plan=plan, now_ns=time.time_ns())
                 await store.update(partial(end, is_untouched=not self._may_be_written))
+
+    def _begin(self, draft: Draft, now_ns: int) -> tuple[list[Volume], list[Service]]:
+        """Make the volumes busy, and stop their services. A restore that is refused stops none."""
+        running = services_to_stop(draft, self._plan)
+        for each in running:
+            stop_service(draft, each.id)
+        return begin_restore(draft, self._plan, self._finish_advice(), now_ns, force=self._force), running
 
     async def _wait_until_unused(self) -> None:
         """Wait for tasks to release the volumes. If some still use one then, the node refuses it, and names them."""

@@ -249,11 +249,7 @@ class SeriesServer:
             restorer = Restorer(
                 self._store, self._access.catalog(), self._call_node, plan, force=force, keep=keep
             )
-            steps = (
-                restorer.restore_volumes()
-                if plan.dump is None
-                else restorer.load_dump(plan.dump, request.command)
-            )
+            steps = restorer.run(request.command)
             lease = loading_dump(self._store, plan.service_id) if plan.dump else nullcontext()
             async with lease, aclosing(steps):
                 async for step in steps:

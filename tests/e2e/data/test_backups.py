@@ -95,8 +95,10 @@ def test_a_dump_and_the_files_beside_it_are_restored_into_another_service(
     dev.covey("exec", "app", "sh", "-c", "echo 1 > /db/rows; echo 2 > /up/photo")
     dev.covey("exec", "staging", "sh", "-c", "echo 3 > /up/own")
     tasks, made = dev.running("app"), dev.covey("backup", "run", "app").split()
-    dev.covey("service", "stop", "staging")
     load = ("backup", "restore", "app", "--into", "staging", "--command", "cat > /db/loaded")
+    before = dev.running("staging")
+    assert "volume staging-up has data" in dev.refused(*load)
+    assert dev.running("staging") == before
     assert sorted(dev.covey(*load, "--force").split()) == sorted(made)
     assert (held("staging-db"), held("staging-up")) == ({"loaded": "1\n"}, {"photo": "2\n"})
     assert (held("app-db"), dev.running("app")) == ({"rows": "1\n"}, tasks)

@@ -191,7 +191,7 @@ async def restore_backups(world: "CopiesWorld", names: Sequence[str], node: str 
     try:
         for name in destination.restoring:
             destination.hold(name)
-        async for step in restorer.load_dump(plan.dump, "") if plan.dump else restorer.restore_volumes():
+        async for step in restorer.run(""):
             world.print(step.note, step.warning)
     finally:
         destination.restoring = []

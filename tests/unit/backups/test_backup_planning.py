@@ -294,7 +294,7 @@ async def test_the_command_that_loads_a_dump_has_a_time_limit(
     with pytest.raises(
         FailedPrecondition, match=r"(?s)exceeded its time limit of 10ms.*accepts no connections now"
     ):
-        _ = [step async for step in restorer.load_dump(dump, "psql")]
+        _ = [step async for step in restorer.run("psql")]
     assert (ended, cluster.service(plan.service_id).unloaded) == (["psql"], ("1",))
 
 

@@ -19,7 +19,7 @@ from covey.model.states import MountKind, NodeState
 from covey.parse.backup import backup_policy
 from manager.backups.known_series import live_series, with_losses, without_earlier_series
 from manager.backups.planner import reads_data, record_check, record_damage, request_backups
-from manager.backups.restore_plan import RestorePlan, check_no_shared_storage, plan_restore
+from manager.backups.restore_plan import RestorePlan, check_no_shared_storage, plan_restore, services_to_stop
 from manager.backups.restore_progress import failed_loads, set_awaits_dump
 from manager.backups.sources import lacks_its_dump
 from manager.volumes.doubts import doubt_all
@@ -254,6 +254,17 @@ def test_another_service_gets_the_volumes_by_their_paths_and_keeps_their_ids(clu
     check_no_shared_storage(plan, {"up": "/srv/up", "up2": "/srv/up2"})
     with pytest.raises(FailedPrecondition, match="shares /srv/up/x with db"):
         check_no_shared_storage(plan, {"up": "/srv/up/", "up2": "/srv//up/x"})
+
+
+def test_only_a_restore_into_another_service_stops_those_that_use_its_volumes(cluster: BackupCluster) -> None:
+    chosen, uploads = database(cluster), replace(UPLOADS, source="up2")
+    cluster.deploy("staging", "", replace(PG, source="pg2"), uploads)
+    cluster.deploy("worker", "", uploads)
+    cluster.deploy("unrelated", "", mount("other"))
+    plan = plan_restore(cluster.tables, chosen, "", "", force=True, into="staging")
+    assert [each.name for each in services_to_stop(cluster.tables, plan)] == ["staging", "worker"]
+    with pytest.raises(FailedPrecondition, match="covey service stop db"):
+        plan_restore(cluster.tables, chosen, "", "", force=True)
 
 
 @pytest.mark.parametrize(

@@ -259,7 +259,7 @@ async def restore_failing(cluster: BackupCluster, plan: RestorePlan, name: str, 
     store = Mock(wraps=cluster.tables, update=AsyncMock(side_effect=cluster.call))
     catalog = Mock(repository=AsyncMock(return_value=Repository("s3:there", "key")))
     with pytest.raises(CoveyError, match=str(error)) as raised:
-        async with aclosing(Restorer(store, catalog, call_node, plan, force=True).restore_volumes()) as steps:
+        async with aclosing(Restorer(store, catalog, call_node, plan, force=True).run("")) as steps:
             _ = [each async for each in steps]
     cluster.run(2)
     return str(raised.value)
