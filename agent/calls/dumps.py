@@ -8,7 +8,7 @@ import os
 import posixpath
 import re
 import shlex
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
 from importlib import resources
 from itertools import groupby
@@ -288,7 +288,7 @@ async def _load_part(
     """Load a part of a dump. The result's `failure_count` includes those that have `failed` before."""
     database, _ = database_of(setting := request.database)
     stderr = _Stderr(database)
-    async with _script(node, task_id, setting, "load", part.database, request.restored_paths) as session:
+    async with _script(node, task_id, setting, "load", part.database, request) as session:
         code, ended_early = await _feed(session, pieces, stderr)
         is_skipped = bool(part.database) and code in _PSQL_STOPPED
         if (code != 0 or ended_early or stderr.is_fatal) and not is_skipped:
@@ -355,7 +355,7 @@ async def verified_dump(database: DatabaseKind, dump: AsyncIterator[bytes]) -> A
 
 @asynccontextmanager
 async def _script(
-    node: NodeParts, task_id: str, setting: str, action: str, part: str = "", restored: Sequence[str] = ()
+    node: NodeParts, task_id: str, setting: str, action: str, part: str = "", load: LoadBackup | None = None
 ) -> AsyncIterator[CommandSession]:
     """Run a database's script during the block. If the block raises, remove what the script has left in the task."""
     database, path = database_of(setting)
@@ -364,7 +364,8 @@ async def _script(
         *database.variables(facts.args),
         f"COVEY_SERVICE={_service_of(node, task_id)}",
         "COVEY_MOUNTS=" + "\n".join(posixpath.normpath(each.target) for each in facts.mounts),
-        "COVEY_RESTORED=" + "\n".join(map(posixpath.normpath, restored)),
+        "COVEY_RESTORED=" + "\n".join(map(posixpath.normpath, load.restored_paths if load else ())),
+        "COVEY_KEEP_PASSWORDS=" + ("1" if load and load.keep_passwords else ""),
     ]
 
     def open_script(action: str, ready_s: int) -> AbstractAsyncContextManager[CommandSession]:

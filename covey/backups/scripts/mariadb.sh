@@ -191,6 +191,16 @@ own_user_logs_in() (
     [ -n "$(variable MARIADB_USER MYSQL_USER)" ] && use_own_user && sql -e 'SELECT 1' </dev/null
 ) >/dev/null 2>&1
 
+# Prints statements that give all accounts their present logins. A null in a patch removes the dump's value.
+present_logins() {
+    sql -e "SELECT CONCAT('UPDATE mysql.global_priv SET Priv = JSON_MERGE_PATCH(Priv, CONVERT(x''', HEX(JSON_OBJECT(
+            'plugin', JSON_VALUE(Priv, '\$.plugin'), 'auth_or', JSON_EXTRACT(Priv, '\$.auth_or'),
+            'authentication_string', JSON_VALUE(Priv, '\$.authentication_string')
+        )), ''' USING utf8mb4)) WHERE HEX(User) = ''', HEX(User), ''' AND HEX(Host) = ''', HEX(Host), ''';')
+        FROM mysql.global_priv" </dev/null
+    echo 'FLUSH PRIVILEGES;'
+}
+
 load() {
     connect
     own_user_logs_in && had_login=true || had_login=false
@@ -199,12 +209,15 @@ load() {
             WHERE id <> CONNECTION_ID() AND db IS NOT NULL AND user NOT IN ('system user', 'event_scheduler')" |
         sql --force >/dev/null 2>&1 || :
     first="SET SESSION lock_wait_timeout = $ready_s, max_statement_time = 0, check_constraint_checks = 0"
+    kept=
     if [ "$user" = root ]; then
+        [ -z "$COVEY_KEEP_PASSWORDS" ] || kept=$(present_logins)
         # A connection keeps the limit that it began with, so it can set the server's back at once.
         before=$(sql -e 'SELECT @@GLOBAL.max_allowed_packet; SET GLOBAL max_allowed_packet = 1073741824')
         first="$first, GLOBAL max_allowed_packet = $before"
     fi
     sql --binary-mode --comments --force --skip-reconnect --init-command="$first" >/dev/null
+    [ -z "$kept" ] || printf '%s\n' "$kept" | sql
     if $had_login && ! own_user_logs_in; then
         name=$(variable MARIADB_USER MYSQL_USER)
         warn "the password in MARIADB_PASSWORD no longer logs in as $name, who has the password from the dump now, so \

@@ -2,6 +2,7 @@
 # statements fail while a health check or a pool is connected.
 #
 # `load` runs once for the roles and tablespaces, and then for each database, with its name as PATH (dump_readers.py).
+# With COVEY_KEEP_PASSWORDS, the roles that could log in before get their passwords back.
 
 # The server's own directory in each tablespace.
 VERSION_DIRECTORY="SELECT format('PG_%s_%s', current_setting('server_version_num')::int / 10000, catalog_version_no)
@@ -222,6 +223,9 @@ load() {
     own=$(sql -c 'SELECT quote_ident(current_user)')
     (PGPASSWORD='' PGPASSFILE=/nonexistent sql -c '') 2>/dev/null && needs_password=false || needs_password=true
     roles=$(pass_roles)
-    printf '%s\n' "$roles" | run_statements
+    kept=
+    [ -z "$COVEY_KEEP_PASSWORDS" ] || kept=$(sql -c "SET search_path = ''" -c "SELECT format('ALTER ROLE %I PASSWORD %L;',
+        rolname, rolpassword) FROM pg_authid WHERE rolcanlogin")
+    printf '%s\n' "$roles" "$kept" | run_statements
     print_login
 }

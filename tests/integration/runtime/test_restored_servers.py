@@ -11,7 +11,7 @@ from devcluster.images import oci_layout
 from tests.support.agents.container_bed import ContainerBed
 from tests.support.data import database_image
 from tests.support.data.database_bed import DatabaseBed
-from tests.support.data.sample_databases import MARIADB, POSTGRES, REDIS
+from tests.support.data.sample_databases import MARIADB, POSTGRES, REDIS, SampleDatabase
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 GUIDE = Path(__file__).parents[3] / "docs/how-to/back-up-databases.md"
@@ -110,6 +110,46 @@ def test_the_mysql_recipe_outlasts_the_first_start_and_mariadb_checks_its_passwo
         assert "MARIADB_PASSWORD no longer logs in as app" in warning
         await db.ask(re.findall("ALTER USER .*'PASSWORD'", warning)[0].replace("PASSWORD", "of the app"))
         assert await db.load(await db.dump()) == []
+
+    db.play(steps)
+
+
+@pytest.mark.parametrize(
+    ("sample", "variable", "hashes", "add"),
+    [
+        (
+            POSTGRES,
+            "POSTGRES_PASSWORD",
+            "SELECT rolname, rolpassword FROM pg_authid WHERE rolcanlogin ORDER BY 1",
+            "CREATE ROLE clerk LOGIN PASSWORD 'x'",
+        ),
+        (
+            MARIADB,
+            "MARIADB_PASSWORD",
+            "SELECT User, Host, plugin, authentication_string FROM mysql.user ORDER BY 1, 2",
+            "CREATE USER clerk IDENTIFIED BY 'x'",
+        ),
+    ],
+    ids=["postgres", "mariadb"],
+)
+def test_a_staging_copy_keeps_its_own_passwords(
+    bed: ContainerBed, sample: SampleDatabase, variable: str, hashes: str, add: str
+) -> None:
+    db = DatabaseBed(bed, sample)
+
+    async def steps() -> None:
+        await db.start_empty()
+        await db.until_healthy()
+        await db.ask(f"{add}; UPDATE orders SET note = 'of production'")
+        (clerk,) = (each for each in (await db.ask(hashes)).splitlines() if each.startswith("clerk"))
+        dump = await db.dump()
+
+        await db.start_empty(env={variable: "of staging"})
+        await db.until_healthy()
+        own = (await db.ask(hashes)).splitlines()
+        assert await db.load(dump, keep_passwords=True) == []
+        assert await db.ask("SELECT note FROM orders") == "of production\n"
+        assert set((await db.ask(hashes)).splitlines()) == {*own, clerk}
 
     db.play(steps)
 

@@ -127,20 +127,28 @@ class DatabaseBed:
     async def dump(self, setting: str = "") -> bytes:
         return b"".join([each async for each in self.pieces(setting)])
 
-    async def load(self, dump: bytes, setting: str = "") -> list[str]:
+    async def load(self, dump: bytes, setting: str = "", *, keep_passwords: bool = False) -> list[str]:
         """Load a dump, and return the failures and warnings."""
-        loaded = await self.loaded(dump, setting)
+        loaded = await self.loaded(dump, setting, keep_passwords=keep_passwords)
         return [*loaded.failures, *loaded.warnings]
 
     async def loaded(
-        self, dump: bytes, setting: str = "", restored: tuple[str, ...] = (), command: str = ""
+        self,
+        dump: bytes,
+        setting: str = "",
+        restored: tuple[str, ...] = (),
+        command: str = "",
+        *,
+        keep_passwords: bool = False,
     ) -> LoadedDump:
         async def pieces() -> AsyncGenerator[bytes, None]:
             for at in range(0, len(dump), _PIECE_BYTES):
                 yield dump[at : at + _PIECE_BYTES]
 
         database = "" if command else setting or self.sample.setting
-        request = LoadBackup(database=database, command=command, restored_paths=restored)
+        request = LoadBackup(
+            database=database, command=command, restored_paths=restored, keep_passwords=keep_passwords
+        )
         return await load_dump(
             self._node, _call(NodeCallRequest(task_id=_TASK, load_backup=request)), pieces()
         )
