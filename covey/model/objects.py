@@ -1637,6 +1637,10 @@ class BackupSeries(Part, frozen=True):
     """It has had backups with higher ones: the store and the disk have gone back in time. It names the last of them."""
     basis: Annotated[str, Option(since=9)] = ""
     """Of the cluster's own series: a digest of what a recovery needs, from when its last attempt began."""
+    skipped: Annotated[str, Option(since=9)] = ""
+    """Why it does not stand for its data now: the files are saved in place of the dump, or the dump in place of them."""
+    unsaved: Annotated[BackupFinding | None, Option(since=9)] = None
+    """Why its last backup lacks a database, with the remedy, and since when its backups do."""
 
 
 class SentProblem(Part, frozen=True):

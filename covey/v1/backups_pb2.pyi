@@ -326,7 +326,7 @@ class Repository(_message.Message):
     def __init__(self, address: _Optional[str] = ..., password: _Optional[str] = ..., env: _Optional[_Mapping[str, str]] = ..., ca_pem: _Optional[str] = ..., ssh_key: _Optional[str] = ..., known_hosts: _Optional[str] = ...) -> None: ...
 
 class SaveBackup(_message.Message):
-    __slots__ = ("repository", "volume", "command", "at_ns", "database", "without", "expected", "stamp")
+    __slots__ = ("repository", "volume", "command", "at_ns", "database", "without", "expected", "stamp", "is_chosen", "is_database", "next_ns")
     class ExpectedEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -342,6 +342,9 @@ class SaveBackup(_message.Message):
     WITHOUT_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_FIELD_NUMBER: _ClassVar[int]
     STAMP_FIELD_NUMBER: _ClassVar[int]
+    IS_CHOSEN_FIELD_NUMBER: _ClassVar[int]
+    IS_DATABASE_FIELD_NUMBER: _ClassVar[int]
+    NEXT_NS_FIELD_NUMBER: _ClassVar[int]
     repository: Repository
     volume: str
     command: str
@@ -350,23 +353,30 @@ class SaveBackup(_message.Message):
     without: _containers.RepeatedScalarFieldContainer[str]
     expected: _containers.MessageMap[str, _objects_pb2.VolumeMark]
     stamp: int
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ..., database: _Optional[str] = ..., without: _Optional[_Iterable[str]] = ..., expected: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ..., stamp: _Optional[int] = ...) -> None: ...
+    is_chosen: bool
+    is_database: bool
+    next_ns: int
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ..., database: _Optional[str] = ..., without: _Optional[_Iterable[str]] = ..., expected: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ..., stamp: _Optional[int] = ..., is_chosen: _Optional[bool] = ..., is_database: _Optional[bool] = ..., next_ns: _Optional[int] = ...) -> None: ...
 
 class SavedBackup(_message.Message):
-    __slots__ = ("snapshot_id", "size_bytes", "warnings", "ephemeral_paths", "covered_paths", "marks")
+    __slots__ = ("snapshot_id", "size_bytes", "warnings", "ephemeral_paths", "covered_paths", "marks", "consistent", "unsaved")
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     EPHEMERAL_PATHS_FIELD_NUMBER: _ClassVar[int]
     COVERED_PATHS_FIELD_NUMBER: _ClassVar[int]
     MARKS_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENT_FIELD_NUMBER: _ClassVar[int]
+    UNSAVED_FIELD_NUMBER: _ClassVar[int]
     snapshot_id: str
     size_bytes: int
     warnings: _containers.RepeatedScalarFieldContainer[str]
     ephemeral_paths: _containers.RepeatedScalarFieldContainer[str]
     covered_paths: _containers.RepeatedScalarFieldContainer[str]
     marks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeMark]
-    def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ..., covered_paths: _Optional[_Iterable[str]] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ...) -> None: ...
+    consistent: bool
+    unsaved: str
+    def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ..., covered_paths: _Optional[_Iterable[str]] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ..., consistent: _Optional[bool] = ..., unsaved: _Optional[str] = ...) -> None: ...
 
 class LoadBackup(_message.Message):
     __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "keep_passwords", "detailed", "dump_file", "bytes", "mark")
