@@ -56,7 +56,7 @@ def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> l
     A name without `:BACKUP` means the newest backup. A dump brings along the volumes that were saved beside it. If the
     names fit several slots, or several series of one volume, this does not guess: it raises `FailedPrecondition`.
     """
-    chosen = [each for name in dict.fromkeys(names) for each in _chosen_by(all_series, name)]
+    chosen = [each for name in dict.fromkeys(names) for each in chosen_by(all_series, name)]
     if not chosen:
         raise InvalidArgument("name the service or the series to restore")
     chosen.sort(key=lambda each: bool(each.series.source.volume))  # a dump has no volume, and comes first
@@ -68,12 +68,12 @@ def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> l
             "of a node, `covey node recover NODE` restores all"
         )
     if len(slots) > 1 or len(set(volumes)) < len(volumes):
-        raise FailedPrecondition(_ambiguity_text(names, chosen))
+        raise FailedPrecondition(ambiguity_text(names, chosen))
     if not first.series.source.volume:
         # With a dump, each volume's series must have been saved beside that dump, or be named explicitly.
         allowed = {*first.backup.beside, *(name.partition(":")[0] for name in names)}
         if any(each.series.name not in allowed for each in chosen[1:]):
-            raise FailedPrecondition(_ambiguity_text(names, chosen))
+            raise FailedPrecondition(ambiguity_text(names, chosen))
         by_id = any(":" in name and is_meant(first.series, name) for name in names)
         chosen += _saved_beside(all_series, first, volumes, by_id=by_id)
         if not by_id:
@@ -87,7 +87,7 @@ def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> l
     return chosen
 
 
-def _chosen_by(all_series: Sequence[SeriesEntry], name: str) -> list[ChosenBackup]:
+def chosen_by(all_series: Sequence[SeriesEntry], name: str) -> list[ChosenBackup]:
     """Return the backup that `NAME:BACKUP` names or, for a plain name, the newest backup of each series that it means."""
     plain, colon, id = name.partition(":")
     meant = _meant_by(all_series, name)
@@ -173,7 +173,7 @@ def _check_database_not_in_files(files: Iterable[ChosenBackup], dump: ChosenBack
             )
 
 
-def _ambiguity_text(names: Sequence[str], chosen: Sequence[ChosenBackup]) -> str:
+def ambiguity_text(names: Sequence[str], chosen: Sequence[ChosenBackup]) -> str:
     """Say that the names fit several series, and list those for the user to choose from."""
     advice = "for each volume of one slot, or one dump. The newest may be from a task that started empty"
     if not chosen[0].series.source.service:
