@@ -10,10 +10,12 @@ import tarfile
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager
+from functools import partial
 from pathlib import Path
 
 from agent.tasks.lifecycle import ContainerPhase
-from agent.volumes.node_volumes import marks_in
+from agent.volumes.io.saved_files import restore_files, save_files
+from agent.volumes.node_volumes import StageFiller, marks_in
 from covey import limits
 from covey.backups.destination import Repository
 from covey.backups.io.restic import Restic
@@ -95,7 +97,7 @@ class BackupOperations:
         marks = await self._volumes.require_marks(marks_in(request.expected), stamp=request.stamp)
         found = SavedBackup(marks=[to_message(each, objects_pb2.VolumeMark) for each in marks])
         if request.command or request.database:
-            saved = await _save(request, DUMP_FILE, make_dump(self._node, call, found))
+            saved = await _save_dump(request, make_dump(self._node, call, found))
             saved.MergeFrom(found)
             yield NodeCallResponse(saved_backup=saved)
             return
@@ -104,9 +106,7 @@ class BackupOperations:
         if self._needed[name] or name in self._saving:
             raise preempted
         # A task of its own, so that `_no_backups` can cancel the backup, and this call can still answer why.
-        saving = self._saving[name] = asyncio.create_task(
-            _save(request, VOLUME_FILE, self._volumes.back_up(name, list(request.without)))
-        )
+        saving = self._saving[name] = asyncio.create_task(self._save_volume(request))
         saving.add_done_callback(lambda _: self._saving.pop(name))
         try:
             await asyncio.wait([saving])
@@ -116,6 +116,15 @@ class BackupOperations:
             raise preempted
         found.MergeFrom(saving.result())
         yield NodeCallResponse(saved_backup=found)
+
+    async def _save_volume(self, request: SaveBackup) -> SavedBackup:
+        async with self._volumes.reading(request.volume) as directory:
+            saved = await save_files(
+                _restic(request), directory, request.at_ns, without=list(request.without)
+            )
+        return SavedBackup(
+            snapshot_id=saved.snapshot_id, size_bytes=saved.size_bytes, warnings=saved.warnings
+        )
 
     async def load(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Replace the files of a volume, or pass a dump to a command."""
@@ -160,19 +169,16 @@ class BackupOperations:
                     f"volume {name} is in use by {users[0].task_name}; stop its service first (`covey service stop`)"
                 )
             report = await self._volumes.report()
-            filled = (each.name for each in report.volumes if (each.used or each.shared) and not each.lost)
+            filled = (
+                each.name for each in report.volumes if (each.is_written or each.shared) and not each.lost
+            )
             if not request.overwrite and name in (*filled, *report.unreadable):
                 raise FailedPrecondition(f"volume {name} is not empty; use --force to replace its data")
-            if request.only_empty:
-                # The volume is emptied for a dump that is loaded later. Check first that this node can read the dump.
-                async with aclosing(_read(request, DUMP_FILE)) as dump:
-                    await anext(dump, b"")
-            archive = _empty_archive() if request.only_empty else _read(request, VOLUME_FILE)
-            async with aclosing(archive):
+            async with _files_of(request) as files:
                 amend = add_dump if request.HasField("dump_file") else None
                 warnings = await self._volumes.restore(
                     name,
-                    archive,
+                    files,
                     uses,
                     keep=not request.no_keep,
                     amend=amend,
@@ -184,7 +190,7 @@ class BackupOperations:
         return NodeCallResponse(volumes=VolumeList(warnings=warnings))
 
 
-async def _save(request: SaveBackup, name: str, data: AsyncGenerator[bytes, None]) -> SavedBackup:
+async def _save_dump(request: SaveBackup, data: AsyncGenerator[bytes, None]) -> SavedBackup:
     saved = SavedBackup()
 
     async def counted() -> AsyncIterator[bytes]:
@@ -193,14 +199,30 @@ async def _save(request: SaveBackup, name: str, data: AsyncGenerator[bytes, None
             yield piece
 
     async with aclosing(data):
-        saved.snapshot_id = await Restic(from_message(request.repository, Repository)).save(
-            name, counted(), request.at_ns
-        )
+        saved.snapshot_id = await _restic(request).save(DUMP_FILE, counted(), request.at_ns)
     return saved
 
 
 def _read(request: LoadBackup | DumpFile, name: str) -> AsyncGenerator[bytes, None]:
-    return Restic(from_message(request.repository, Repository)).read(request.snapshot_id, name)
+    return _restic(request).read(request.snapshot_id, name)
+
+
+def _restic(request: SaveBackup | LoadBackup | DumpFile) -> Restic:
+    return Restic(from_message(request.repository, Repository))
+
+
+@asynccontextmanager
+async def _files_of(request: LoadBackup) -> AsyncIterator[AsyncIterator[bytes] | StageFiller]:
+    """Yield the new files of a volume: none, those of a tree, or those in the archive of an earlier release."""
+    if request.only_empty:
+        # The volume is emptied for a dump that is loaded later. Check first that this node can read the dump.
+        async with aclosing(_read(request, DUMP_FILE)) as dump:
+            await anext(dump, b"")
+    elif await _restic(request).has_tree(request.snapshot_id):
+        yield partial(restore_files, _restic(request), request.snapshot_id)
+        return
+    async with aclosing(_empty_archive() if request.only_empty else _read(request, VOLUME_FILE)) as archive:
+        yield archive
 
 
 async def _empty_archive() -> AsyncGenerator[bytes, None]:

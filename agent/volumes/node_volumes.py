@@ -11,6 +11,7 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
+from contextlib import AbstractAsyncContextManager
 from pathlib import Path, PurePosixPath
 from typing import Protocol, TypeVar
 
@@ -41,6 +42,9 @@ class VolumeUser(Struct, frozen=True, kw_only=True):
 
 
 User = TypeVar("User", bound=VolumeUser)
+
+StageFiller = Callable[[Path], Awaitable[Sequence[str]]]
+"""Makes the directory `new` in the stage that it gets, with the files of a volume. Returns warnings."""
 
 IMPORT = "import"
 """The cause of a restore whose files come from a swarm."""
@@ -194,17 +198,18 @@ class NodeVolumes(Protocol):
         """Say what `remove` would do with the files of a volume."""
         ...
 
-    def back_up(self, name: str, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
-        """Yield the volume's files as a tar archive. Raises `NotFound`.
+    def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
+        """Yield the volume's files as a tar archive. Raises `NotFound`."""
+        ...
 
-        `without` are paths from the volume's top, such as `db/app.db-wal`. They are left out, and may change meanwhile.
-        """
+    def reading(self, name: str) -> AbstractAsyncContextManager[Path]:
+        """Give the directory with the volume's files to a backup. Raises `NotFound`, and refuses one that is lost."""
         ...
 
     async def restore(
         self,
         name: str,
-        archive: AsyncIterator[bytes],
+        files: AsyncIterator[bytes] | StageFiller,
         uses: int | None,
         *,
         cause: str = "restore",
@@ -213,7 +218,7 @@ class NodeVolumes(Protocol):
         size: int = 0,
         mark: VolumeMark | None = None,
     ) -> Sequence[str]:
-        """Replace the volume's files by those of a tar archive, or leave them as they are if that fails.
+        """Replace the volume's files by those of a tar archive or a `StageFiller`, or leave them if that fails.
 
         It gets the id of `mark`, or else of the told volume, and a generation and a stamp above those and its own.
 

@@ -28,9 +28,7 @@ from .io.trash import Trash
 from .io.volume_program import VolumeFilesError, measure, pack, unpack, work_on_files
 from .io.volume_trash import replaced_note
 from .io.whiteouts import remove_whiteouts
-from .node_volumes import (
-    VolumeRecord,
-)
+from .node_volumes import StageFiller, VolumeRecord
 from .volume_records import VolumeRecords
 from .volumes import UNWRITTEN, Volumes
 
@@ -75,6 +73,13 @@ class Stages:
         await self._trash.require_room(stage.parent, size)
         async with aclosing(self._trash.with_room(archive, stage.parent, size)) as pieces:
             return await unpack(stage, pieces)
+
+    async def fill_by(self, volume: VolumeRecord, fill: StageFiller, stage: Path, size: int) -> Sequence[str]:
+        """Have a program write about `size` bytes into the stage. It cannot be paused, so room is made first."""
+        if not volume.options:
+            await self._trash.require_room(stage.parent, size)
+            await self._trash.make_room(stage.parent, size, size)
+        return await fill(stage)
 
     async def exchange(
         self, name: str, directory: Path, stage: Path, labels: Mapping[str, str] | None, *, unwritten: bool

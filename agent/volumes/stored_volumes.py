@@ -45,7 +45,16 @@ from .io.volume_mounts import VolumeMounts
 from .io.volume_program import VolumeFilesError, digest, measure, pack
 from .io.volume_trash import RemovalTerms, plan_exchange, removal_note, replaced_note, take_away
 from .node_trash import Disposal
-from .node_volumes import IMPORT, SetAside, User, VolumeRecord, VolumeUser, check_receives, volume_names
+from .node_volumes import (
+    IMPORT,
+    SetAside,
+    StageFiller,
+    User,
+    VolumeRecord,
+    VolumeUser,
+    check_receives,
+    volume_names,
+)
 from .stages import Stages, disk_errors
 from .volume_errors import VolumeLost
 from .volume_records import VolumeRecords
@@ -250,18 +259,21 @@ class StoredVolumes:
         with disk_errors(name, "read"):
             return await asyncio.to_thread(preview)
 
-    def back_up(self, name: str, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
+    async def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
         """See `NodeVolumes.back_up`."""
-        return self._read(name, "backed up", partial(pack, without=without))
+        async with self.reading(name) as directory, aclosing(pack(directory)) as pieces:
+            async for piece in pieces:
+                yield piece
 
-    def digest(self, name: str) -> AsyncGenerator[tuple[int, str], None]:
+    async def digest(self, name: str) -> AsyncGenerator[tuple[int, str], None]:
         """See `NodeVolumes.digest`."""
-        return self._read(name, "verified", digest)
+        async with self.reading(name, "verified") as directory, aclosing(digest(directory)) as steps:
+            async for step in steps:
+                yield step
 
-    async def _read(
-        self, name: str, what: str, read: Callable[[Path], AsyncGenerator[T, None]]
-    ) -> AsyncGenerator[T, None]:
-        """Yield what `read` makes of the volume's directory. `what` names the operation in errors: "backed up"."""
+    @asynccontextmanager
+    async def reading(self, name: str, what: str = "backed up") -> AsyncIterator[Path]:
+        """See `NodeVolumes.reading`. `what` names the operation in errors."""
         await self._resume(name)
         with self._as_busy(name, what):
             with disk_errors(name, what):
@@ -270,20 +282,19 @@ class StoredVolumes:
             if volume is None:
                 raise NotFound(f"there is no volume {name} on this node")
             if not volume.options and await self._make_directory(name):
-                # The directory had vanished. The managers do not know that yet, and would take an empty archive for a
+                # The directory had vanished. The managers do not know that yet, and would take no files for a
                 # backup of the data.
                 raise VolumeLost(name)
             try:
-                async with self._mounted(volume) as directory, aclosing(read(directory)) as pieces:
-                    async for piece in pieces:
-                        yield piece
+                async with self._mounted(volume) as directory:
+                    yield directory
             except VolumeFilesError as error:
                 raise Unavailable(f"volume {name} cannot be read: {error}") from error
 
     async def restore(
         self,
         name: str,
-        archive: AsyncIterator[bytes],
+        files: AsyncIterator[bytes] | StageFiller,
         uses: int | None,
         *,
         cause: str = "restore",
@@ -296,11 +307,14 @@ class StoredVolumes:
         await self._prepare_restore(name)
         with self._as_busy(name, "restored"):
             await asyncio.to_thread(self._records.read, name)  # fails early for a missing disk
-            archive = await _after_first_piece(archive)
+            source = files if callable(files) else await _after_first_piece(files)
             async with self._restore_target(VolumeRecord(name)) as volume:
 
                 async def fill(stage: Path) -> Sequence[str]:
-                    said = await self._stages.fill_from_archive(volume, archive, stage, size)
+                    if callable(source):
+                        said = await self._stages.fill_by(volume, source, stage, size)
+                    else:
+                        said = await self._stages.fill_from_archive(volume, source, stage, size)
                     if amend is not None:
                         await amend(stage / "new")
                     return said
@@ -408,7 +422,7 @@ class StoredVolumes:
     async def _replace_files(
         self,
         volume: VolumeRecord,
-        fill: Callable[[Path], Awaitable[Sequence[str]]],
+        fill: StageFiller,
         uses: int | None,
         cause: str | None,
         *,

@@ -8,7 +8,8 @@
 * `tags`: how the facts about a backup are stored as tags of its snapshot.
 * `retention`: which backups of a series stay.
 * `selection`: which series and backups the names on a command line mean.
-* `io.restic`: runs restic on one repository. Nodes use only its `save` and `read`.
+* `io.restic`: runs restic on one repository. Nodes only save and read.
+* `io.restic_settings`: its environment and options. `io.confinement`: the root in which it sees a volume.
 * `io.catalog`: the series of a destination, with their keys and backups. It needs the owner's password.
 
 The *owner's password* is the `RESTIC_PASSWORD` of the destination's secret, and opens all repositories. Each series

@@ -14,7 +14,7 @@ from typing import Any
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434  # on every architecture
 _BPF = {"x86_64": 321, "aarch64": 280, "riscv64": 280}  # all little-endian
 _MFD_CLOEXEC = 1
-_FALLOC_FL_KEEP_SIZE = 1
+_FALLOC_FL_KEEP_SIZE, _FALLOC_FL_PUNCH_HOLE = 1, 2
 _RENAME_EXCHANGE = 2
 _PR_SET_PDEATHSIG, _PR_SET_DUMPABLE = 1, 4
 _MNT_DETACH = 2
@@ -49,6 +49,12 @@ def allocate(descriptor: int, offset: int, size: int) -> None:
     _checked(
         _libc.fallocate64(descriptor, _FALLOC_FL_KEEP_SIZE, ctypes.c_int64(offset), ctypes.c_int64(size))
     )
+
+
+def punch_hole(descriptor: int, offset: int, size: int) -> None:
+    """Free the blocks of a part of a file, which then reads as zeros."""
+    mode = _FALLOC_FL_KEEP_SIZE | _FALLOC_FL_PUNCH_HOLE
+    _checked(_libc.fallocate64(descriptor, mode, ctypes.c_int64(offset), ctypes.c_int64(size)))
 
 
 def file_identity(path: os.PathLike[str]) -> str:

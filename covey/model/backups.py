@@ -24,7 +24,10 @@ from .services.schedules import schedule_text
 from .specs import BackupPolicy, ServiceSpec
 
 VOLUME_FILE, DUMP_FILE, STATE_FILE, IMAGES_FILE = "volume.tar", "dump", "state", "images.tar"
-"""The snapshot of a backup contains a single file, which has one of these names."""
+"""The names of the single file in a snapshot. Only releases up to 0.8.0 have saved volumes as one."""
+
+VOLUME_TREE = "volume"
+"""The folder in a snapshot that has the files of a volume."""
 
 STATE, IMAGES = BackupSource(place="state"), BackupSource(place="images")
 """The sources of the cluster's own series."""

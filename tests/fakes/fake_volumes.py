@@ -4,7 +4,7 @@ import asyncio
 import hashlib
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import AbstractAsyncContextManager, nullcontext
 from pathlib import Path
 
 from msgspec import Struct
@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from agent.runtime.runtime import Container
 from agent.volumes.node_trash import TrashPolicy
-from agent.volumes.node_volumes import SetAside, VolumeRecord, check_receives, is_named
+from agent.volumes.node_volumes import SetAside, StageFiller, VolumeRecord, check_receives, is_named
 from agent.volumes.told_volumes import ToldVolumes
 from covey.errors import AlreadyExists, Conflict, NotFound
 from covey.model.assignments import ReportedVolume, VolumeReport
@@ -75,7 +75,6 @@ class FakeVolumes:
         self.stored = stored
         self.used = Counter[str]()
         self.warnings: Sequence[str] = ()  # of each restore
-        self.left_out = dict[str, Sequence[str]]()  # of the last backup of each volume
         self.changed = asyncio.Event()
         self.told: Callable[[], ToldVolumes] = ToldVolumes
         self.unwritten = set[str]()  # a test says which are
@@ -172,17 +171,20 @@ class FakeVolumes:
             raise NotFound(f"there is no volume {name} on this node")
         self.changed.set()
 
-    async def back_up(self, name: str, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
+    async def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
         """Yield the archive."""
         if name not in self.stored:
             raise NotFound(f"there is no volume {name} on this node")
-        self.left_out[name] = tuple(without)
         yield self.stored[name].archive
+
+    def reading(self, name: str) -> AbstractAsyncContextManager[Path]:
+        """Refuse: these volumes have no directory."""
+        raise NotFound(f"volume {name} has no directory on this node")
 
     async def restore(
         self,
         name: str,
-        archive: AsyncIterator[bytes],
+        files: AsyncIterator[bytes] | StageFiller,
         uses: int | None,
         *,
         cause: str = "restore",
@@ -193,7 +195,8 @@ class FakeVolumes:
     ) -> Sequence[str]:
         """Keep the archive."""
         assert amend is None, "the fake unpacks no files"
-        received = b"".join([piece async for piece in archive])
+        assert not callable(files), "the fake has no stage"
+        received = b"".join([piece async for piece in files])
         self._check(name, uses)
         self._replace(self.stored.setdefault(name, FakeVolume(VolumeRecord(name))), received, cause, keep)
         if mark is not None:

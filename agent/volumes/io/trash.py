@@ -397,24 +397,28 @@ class Trash:
 
         Nothing is evicted until the disk is almost full, and then enough for the rest of the expected `size`.
         """
+        may_help = True
+        async for piece in pieces:
+            size = max(size, len(piece))
+            may_help = may_help and await self.make_room(directory, len(piece), size)
+            size -= len(piece)
+            yield piece
+
+    async def make_room(self, directory: Path, now: int, size: int) -> bool:
+        """Evict enough for `size` bytes if the first of them, `now`, do not fit. False: nothing is left to delete."""
 
         def lacking(root: Path) -> Space:
             return shortage(root, size=size) if disk_of(root) == disk_of(directory) else Space()
 
-        async def lacks_room(piece: bytes) -> bool:
-            lacked = await asyncio.to_thread(shortage, directory, size=len(piece))
-            return bool(lacked)
+        async def lacks_room() -> bool:
+            return bool(await asyncio.to_thread(shortage, directory, size=now))
 
-        may_help = True
-        async for piece in pieces:
-            size = max(size, len(piece))
-            if may_help and await lacks_room(piece):
-                await self._evict(lacking, "a restore needs the space")
-                while await lacks_room(piece) and self._deleting:
-                    await self._wait_for_a_deletion()
-                may_help = not await lacks_room(piece)  # otherwise nothing is left to delete
-            size -= len(piece)
-            yield piece
+        if not await lacks_room():
+            return True
+        await self._evict(lacking, "a restore needs the space")
+        while await lacks_room() and self._deleting:
+            await self._wait_for_a_deletion()
+        return not await lacks_room()
 
     async def _tidy(self) -> None:
         try:

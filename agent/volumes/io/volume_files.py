@@ -4,10 +4,13 @@ A file server that does not answer blocks system calls for ever. A thread could 
 imports only the standard library and `covey.archives`, and so starts fast. If something fails, it exits with 1 and
 says why on stderr. What it says there before it exits with 0 is a warning.
 
-* `pack DIRECTORY [WITHOUT...]` writes a tar archive to stdout, without those paths below the directory. The same files
-  give the same bytes, if they have the same holes.
+* `pack DIRECTORY` writes a tar archive to stdout. The same files give the same bytes, if they have the same holes.
 * `digest DIRECTORY` writes lines to stdout: how many bytes it has read and, in the last one, their `ArchiveDigest`.
 * `unpack STAGE` reads one from stdin into `STAGE/new`, and ends once all of it is on the disk.
+* `survey DIRECTORY [PATH COPY]...` writes lines to stdout: the links whose targets are not UTF-8, and last the size of
+  an archive. Each copy counts instead of its path, which an empty one leaves out. Empty lines show progress.
+* `begin STAGE` makes `STAGE/new` for restic, and `punch STAGE` ends its work: it makes holes and writes all to the disk.
+  Its lines are the links whose targets restic may have spoiled.
 * `exchange DIRECTORY STAGE` replaces the directory's files by those in `STAGE/new`. If it fails, the directory has the
   files that it had.
 * `confirm DIRECTORY STAGE` completes an exchange that was interrupted, and fails unless the directory has the new files.
@@ -25,7 +28,7 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import BinaryIO, TextIO
@@ -37,6 +40,7 @@ from covey.archives import attributes
 from covey.archives.digest import ArchiveDigest
 from covey.archives.entry import shown
 from covey.archives.packing import Packing
+from covey.archives.restic_trees import archived_bytes, punch_tree, tree_entries
 from covey.archives.unpacking import Unpacking, UnpackRules
 from covey.errors import CoveyError
 from covey.io.syscalls import signal_when_parent_ends, syncfs
@@ -46,6 +50,8 @@ STAGE = ".covey-restore"
 """The stage in a volume that is mounted, since nothing beside it is on the same file system."""
 _PIECE_BYTES = 256 * 1024
 _PROGRESS_BYTES = 4 * 1024 * 1024  # between two lines of `digest`
+_PROGRESS_ENTRIES = 500
+_LINK_BYTES = 70  # of the path of a link in a warning
 _RECORD_BYTES = 10_240  # tar reads and writes so much at a time
 _ATTRIBUTES_NAMED = 5  # in a warning
 _SUBVOLUME_INODE = 256
@@ -56,11 +62,10 @@ _REMEDIES = {
 }
 
 
-def pack(directory: str, out: BinaryIO, without: Iterable[str] = ()) -> None:
+def pack(directory: str, out: BinaryIO) -> None:
     """Write the files below `directory` to an archive. If that fails, the archive has no end, so no restore takes it."""
-    left_out = {STAGE, *map(os.path.normpath, without)}
     with _opened(directory) as place:
-        written = sum(map(out.write, Packing(place, b".", exact=True, without=left_out).pieces()))
+        written = sum(map(out.write, Packing(place, b".", exact=True, without=(STAGE,)).pieces()))
     out.write(bytes(-written % _RECORD_BYTES))
     out.flush()
 
@@ -77,15 +82,58 @@ def digest(directory: str, out: TextIO) -> None:
     print(read, hashed.hexdigest(), file=out, flush=True)
 
 
-def unpack(stage: str, source: BinaryIO) -> str:
-    """Make the files of an archive in `STAGE/new`. Returns a warning, or nothing."""
+def survey(directory: str, copies: Mapping[str, str], out: TextIO) -> None:
+    """Write the links below `directory` whose targets are not UTF-8, and then the size of an archive of it."""
+    size = 0
+    for place, top in [("", f"{directory}/."), *(each for each in copies.items() if each[1])]:
+        above = place and f"{place}/"
+        without = {path.removeprefix(above) for path in copies if path.startswith(above)}
+        for count, (path, status, target) in enumerate(tree_entries(top, without), 1):
+            size += archived_bytes(status)
+            if target and target.decode(errors="replace").encode() != target:
+                print(_link_name(os.path.join(place, path)), file=out)
+            if not count % _PROGRESS_ENTRIES:
+                print(file=out, flush=True)
+    print(size, file=out, flush=True)
+
+
+def punch(stage: str, out: TextIO) -> None:
+    """Give the files in `STAGE/new` their holes. Write the links that have what restic puts for bytes outside UTF-8."""
+    with _opened(stage) as above, _opened("new", above) as new:
+        untold = 0
+        for count in punch_tree(new):
+            if (untold := untold + count) >= _PROGRESS_BYTES:
+                untold = 0
+                print(file=out, flush=True)
+        for count, (path, _, target) in enumerate(tree_entries(f"{attributes.path_of(new)}/."), 1):
+            if "\ufffd".encode() in target:
+                print(_link_name(path), file=out)
+            if not count % _PROGRESS_ENTRIES:
+                print(file=out, flush=True)
+        out.flush()
+        os.close(out.fileno())  # no more progress comes, and writing to the disk has a longer time limit
+        syncfs(new)
+
+
+def _link_name(path: str) -> str:
+    return shown(os.fsencode(path)[-_LINK_BYTES:])
+
+
+def begin(stage: str) -> None:
+    """Make the empty directory `STAGE/new`."""
     with _keeping_time(os.path.dirname(stage)):
         if _is_foreign(stage):
             os.unlink(stage)
         os.makedirs(f"{stage}/new", mode=0o755)
-    rules = UnpackRules(keep_owners=True, privileged=True, exact=True)
     with _opened(stage) as above, _opened("new", above) as new:
         attributes.remove_acls(attributes.path_of(new))
+
+
+def unpack(stage: str, source: BinaryIO) -> str:
+    """Make the files of an archive in `STAGE/new`. Returns a warning, or nothing."""
+    begin(stage)
+    rules = UnpackRules(keep_owners=True, privileged=True, exact=True)
+    with _opened(stage) as above, _opened("new", above) as new:
         with closing(Unpacking(new, b"/", rules)) as unpacking:
             while piece := source.read(_PIECE_BYTES):
                 unpacking.add(piece)
@@ -270,11 +318,17 @@ def main(work: str, *paths: str) -> int:
     try:
         match work:
             case "pack":
-                pack(paths[0], sys.stdout.buffer, paths[1:])
+                pack(paths[0], sys.stdout.buffer)
             case "digest":
                 digest(paths[0], sys.stdout)
             case "unpack":
                 sys.stderr.write(unpack(paths[0], sys.stdin.buffer))
+            case "survey":
+                survey(paths[0], dict(zip(paths[1::2], paths[2::2], strict=True)), sys.stdout)
+            case "begin":
+                begin(*paths)
+            case "punch":
+                punch(paths[0], sys.stdout)
             case "exchange":
                 exchange(*paths)
             case "confirm":

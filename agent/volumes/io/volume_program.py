@@ -34,9 +34,9 @@ async def work_on_files(work: str, *paths: Path) -> None:
         raise VolumeFilesError(done.stderr_tail or f"exit code {done.code}")
 
 
-async def pack(directory: Path, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
-    """Yield a tar archive of the files below a directory, `without` some paths there. Raises `VolumeFilesError`."""
-    program = _Program("pack", directory, *without, has_output=True)
+async def pack(directory: Path) -> AsyncGenerator[bytes, None]:
+    """Yield a tar archive of the files below a directory. Raises `VolumeFilesError`."""
+    program = _Program("pack", directory, has_output=True)
     try:
         while piece := await program.read():
             yield piece
@@ -69,6 +69,31 @@ async def unpack(stage: Path, archive: AsyncIterator[bytes]) -> list[str]:
         return await program.finish()
     finally:
         await program.end()
+
+
+async def survey(
+    directory: Path, without: Collection[str], copies: Mapping[str, str]
+) -> tuple[int, list[str]]:
+    """Return the size of an archive of a directory, and its links whose targets are not UTF-8. See `save_files`."""
+    pairs = {**copies, **dict.fromkeys(without, "")}.items()
+    *links, size = await _lines("survey", directory, *(each for pair in pairs for each in pair))
+    return int(size), links
+
+
+async def punch_holes(stage: Path) -> list[str]:
+    """End a restore by restic. Returns the links that may be spoiled. Raises `VolumeFilesError`."""
+    return await _lines("punch", stage)
+
+
+async def _lines(work: str, *paths: Path | str) -> list[str]:
+    program, output = _Program(work, *paths, has_output=True), bytearray()
+    try:
+        while piece := await program.read():
+            output += piece
+        await program.finish()
+    finally:
+        await program.end()
+    return [line for line in output.decode().split("\n") if line]
 
 
 async def measure(directories: Mapping[str, T]) -> Mapping[T, int]:

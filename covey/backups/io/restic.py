@@ -9,33 +9,47 @@ versions when they could not remove a snapshot.
 """
 
 import asyncio
-import os
+import json
 import re
-import shlex
 import signal
 import socket
 import subprocess
-import tempfile
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping, Sequence
-from contextlib import ExitStack, aclosing, asynccontextmanager, suppress
+import sys
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Iterable, Mapping, Sequence
+from contextlib import aclosing, asynccontextmanager, closing, suppress
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
 from msgspec import Struct
 
 from covey import limits
-from covey.backups.destination import Repository, sftp_server
+from covey.backups.destination import Repository
 from covey.errors import Conflict, Corrupt, CoveyError, NotFound, Unauthenticated, Unavailable
 from covey.io.host_mounts import HostMounts
 from covey.io.linux import is_linux
 from covey.io.piped_process import PipedProcess
-from covey.io.process import find_program, make_expendable, require_program
-from covey.io.syscalls import memfd_create
+from covey.io.process import ProcessTimeout, find_program, make_expendable, require_program, run
+from covey.io.waiting import cancel_and_wait
+from covey.model.backups import VOLUME_TREE
+
+from . import confinement
+from .confinement import ResticRoot
+from .restic_settings import MemoryFiles, proxy_env, restic_env, storage_options
 
 # The host name in all snapshots. `restic forget` groups snapshots by host. With a single name, a user who runs it
 # directly gets one group for a series, whichever nodes the volume has been on.
 HOST = "covey"
+LINKS_SINCE = (0, 16, 1)
+"""The first version that keeps the target of a symbolic link that is not UTF-8."""
+_SPARSE_SINCE = (0, 15, 0)  # which also has `--no-scan`
+_INCOMPLETE = 3  # the exit code of a backup that lacks some files
+_WATCH_S = 1.0
+_PROGRESS_BYTES, _PROGRESS_TICKS = (
+    64 * 1024,
+    30,
+)  # more than an idle restic moves or computes until it has stalled
 _UNLOCK_S = 3.0  # the time that restic gets after SIGINT to remove its lock
 _IDS_PER_CALL = 1_000
 _FULL = re.compile(r"no space left|quota|insufficient storage|storage ?full|minimum free", re.IGNORECASE)
@@ -43,6 +57,7 @@ _MISSING = re.compile(r"no such file or directory|does not exist", re.IGNORECASE
 _DAMAGE = re.compile(
     r"invalid data returned|ciphertext verification failed|is damaged:|not found in (repository|index)"
     r"|pack \w+: (does not exist|unexpected file size)|pack \w+ contains \d+ errors|Pack ID does not match"
+    r"|not found in the repository index|could not be loaded; the repository could be damaged"
     r"|Unmarshal: |nonce is invalid|slice bounds out of range"
     r"|already contains (keys|snapshots)|Load\(<data/.*(no such file|does not exist)"
 )
@@ -57,8 +72,17 @@ _SERVER_TROUBLE = re.compile(
 _NOT_LISTED = re.compile(r"^(could not load snapshot|Ignoring ).*", re.MULTILINE)
 _NOT_LOADED = re.compile(r"snapshot[ /]([0-9a-f]{8}).*")
 _NOT_REMOVED = re.compile(r"^unable to remove .*", re.MULTILINE)
+_SAVED = re.compile(rb"^snapshot ([0-9a-f]{8}) saved$", re.MULTILINE)
+_OF_FILE = re.compile(r"^(?:error: |ignoring error for )(.*)", re.MULTILINE)
+_VANISHED = re.compile(
+    r"^(error: (?!.*/repository/).* /volume/.*: no such file or directory$|scan: .*)\n?", re.MULTILINE
+)
+# Newer versions try a key that S3 does not know for 15 minutes.
+_WRONG_KEY = re.compile(
+    r"returned error, retrying after [^:]*: (.*(Access Key Id you provided does not exist|signature we calculated).*)",
+    re.IGNORECASE,
+)
 _STDERR_BYTES_MAX = 1024 * 1024
-_PROXY_VARIABLES = ("http_proxy", "https_proxy", "no_proxy")
 
 
 class ResticSnapshot(Struct, frozen=True):
@@ -67,6 +91,12 @@ class ResticSnapshot(Struct, frozen=True):
     id: str
     time: datetime
     tags: tuple[str, ...] | None = None
+    paths: tuple[str, ...] | None = None
+
+    @property
+    def is_tree(self) -> bool:
+        """Whether it has the files of a volume, and not a single file."""
+        return self.paths == (f"/{VOLUME_TREE}",)
 
     @property
     def at_ns(self) -> int:
@@ -100,6 +130,14 @@ class RepositoryKey(Struct, frozen=True):
 
 class _Summary(Struct):
     snapshot_id: str = ""
+
+
+class _ExitError(Struct):
+    message: str
+
+
+class FilesError(Unavailable):
+    """Files of this host could not be read or written. The message has only the reason."""
 
 
 class _NoData(Unavailable):
@@ -173,8 +211,7 @@ class Restic:
 
     async def save(self, name: str, data: AsyncIterator[bytes], at_ns: int, tags: Iterable[str] = ()) -> str:
         """Write a snapshot with one file, and return the beginning of its id. If `data` raises, restic is interrupted."""
-        at = datetime.fromtimestamp(at_ns // 10**9, UTC).strftime("%Y-%m-%d %H:%M:%S")
-        argv = ["backup", "--stdin", "--stdin-filename", name, "--host", HOST, "--time", at, "--force"]
+        argv = [*_backup(at_ns), "--stdin", "--stdin-filename", name, "--force"]
         async with self._started([*argv, "--json", "--quiet", *(f"--tag={tag}" for tag in tags)]) as restic:
             with suppress(BrokenPipeError):  # restic has failed, and `_finish` raises its error
                 async for piece in data:
@@ -184,11 +221,70 @@ class Restic:
         with suppress(msgspec.DecodeError, IndexError):
             if id := msgspec.json.decode(output.splitlines()[-1], type=_Summary).snapshot_id:
                 return id
-        raise Unavailable("restic did not report which snapshot it made; install version 0.14 or newer")
+        raise _no_snapshot()
 
-    async def read(self, snapshot_id: str, name: str) -> AsyncGenerator[bytes, None]:
+    async def save_tree(
+        self, directory: str, at_ns: int, without: Collection[str], staged: Mapping[str, str]
+    ) -> tuple[str, list[str]]:
+        """Write a snapshot of a directory, and return the beginning of its id, and warnings. See `ResticRoot`.
+
+        Files that vanish meanwhile are left out. Any other that cannot be read raises `FilesError`.
+        """
+        argv = [*_backup(at_ns), *(f"--exclude={_pattern(path)}" for path in without), confinement.VOLUME]
+        argv += ["--no-scan"] if await restic_version() >= _SPARSE_SINCE else []
+        code, output, errors = await self._run_confined(argv, ResticRoot(directory, staged=staged))
+        lasting = _VANISHED.sub("", errors)
+        # Beyond the limit, there may be other errors than of files that have vanished.
+        is_explained = lasting != errors and len(errors.encode()) < _STDERR_BYTES_MAX - 1024
+        if code and (code != _INCOMPLETE or not is_explained or _OF_FILE.search(lasting)):
+            raise self._tree_error(lasting or f"restic exited with code {code}")
+        if (saved := _SAVED.search(output)) is None:
+            raise _no_snapshot()
+        notes = (line for line in errors.splitlines() if line.startswith(confinement.NOTE))
+        return saved[1].decode(), [line.removeprefix(confinement.NOTE) for line in notes]
+
+    async def has_tree(self, snapshot_id: str) -> bool:
+        """Tell whether a snapshot was written by `save_tree`. Not if it cannot be found: `read` then says why."""
+        found = (await self.snapshots()).snapshots
+        return any(each.is_tree for each in found if each.id.startswith(snapshot_id))
+
+    async def restore_tree(self, snapshot_id: str, directory: str, only: Collection[str] = ()) -> None:
+        """Make the files of a tree, or `only` some paths, in an empty directory. It gets the status of the top."""
+        argv = ["restore", "--no-lock", "--quiet", "--target=/", snapshot_id]
+        argv += [f"--include={each}" for each in map(_pattern, only)]
+        argv += ["--sparse"] if await restic_version() >= _SPARSE_SINCE else []
+        code, _, errors = await self._run_confined(argv, ResticRoot(directory, is_restore=True))
+        if code or _OF_FILE.search(errors):
+            raise self._tree_error(errors or f"restic exited with code {code}")
+
+    async def _run_confined(self, argv: Sequence[str], root: ResticRoot) -> tuple[int, bytes, str]:
+        """Run restic for as long as it makes progress. Returns its exit code, its output and its errors."""
+        async with self._started(argv, root=root) as restic:
+            code, output = await self._wait(restic, limits.backup_stall_s, while_working=True)
+            errors = restic.errors(_STDERR_BYTES_MAX)
+        if code == confinement.NOT_STARTED:
+            raise FilesError(
+                f"restic could not be given the files: {errors[: limits.backup_reason_chars_max]}"
+            )
+        return code, output, errors
+
+    def _tree_error(self, stderr: str) -> CoveyError:
+        """Return the error of a confined restic. One that names a system call and a path is of the host's files."""
+        for line in (each[1] for each in _OF_FILE.finditer(stderr)):
+            if found := re.search(rf"(?:^|: )[\w.]+ {confinement.VOLUME}(/.*)?: ([^:]*)$", line):
+                remedy = "; free some space there" if _FULL.search(found[2]) else ""
+                return FilesError(
+                    f"{(found[1] or '/')[-limits.backup_reason_chars_max :]!r}: {found[2]}{remedy}"
+                )
+        return self._error(stderr)
+
+    def read(self, snapshot_id: str, name: str) -> AsyncGenerator[bytes, None]:
         """Yield a file of a snapshot in pieces. If the file was incomplete, an error is raised after the last piece."""
-        async with self._started(["dump", "--no-lock", snapshot_id, f"/{name}"]) as restic:
+        return self.output("dump", "--no-lock", snapshot_id, f"/{name}")
+
+    async def output(self, *argv: str) -> AsyncGenerator[bytes, None]:
+        """Yield what a command prints, in pieces. If it fails, its error is raised after the last piece."""
+        async with self._started(argv) as restic:
             while True:
                 async with self._time_limit(restic, limits.backup_stall_s):
                     piece = await restic.read()
@@ -262,24 +358,36 @@ class Restic:
             return await self._finish(restic, timeout_s or self._timeout_s)
 
     @asynccontextmanager
-    async def _started(self, argv: Sequence[str], new_password: str = "") -> AsyncIterator[PipedProcess]:
-        repository = self._repository
-        if is_linux() and (path := repository.address.removeprefix("local:")).startswith("/"):
+    async def _started(
+        self, argv: Sequence[str], new_password: str = "", root: ResticRoot | None = None
+    ) -> AsyncIterator[PipedProcess]:
+        repository, env = self._repository, restic_env(self._repository)
+        path = repository.address if repository.address.startswith("/") else ""
+        if is_linux() and path:
             # On a bare mount point, a new repository would be begun, and the mount would hide it later.
             await asyncio.to_thread(HostMounts().require, path, wait_s=limits.volume_mount_timeout_s)
-        with ExitStack() as files:
-            options = ["--no-cache", *_storage_options(repository, files, is_init=argv[0] == "init")]
+        with closing(MemoryFiles()) as files:
+            program, options = (
+                [_find_restic()],
+                storage_options(repository, files, is_init=argv[0] == "init"),
+            )
             if new_password:
-                options += ["--new-password-file", _in_memory(new_password, files)]
+                options += ["--new-password-file", files.add(new_password)]
+            if root is None:
+                options.append("--no-cache")
+            else:
+                # The cache ends with the process. Without one, each folder of the last backup would take a request.
+                options.append(f"--cache-dir={confinement.CACHE}")
+                plan = json.dumps(root._replace(program=program[0], repository=path, secrets=files.paths))
+                program = [sys.executable, "-I", "-S", "-X", "utf8", confinement.__file__, files.add(plan)]
+                env |= {"RESTIC_REPOSITORY": confinement.REPOSITORY} if path else {}
             # `--pdeathsig`: restic has the credentials and a lock, so it must not outlive this process. `nice`: tasks
             # and Raft need the processor more urgently.
             wrapper = (
                 [require_program("setpriv", "util-linux"), "--pdeathsig", "INT", "nice"] if is_linux() else []
             )
-            command = [*wrapper, _find_restic(), *argv, *options]
-            restic = PipedProcess(
-                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=_env(repository)
-            )
+            command = [*wrapper, *program, *argv, *options]
+            restic = PipedProcess(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=env)
             try:
                 make_expendable(restic.pid)
                 yield restic
@@ -288,28 +396,49 @@ class Restic:
 
     async def _finish(self, restic: PipedProcess, timeout_s: float) -> _Printed:
         """End the input, and return the rest of the output. Raises restic's error."""
-        restic.end_input()
-        output = bytearray()
-        async with self._time_limit(restic, timeout_s):
-            while piece := await restic.read():
-                output += piece
-            code = await restic.wait()
+        code, output = await self._wait(restic, timeout_s)
         errors = restic.errors(_STDERR_BYTES_MAX)
         if code != 0:
             raise self._error(errors or f"restic exited with code {code}")
-        return _Printed(bytes(output), errors)
+        return _Printed(output, errors)
+
+    async def _wait(
+        self, restic: PipedProcess, timeout_s: float, *, while_working: bool = False
+    ) -> tuple[int, bytes]:
+        """End the input, and return the exit code and the output. `while_working`, progress renews the timeout."""
+
+        async def rest() -> tuple[int, bytes]:
+            output = bytearray()
+            while piece := await restic.read():
+                output += piece
+            return await restic.wait(), bytes(output)
+
+        restic.end_input()
+        ending, moved, ticks = asyncio.create_task(rest()), 0, 0
+        try:
+            async with self._time_limit(restic, timeout_s) as limit:
+                while not (await asyncio.wait([ending], timeout=_WATCH_S))[0]:
+                    if refusal := _WRONG_KEY.search(restic.errors()):
+                        raise self._unavailable(refusal[1])
+                    now = _work_done(restic.pid) if while_working else (0, 0)
+                    if now[0] >= moved + _PROGRESS_BYTES or now[1] >= ticks + _PROGRESS_TICKS:
+                        moved, ticks = now
+                        limit.reschedule(asyncio.get_running_loop().time() + timeout_s)
+            return ending.result()
+        finally:
+            await cancel_and_wait(ending)
 
     @asynccontextmanager
-    async def _time_limit(self, restic: PipedProcess, timeout_s: float) -> AsyncIterator[None]:
+    async def _time_limit(self, restic: PipedProcess, timeout_s: float) -> AsyncIterator[asyncio.Timeout]:
         """Raise `Unavailable`, with what restic has written to standard error, if the block takes too long."""
         try:
-            async with asyncio.timeout(timeout_s):
-                yield
+            async with asyncio.timeout(timeout_s) as limit:
+                yield limit
         except TimeoutError:
             raise self._unavailable(restic.errors() or f"no answer within {timeout_s:g} s") from None
 
     def _error(self, stderr: str) -> CoveyError:
-        where = self._repository.shown
+        where, stderr = self._repository.shown, _as_text(stderr)
         if "wrong password or no key found" in stderr:
             return Unauthenticated(
                 f"the password is wrong for {where}; `covey backup password` sets the password of all series"
@@ -338,10 +467,62 @@ class Restic:
             return Unavailable(
                 f"there is no space left for {where} ({reason}); free some space there, or keep fewer backups"
             )
-        proxy = ", and the proxy and NO_PROXY of coveyd" if _proxy_env() and "http" in where else ""
+        proxy = ", and the proxy and NO_PROXY of coveyd" if proxy_env() and "http" in where else ""
         return Unavailable(
             f"restic cannot use {where} ({reason}); check the server, and the address and keys in the secret{proxy}"
         )
+
+
+async def restic_version() -> tuple[int, ...]:
+    """Ask for the version of this host's restic, which may have been replaced since the last call."""
+    try:
+        done = await run([_find_restic(), "version"], timeout_s=limits.backup_command_timeout_s)
+    except ProcessTimeout as error:
+        raise Unavailable(f"restic does not start: {error}") from None
+    if (found := re.match(rb"restic (\d+)\.(\d+)\.(\d+)", done.stdout)) is None:
+        raise Unavailable(
+            f"restic does not tell its version ({done.stderr_tail}); install version 0.14 or newer"
+        )
+    return tuple(map(int, found.groups()))
+
+
+def _backup(at_ns: int) -> list[str]:
+    return [
+        "backup",
+        "--host",
+        HOST,
+        "--time",
+        f"{datetime.fromtimestamp(at_ns // 10**9, UTC):%Y-%m-%d %H:%M:%S}",
+    ]
+
+
+def _no_snapshot() -> Unavailable:
+    return Unavailable("restic did not report which snapshot it made; install version 0.14 or newer")
+
+
+def _pattern(path: str) -> str:
+    """Return the pattern that matches only this path of a volume."""
+    return re.sub(r"[\\*?\[\]]", r"\\\g<0>", f"{confinement.VOLUME}/{path}")
+
+
+def _work_done(pid: int) -> tuple[int, int]:
+    """Return the bytes that a process has read and written, and its processor time in ticks; zeros if it has ended."""
+    try:
+        io, status = (Path(f"/proc/{pid}/{name}").read_text() for name in ("io", "stat"))
+    except OSError:
+        return 0, 0
+    return sum(map(int, io.split()[1:4:2])), sum(map(int, status.rpartition(")")[2].split()[11:13]))
+
+
+def _as_text(stderr: str) -> str:
+    """Decode the errors that versions from 0.18 on print as JSON, if they were asked for JSON."""
+
+    def text(line: re.Match[str]) -> str:
+        with suppress(msgspec.DecodeError):
+            return msgspec.json.decode(line[0], type=_ExitError).message
+        return line[0]
+
+    return re.sub(r"(?m)^\{.*\}$", text, stderr)
 
 
 def _find_restic() -> str:
@@ -364,54 +545,3 @@ def _most_useful_line(stderr: str) -> str:
     of_ssh = [line for line in lines if line.startswith("subprocess ") and not line.endswith("@@")]
     useful = of_ssh or [line for line in lines if line.startswith("Fatal:")]
     return (useful or lines)[0].removeprefix("Fatal: ")[: limits.backup_reason_chars_max]
-
-
-def _env(repository: Repository) -> Mapping[str, str]:
-    own = {"RESTIC_REPOSITORY": repository.address, "RESTIC_PASSWORD": repository.password}
-    return {**_proxy_env(), **repository.env, **own, "PATH": "/usr/local/bin:/usr/bin:/bin", "TZ": "UTC"}
-
-
-def _proxy_env() -> dict[str, str]:
-    return {name: value for name, value in os.environ.items() if name.lower() in _PROXY_VARIABLES}
-
-
-def _storage_options(repository: Repository, files: ExitStack, *, is_init: bool) -> list[str]:
-    """Return restic's options for HTTPS or SFTP. The files that they name exist until `files` is closed."""
-    if (server := sftp_server(repository.address)) is None:
-        return ["--cacert", _in_memory(repository.ca_pem, files)] if repository.ca_pem else []
-    user, host, port = server
-    settings = {
-        "IdentityFile": _in_memory(repository.ssh_key, files),
-        "UserKnownHostsFile": _in_memory(repository.known_hosts, files),
-        "GlobalKnownHostsFile": os.devnull,
-        "StrictHostKeyChecking": "yes",
-        "UpdateHostKeys": "no",
-        "IdentitiesOnly": "yes",
-        "BatchMode": "yes",
-        "ConnectTimeout": "15",
-        "ServerAliveInterval": "30",
-    }
-    ssh = [require_program("ssh", "openssh-client"), "-F", os.devnull, "-p", port, "-l", user]
-    ssh += [f"-o{name}={value}" for name, value in settings.items()]
-    # Some servers send no exit status, and restic 0.14 creates nothing unless ssh has ended with 0.
-    if is_init:
-        # `$0 $@` is not quoted, because restic takes no double quotes here. That is safe: no argument has a space.
-        ssh = ["/bin/sh", "-c", "$0 $@ || :", *ssh]
-    return ["--option", f"sftp.command={shlex.join([*ssh, host, '-s', 'sftp'])}"]
-
-
-def _in_memory(text: str, files: ExitStack) -> str:
-    """Put `text` into a file in memory that only root can read, and return a path to it.
-
-    The path names this process by its id, not as `/proc/self`, because ssh closes the file descriptors that it
-    inherits.
-    """
-    if not is_linux():  # the `covey` command on a laptop: a temporary file that only its user can read
-        file = files.enter_context(tempfile.NamedTemporaryFile(buffering=0))  # noqa: SIM115
-        file.write(text.encode())
-        return file.name
-    fd = memfd_create("restic")
-    files.callback(os.close, fd)
-    os.fchmod(fd, 0o600)
-    os.write(fd, text.encode())
-    return f"/proc/{os.readlink('/proc/self')}/fd/{fd}"

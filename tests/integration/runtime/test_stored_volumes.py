@@ -1,7 +1,6 @@
 """Volumes on a real disk: what is kept of them, and their archives."""
 
 import asyncio
-import io
 import os
 import shutil
 import subprocess
@@ -434,24 +433,6 @@ def test_volumes_that_take_too_long_to_measure_have_no_size(
         monkeypatch.setattr(volume_program, "require_program", lambda *_: str(bed.directory / "du"))
         monkeypatch.setattr(limits, "volume_size_timeout_s", 0.01)
         assert await bed.runtime.volumes.sizes(["data"]) == {}
-        await bed.runtime.close()
-
-    asyncio.run(main())
-
-
-def test_paths_that_are_left_out_may_shrink_during_a_backup(bed: ContainerBed) -> None:
-    async def main() -> None:
-        await bed.runtime.open()
-        place = bed.runtime.volumes.mountpoint(await bed.runtime.volumes.create(VolumeRecord("data")))
-        (place / "db").mkdir()
-        for name in ("app.db", "db/app.db", "db/app.db-wal", "db/upload"):
-            (place / name).write_bytes(b"x" * (4 << 20))
-        archive = bytearray()
-        async for piece in bed.runtime.volumes.back_up("data", ("db/app.db", "./db/app.db-wal", "db/none")):
-            archive += piece
-            os.truncate(place / "db/app.db-wal", max(0, (4 << 20) - len(archive) // 2))
-        with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-            assert tar.getnames() == [".", "./app.db", "./db", "./db/upload"]
         await bed.runtime.close()
 
     asyncio.run(main())
