@@ -77,6 +77,9 @@ class Backup(Struct, frozen=True):
 
     - `path`: where the task had mounted the volume.
     - `partial`: the files of a database were left out, because a dump has their data.
+    - `is_tree`: the snapshot has the files (`VOLUME_TREE`), and not an archive of them (`VOLUME_FILE`).
+    - `consistent`: each database in it is of one moment. Releases up to 0.8.0 did not see to that.
+    - `lacks_database`: a database could not be saved, and was left out.
     """
 
     id: str = ""
@@ -96,6 +99,9 @@ class Backup(Struct, frozen=True):
     task_id: str = ""
     marks: tuple[VolumeMark, ...] = ()
     keeps_through: int = 0
+    is_tree: bool = False
+    consistent: bool = False
+    lacks_database: bool = False
 
 
 class SeriesEntry(Struct, frozen=True):

@@ -71,7 +71,7 @@ class SeriesEntry(_message.Message):
     def __init__(self, name: _Optional[str] = ..., source: _Optional[_Union[_objects_pb2.BackupSource, _Mapping]] = ..., node: _Optional[str] = ..., backups: _Optional[_Iterable[_Union[Backup, _Mapping]]] = ..., damaged_repositories: _Optional[int] = ..., unreadable: _Optional[str] = ...) -> None: ...
 
 class Backup(_message.Message):
-    __slots__ = ("id", "at_ns", "size_bytes", "by_hand", "order", "generation", "protects", "database", "path", "partial", "beside", "repository", "covers", "warnings", "task_id", "marks", "keeps_through")
+    __slots__ = ("id", "at_ns", "size_bytes", "by_hand", "order", "generation", "protects", "database", "path", "partial", "beside", "repository", "covers", "warnings", "task_id", "marks", "keeps_through", "is_tree", "consistent", "lacks_database")
     ID_FIELD_NUMBER: _ClassVar[int]
     AT_NS_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -89,6 +89,9 @@ class Backup(_message.Message):
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     MARKS_FIELD_NUMBER: _ClassVar[int]
     KEEPS_THROUGH_FIELD_NUMBER: _ClassVar[int]
+    IS_TREE_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENT_FIELD_NUMBER: _ClassVar[int]
+    LACKS_DATABASE_FIELD_NUMBER: _ClassVar[int]
     id: str
     at_ns: int
     size_bytes: int
@@ -106,7 +109,10 @@ class Backup(_message.Message):
     task_id: str
     marks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeMark]
     keeps_through: int
-    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., by_hand: _Optional[bool] = ..., order: _Optional[int] = ..., generation: _Optional[str] = ..., protects: _Optional[_Iterable[_Union[Protection, _Mapping]]] = ..., database: _Optional[str] = ..., path: _Optional[str] = ..., partial: _Optional[bool] = ..., beside: _Optional[_Iterable[str]] = ..., repository: _Optional[int] = ..., covers: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., task_id: _Optional[str] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ..., keeps_through: _Optional[int] = ...) -> None: ...
+    is_tree: bool
+    consistent: bool
+    lacks_database: bool
+    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., by_hand: _Optional[bool] = ..., order: _Optional[int] = ..., generation: _Optional[str] = ..., protects: _Optional[_Iterable[_Union[Protection, _Mapping]]] = ..., database: _Optional[str] = ..., path: _Optional[str] = ..., partial: _Optional[bool] = ..., beside: _Optional[_Iterable[str]] = ..., repository: _Optional[int] = ..., covers: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., task_id: _Optional[str] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ..., keeps_through: _Optional[int] = ..., is_tree: _Optional[bool] = ..., consistent: _Optional[bool] = ..., lacks_database: _Optional[bool] = ...) -> None: ...
 
 class Protection(_message.Message):
     __slots__ = ("id", "until_ns", "cause")

@@ -180,7 +180,9 @@ class Catalog:
         for number in range(series.damaged_repositories + 1):
             found = await self._snapshots(series, number)
             whole = [
-                backup_of(each.id[:_ID_CHARS], each.at_ns, each.tags or (), number)
+                replace(
+                    backup_of(each.id[:_ID_CHARS], each.at_ns, each.tags or (), number), is_tree=each.is_tree
+                )
                 for each in found.snapshots
                 if WHOLE in each.facts
             ]
