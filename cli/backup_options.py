@@ -12,7 +12,8 @@ BACKUP_OPTIONS = (
         "Back up the named local volumes on this cron schedule, as in '30 2 * * * keep-daily=7 keep-weekly=4'. Also: "
         "keep-last, -hourly, -monthly and -yearly, zone=Europe/Berlin, time-limit=6h, shrink-guard=off, "
         "check-data=off, dump-covers=/PATH for the volumes that a dump replaces, and data=external for dumps of data "
-        "that outlives the task without a named volume. none disables backups.",
+        "that outlives the task without a named volume. default ends the service's own schedule, and "
+        "none disables backups. [default: the cluster's --volume-backup]",
     ),
     SingleOption(
         "--backup-database",

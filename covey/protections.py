@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from covey.backups.dumped_files import saved_mounts
 from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model.backup_schedules import DEFAULT, declines_backups, takes_default
 from covey.model.backups import policy_text
 from covey.model.networks import predefined
 from covey.model.objects import DeployedProtections, Revision
@@ -72,10 +73,15 @@ class ProtectingSetting:
             labels |= {option.label: source.labels[option.label]} if option.label in source.labels else {}
         return replace(spec, labels=labels)
 
+    def ending(self, pattern: str) -> str:
+        """Say how to end it: `pattern` with the word for that. Backups may also fall back to the cluster's schedule."""
+        return " or ".join(map(pattern.format, (DEFAULT, self.off) if self is BACKUPS else (self.off,)))
+
     def flags(self, spec: ServiceSpec) -> str:
         """Return the flags that give a service the setting of a spec."""
+        off = DEFAULT if self is BACKUPS and not declines_backups(spec) else self.off
         return " ".join(
-            f"--{option.name} {shlex.quote(self.text(value) if value else self.off)}"
+            f"--{option.name} {shlex.quote(self.text(value) if value else off)}"
             for option, value in zip(self.options, self.values(spec), strict=True)
         )
 
@@ -161,6 +167,8 @@ def with_protections_kept(back: Revision, current: Revision) -> Revision:
     if kept and misfit(with_protections(back.spec, current.spec, kept)):
         kept = [each for each in kept if not _goes_with_its_volumes(each, back.spec, current)]
     spec = with_protections(back.spec, current.spec, kept)
+    if declines_backups(spec) and takes_default(current.spec):
+        spec = BACKUPS.copied(current.spec, spec)  # nor does it end the default's backups
     if kept and (why := misfit(spec)):
         raise FailedPrecondition(
             f"a rollback keeps {nouns(kept)}, which revision {back.restores} cannot have ({why}); to go back all the "

@@ -8,11 +8,12 @@ import msgspec
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument, NotFound
+from covey.model.backup_schedules import NONE
 from covey.model.cluster_images import is_pinned_name
 from covey.model.specs import DnsConfig, HealthCheck, LogConfig, NodeSpec, PortConfig, ServiceSpec
 from covey.model.states import PublishMode, ServiceModeKind
 from covey.model.templates.secret_variables import follow_secret_label
-from covey.parse.labelled_options import LABELLED_OPTIONS, ROUTE, follow_labels
+from covey.parse.labelled_options import BACKUP, LABELLED_OPTIONS, ROUTE, follow_labels
 
 from .fields import CAPABILITIES, LISTS, MAPS, PORTS, SCALARS, ListField
 from .option_conflicts import check_conflicts
@@ -112,7 +113,7 @@ def _with_labelled_options(
     spec = follow_labels(replace(spec, labels=labels), labels_before)
     for option, text in flags.items():
         spec = option.put(spec, option.parse(text))
-    return spec
+    return replace(spec, no_backup=True) if flags.get(BACKUP, "").strip().lower() == NONE else spec
 
 
 def _with_security(spec: ServiceSpec, given: GivenOptions) -> ServiceSpec:

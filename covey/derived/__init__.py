@@ -7,6 +7,7 @@ The functions are pure. Managers, the gateway and commands share them. Other sub
 * `known_copies`: all copies of a volume's data, on nodes and in backups, the best first.
 * `copy_advice`: how to get data back, from that list.
 * `lost_data`: the slots that have data on a lost node, and its backups.
+* `default_backups`: the services that the default schedule leaves out.
 * `recovery_plan`: the steps of `covey node recover`, as the leader plans them.
 * `database_servers`: whether a task is a database server, and on which files; `server_programs`: those that are known.
 * `split_volumes`: databases and shared files that have separate copies on several nodes.

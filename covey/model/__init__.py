@@ -33,7 +33,7 @@ Begin with the first row. The other modules are pure functions and small types t
 | diagnosis | `diagnosis` |
 | volumes | `volumes`, `volume_states`, `volume_marks`, `binding_owners`, `volume_moves`, `standbys`, `project_data` |
 | tasks that wait for their data | `data_waits`, `data_reports` |
-| backups | `backups`, `chosen_backups` |
+| backups | `backups`, `backup_schedules`, `backup_coverage`, `chosen_backups` |
 | volumes of several tasks | `volume_sharing`, `database_files` |
 | where files are kept, and what a change does to them | `storage`, `risks`, `rewinds` |
 

@@ -61,6 +61,7 @@ class ProblemKind(StrEnum):
     PAUSED = "paused"
     BACKUP_DAMAGED = "backup-damaged"
     BACKUP_OVERDUE = "backup-overdue"
+    BACKUP_UNDECIDED = "backup-undecided"
     BACKUP_SHRUNK = "backup-shrunk"
     BACKUP_NEWER = "backup-newer"
     BACKUP_INCOMPLETE = "backup-incomplete"

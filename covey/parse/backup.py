@@ -3,6 +3,7 @@
 import posixpath
 
 from covey.errors import InvalidArgument
+from covey.model.backup_schedules import DEFAULT, NEVER, NONE
 from covey.model.quantity import duration_ns
 from covey.model.specs import BackupPolicy, Retention
 
@@ -15,8 +16,8 @@ _COUNT_DIGITS_MAX = 6
 
 
 def backup_policy(text: str) -> BackupPolicy | None:
-    """Parse the settings of backups; None for `none`. Managers check the times and the zone."""
-    if text.strip().lower() == "none":
+    """Parse the settings of backups; None for `none` and `default`. Managers check the times and the zone."""
+    if text.strip().lower() in (NONE, DEFAULT):
         return None
     times, settings = list[str](), dict[str, str]()
     for word in text.split():
@@ -30,7 +31,9 @@ def backup_policy(text: str) -> BackupPolicy | None:
         elif settings.setdefault(key, value) != value:
             raise InvalidArgument(f"{text!r} has {key} twice; give it once")
     if all("=" in word for word in times) or (when := schedule(" ".join(times))) is None:
-        raise InvalidArgument(f"{text!r} has no schedule; write it like '30 2 * * * keep-daily=7', or none")
+        raise InvalidArgument(
+            f"{text!r} has no schedule; write it like '30 2 * * * keep-daily=7', default or none"
+        )
     keep = Retention(*(_count(key, settings[key]) if key in settings else 0 for key in _KEEP))
     if settings.get("data", "external").lower() != "external":
         raise InvalidArgument(
@@ -48,6 +51,11 @@ def backup_policy(text: str) -> BackupPolicy | None:
         no_shrink_guard=_is_off("shrink-guard", settings),
         no_data_check=_is_off("check-data", settings),
     )
+
+
+def cluster_setting(text: str, default: BackupPolicy) -> BackupPolicy:
+    """Parse a schedule that is a setting of the cluster."""
+    return backup_policy(text) or (NEVER if text.strip().lower() == NONE else default)
 
 
 def _is_off(key: str, settings: dict[str, str]) -> bool:

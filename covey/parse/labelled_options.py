@@ -157,7 +157,9 @@ TIME_LIMIT: Final = LabelledOption(
 UNHEALTHY_ACTION: Final = LabelledOption("unhealthy-action", _unhealthy_action, _put_unhealthy_action)
 ALLOW_FROM: Final = LabelledOption("allow-from", allow_list, _put_allow_list)
 ROUTE_LOGIN: Final = LabelledOption("route-login", login_name, _put_login)
-BACKUP: Final = LabelledOption("backup", backup_policy, lambda spec, value: replace(spec, backup=value))
+BACKUP: Final = LabelledOption(
+    "backup", backup_policy, lambda spec, value: replace(spec, backup=value, no_backup=False)
+)
 BACKUP_COMMAND: Final = LabelledOption(
     "backup-command", _backup_command, lambda spec, text: replace(spec, backup_command=text or "")
 )

@@ -3,7 +3,7 @@
 * `listing`: `find_problems` calls every finder, links consequences to their causes, and sorts.
 * `facts`: what finders read. The store of a manager and the tables of a dashboard both provide it.
 * `backups`, `managers`, `nodes`, `services`, `service_data`, `routes`, `stored_data`, `copies`, `unattached`,
-  `standbys`, `pause`,
+  `standbys`, `pause`, `unsaved_volumes`,
   `notifications`: the finders.
   `manager_facts` is what a manager knows of the others, and `failures` says which failed tasks still count.
 * `releases`: the one piece of advice for the problems of a failed release, and which of them its rollback ends.

@@ -23,6 +23,7 @@ from . import (
     standbys,
     stored_data,
     unattached,
+    unsaved_volumes,
 )
 from .facts import Finder, ProblemFacts
 from .releases import with_stack_remedies
@@ -67,6 +68,7 @@ FINDERS: tuple[Finder, ...] = (
     stored_data.vanished_volumes,
     backups.without_series,
     backups.unloaded_dumps,
+    unsaved_volumes.without_decision,
     standbys.of_standbys,
     standbys.small_disks,
 )

@@ -2,7 +2,9 @@
 
 * `destination`: the secret that names the destination, and the checks that guard it.
 * `sources`: finds what is to be saved (`BackupItem`): bound volumes, dumps, and the cluster's state and images.
-* `planner`: keeps a `BackupSeries` for each such item, begins attempts to save it, and records how they end.
+* `schedules`: chooses among the items, by the schedules of services and the defaults. `coverage` lists the result.
+* `recovery_basis`: notices changes after which the cluster's state is saved ahead of its schedule.
+* `planner`: keeps a `BackupSeries` for each chosen item, begins attempts to save it, and records how they end.
 * `stamps`: notices backups that the store does not know, because it has gone back in time with its disk.
 * `known_series`: corrects the destination's list of series by what the store knows, such as backups that are missing.
 * `restore_target`: the slot and the node that get a restore.
@@ -14,6 +16,7 @@
 Invariants:
 
 * A volume is saved only while a slot is bound to it, it is ready, and no dump is being loaded into it.
+* A volume is saved once, unless several services that write to it have schedules of their own.
 * While the cluster is paused, as after its restore, nothing is written to the destination or removed there.
 * A series is of one volume id, and a node saves no directory with another id or generation, or with a lower stamp. So
   old data enters a series only by a restore, or if the store has gone back too. Then earlier backups are protected.

@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from covey.backups.destination import Repository, read_destination
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument
+from covey.model.backup_schedules import CLUSTER_DEFAULT, DEFAULTS_SINCE, NEVER, VOLUME_DEFAULT
 from covey.model.cluster.pause import RESUME_COMMAND
 from covey.model.names import listed
 from covey.model.objects import BackupSettings, Cluster, FileContent, StoredFile, content_id
@@ -13,7 +14,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import View
 
-from .sources import services_with_backups
+from .schedules import services_with_own_schedule
 
 
 def settings_of(view: View) -> BackupSettings:
@@ -73,41 +74,53 @@ def set_destination(draft: Draft, secret: StoredFile, checked: Repository) -> No
     """Make the destination that a secret names the cluster's destination.
 
     `checked` is the destination that the caller has tested. Raises `Conflict` if the secret no longer names it.
+    A cluster's first destination begins the backups of its volumes, unless somebody has chosen otherwise.
     """
     present = draft.get(StoredFile, secret.id)
     if present is None or destination_in(present, secret_data(draft, present)) != checked:
         raise Conflict(f"secret {secret.spec.name} was changed in the meantime; repeat the command")
     draft.touch(present)  # conflicts with a transaction that gives the secret to a service
     cluster = get_cluster(draft)
+    if not cluster.backups.secret_id and cluster.spec.volume_backup is None:
+        cluster = replace(cluster, spec=replace(cluster.spec, volume_backup=VOLUME_DEFAULT))
     draft.put(replace(cluster, backups=replace(cluster.backups, secret_id=secret.id, address=checked.shown)))
 
 
 def clear_destination(draft: Draft) -> None:
-    """Leave the cluster without a destination. The backups stay there."""
+    """Leave the cluster without a destination, and so without its default schedules. The backups stay there."""
     destination_secret(draft)  # raises if there is no destination
-    if names := sorted(service.name for service, _ in services_with_backups(draft)):
+    if names := sorted(each.name for each in services_with_own_schedule(draft)):
         raise FailedPrecondition(
-            f"the destination is in use by {listed(names)}; disable their backups first: covey "
-            "service update --backup none SERVICE"
+            f"the destination is in use by {listed(names)}; end their own schedules first: covey "
+            "service update --backup default SERVICE"
         )
     cluster = get_cluster(draft)
-    if cluster.spec.backup is not None:
+    if cluster.spec.backup not in (None, NEVER, CLUSTER_DEFAULT):
         raise FailedPrecondition(
-            "the destination is in use by the cluster itself; disable its backups first: covey "
-            "cluster update --backup none"
+            "the destination is in use by the cluster itself; end its own schedule first: covey "
+            "cluster update --backup default"
         )
     draft.put(replace(cluster, backups=replace(cluster.backups, secret_id="", address="")))
 
 
-def with_backup_setting(view: View, spec: ClusterSpec, present: ClusterSpec) -> ClusterSpec:
-    """Check the schedule of the cluster's own backups in an update of its settings, and return what to store.
+def with_backup_settings(view: View, spec: ClusterSpec, present: Cluster) -> ClusterSpec:
+    """Check the schedules in an update of the cluster's settings, and return what to store. With None, one stays."""
+    own, of_volumes = spec.backup or present.spec.backup, spec.volume_backup or present.spec.volume_backup
+    if of_volumes is not None and of_volumes not in (present.spec.volume_backup, NEVER):
+        _check_default(of_volumes)
+    if own == CLUSTER_DEFAULT and present.feature_level >= DEFAULTS_SINCE:
+        own = None
+    elif own == NEVER:  # the last release would take it for a schedule
+        own = NEVER if present.feature_level >= DEFAULTS_SINCE else None
+    elif own is not None and own != present.spec.backup:
+        check_times("backup", own.schedule)
+        destination_secret(view)  # raises if there is no destination
+    return replace(spec, backup=own, volume_backup=of_volumes)
 
-    If `spec.backup` is None, the `present` setting stays. An empty `BackupPolicy` turns the backups off.
-    """
-    if spec.backup is None or spec.backup == present.backup:
-        return replace(spec, backup=present.backup)
-    if spec.backup == BackupPolicy():
-        return replace(spec, backup=None)
-    check_times("backup", spec.backup.schedule)
-    destination_secret(view)  # raises if there is no destination
-    return spec
+
+def _check_default(policy: BackupPolicy) -> None:
+    check_times("volume-backup", policy.schedule)
+    if policy.dump_covers or policy.external_data:
+        raise InvalidArgument(
+            "volume-backup: dump-covers and data=external describe one service; give them in its --backup"
+        )

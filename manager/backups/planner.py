@@ -8,12 +8,12 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import FailedPrecondition
+from covey.model.backup_schedules import cluster_policy
 from covey.model.backups import (
     ONLY_SERVICES,
     Backup,
     attempt_limit_ns,
     has_dump,
-    series_name,
     slot_name,
     unloaded_text,
 )
@@ -31,7 +31,7 @@ from covey.model.objects import (
 )
 from covey.model.services.schedules import due_ns, following, past_due
 from covey.model.services.serving import is_healthy
-from covey.model.specs import BackupPolicy, ServiceSpec
+from covey.model.specs import BackupPolicy
 from covey.model.states import NodeState, VolumeState
 from covey.model.updates.stable_revision import stable_revision
 from covey.statemachine.backoff import doubled
@@ -42,12 +42,16 @@ from manager.volumes import records
 from manager.volumes.restores import is_restoring
 from manager.volumes.upgrade import VOLUMES_SINCE, is_migrated
 
+from .coverage import why_unscheduled
 from .destination import check_not_paused, destination_secret
 from .known_series import end_series, forget_oldest_series
-from .sources import BackupItem, cluster_items, is_doubtful, items_of, services_with_backups
+from .recovery_basis import basis_of, follows_changes
+from .schedules import ScheduledItem, own_items, service_items
+from .sources import BackupItem, is_doubtful
 from .stamps import find_gone_back, next_marks, with_first_stamps, with_stamps
 
 _CHECK_RETRY_MS = 3_600_000
+_LOOK_MS = 20_000  # between two looks for changes that a recovery needs; the second that finds one makes a backup due
 _UNCONFIRMED_MS = 30_000  # a backup waits so long for the node to confirm a new volume, and then fails
 _UNREADY = {
     VolumeState.NEW: "has not been created yet",
@@ -90,6 +94,8 @@ class BackupPlanner:
         # When checks began, by series and its `restore_error`. So damage that a restore meets is checked without delay.
         self._checked_at_ms = dict[tuple[str, str], int]()
         self._items: Mapping[str, BackupItem] = {}
+        self._look_at_ms = 0
+        self._changed = set[str]()  # the cluster's own series that lacked a change at the last look
 
     def plan(
         self, draft: Draft, busy: Mapping[str, BackupItem | None], now_ms: int, now_ns: int
@@ -102,9 +108,10 @@ class BackupPlanner:
         cluster = find_cluster(draft)
         if cluster is None:
             return []
-        items = _update_series(draft, cluster, cluster_items(draft, cluster), now_ns)
-        for service, spec in services_with_backups(draft):
-            items |= _update_service_series(draft, cluster, service, spec, now_ns)
+        own = _update_series(draft, cluster, own_items(draft, cluster), now_ns)
+        items = own | _update_series(draft, cluster, service_items(draft, cluster), now_ns)
+        if cluster.volumes_migrated and not cluster.is_paused:
+            self._follow_changes(draft, own, now_ms, now_ns)
         for series in list(draft.all(BackupSeries)):
             is_saved = busy.get(series.id) is not None  # that backup has yet to be recorded
             if series.id not in items and not (is_saved or _is_being_loaded(draft, series)):
@@ -121,6 +128,23 @@ class BackupPlanner:
         self._items = items
         may_begin = cluster.backups.secret_id and not cluster.is_paused
         return self._begin_due(draft, items, busy, now_ms, now_ns) if may_begin else []
+
+    def _follow_changes(self, draft: Draft, own: Mapping[str, BackupItem], now_ms: int, now_ns: int) -> None:
+        """Make the cluster's own series due: a new one at once, and the others soon after a change that they lack."""
+        looks = now_ms >= self._look_at_ms
+        if looks:
+            self._look_at_ms = now_ms + _LOOK_MS
+        for name, item in own.items():
+            series = draft.get(BackupSeries, name)
+            assert series is not None, "it was just updated"
+            assert item.spec.backup is not None, "it has backups"
+            if series.owed_ns or series.ends_by_ns or not follows_changes(item.spec.backup):
+                self._changed.discard(name)
+            elif not series.good_id or (looks and name in self._changed):
+                draft.put(replace(series, owed_ns=now_ns))
+                self._changed.discard(name)
+            elif looks and series.basis != basis_of(draft, item.source):
+                self._changed.add(name)
 
     def _begin_due(
         self,
@@ -147,6 +171,7 @@ class BackupPlanner:
             taken.add(item.source)
             assert item.spec.backup is not None, "it has backups"
             ends_by_ns = now_ns + attempt_limit_ns(item.spec.backup)
+            series = series if item.source.service else replace(series, basis=basis_of(draft, item.source))
             draft.put(
                 series := replace(series, attempts=series.attempts + 1, ends_by_ns=min(ends_by_ns, 2**63 - 1))
             )
@@ -223,19 +248,12 @@ def _has_passed(since_ns: int, period_s: int, now_ns: int) -> bool:
     return not since_ns or abs(now_ns - since_ns) >= period_s * 10**9
 
 
-def _update_service_series(
-    draft: Draft, cluster: Cluster, service: Service, spec: ServiceSpec, now_ns: int
-) -> dict[str, BackupItem]:
-    return _update_series(draft, cluster, items_of(draft, service, spec), now_ns, stopped=service.stopped)
-
-
 def _update_series(
-    draft: Draft, cluster: Cluster, items: Iterable[BackupItem], now_ns: int, *, stopped: bool = False
+    draft: Draft, cluster: Cluster, items: Mapping[str, ScheduledItem], now_ns: int
 ) -> dict[str, BackupItem]:
     """Create or update the series of each item, note what has become due, and return the items by series."""
-    by_series = {series_name(cluster.id, each.source): each for each in items}
-    for name, item in by_series.items():
-        spec = item.spec
+    for name, scheduled in items.items():
+        item, spec, stopped = scheduled.item, scheduled.item.spec, scheduled.is_stopped
         assert spec.backup is not None, "it has backups"
         before = draft.get(BackupSeries, name)
         series = replace(before or _new_series(draft, name, item.source), node_id=item.node_id)
@@ -253,7 +271,7 @@ def _update_series(
             times, owed_ns = past_due(times, spec.backup.schedule, now_ns), owed_ns or due
         if (series := replace(series, schedule=times, owed_ns=owed_ns)) != before:
             draft.put(series)
-    return by_series
+    return {name: each.item for name, each in items.items()}
 
 
 def _without_backups(series: BackupSeries) -> BackupSeries:
@@ -441,12 +459,11 @@ def request_backups(draft: Draft, service: Service, now_ns: int) -> list[BackupS
         raise FailedPrecondition(f"cannot back up {service.name}: {ONLY_SERVICES}")
     destination_secret(draft)
     check_not_paused(draft, "making backups")
-    if spec.backup is None:
-        raise FailedPrecondition(
-            f"service {service.name} has no scheduled backups; add them: covey service update "
-            f"--backup '@daily keep-daily=7' {service.name}"
-        )
-    if not (asked := _ask(draft, _update_service_series(draft, cluster, service, spec, now_ns))):
+    items = service_items(draft, cluster)
+    items = {name: e for name, e in items.items() if any(each.id == service.id for each in e.services)}
+    if not (asked := _ask(draft, _update_series(draft, cluster, items, now_ns))):
+        if why := why_unscheduled(draft, cluster, service, spec):
+            raise FailedPrecondition(f"service {service.name} has no scheduled backups: {why}")
         if service.unloaded:
             raise FailedPrecondition(unloaded_text(service.name))
         raise FailedPrecondition(
@@ -461,12 +478,11 @@ def request_cluster_backups(draft: Draft, now_ns: int) -> list[BackupSeries]:
     destination_secret(draft)
     check_not_paused(draft, "making backups")
     cluster = get_cluster(draft)
-    if cluster.spec.backup is None:
+    if cluster_policy(cluster) is None:
         raise FailedPrecondition(
-            "the cluster has no scheduled backups of its own; add them: covey cluster update "
-            "--backup '@hourly keep-daily=7'"
+            "the cluster has no scheduled backups of its own; add them: covey cluster update --backup default"
         )
-    return _ask(draft, _update_series(draft, cluster, cluster_items(draft, cluster), now_ns))
+    return _ask(draft, _update_series(draft, cluster, own_items(draft, cluster), now_ns))
 
 
 def _ask(draft: Draft, names: Iterable[str]) -> list[BackupSeries]:

@@ -13,7 +13,7 @@ from covey.model.specs import ClusterSpec, DataWait, RouteSettings
 from covey.validation.errors import check_bounds, check_labels, invalid
 from covey.validation.routes import check_route_settings
 from manager.allocator.routes import check_proxy_ports
-from manager.backups.destination import with_backup_setting
+from manager.backups.destination import with_backup_settings
 from manager.group.bootstrap.epoch import next_epoch
 from manager.notifications.receivers import with_notify_settings
 from manager.store.draft import Draft
@@ -89,7 +89,7 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     if spec.refuse_risky_changes is None:
         spec = replace(spec, refuse_risky_changes=present.spec.refuse_risky_changes)
     spec = with_notify_settings(draft, spec, present.spec)
-    spec = with_backup_setting(draft, spec, present.spec)
+    spec = with_backup_settings(draft, spec, present)
     changed = replace(present, spec=spec, unlock_keys=keys)
     draft.touch(changed)  # also an update without changes raises the version, as with Docker
     return changed

@@ -6,6 +6,7 @@ A new index is one constant here and one line per kind in `KEYS`.
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
+from covey.model.backups import has_dump
 from covey.model.binding_owners import services_of
 from covey.model.cluster_images import cluster_image_of
 from covey.model.networks.fixed_addresses import fixed_numbers
@@ -28,6 +29,7 @@ from covey.model.objects import (
 from covey.model.released_texts import firewall_problems
 from covey.model.specs import PortConfig, files_of
 from covey.model.states import FileKind, VolumeState
+from covey.model.volumes import writes_files
 
 from .kinds import ObjectKind, T
 
@@ -75,6 +77,7 @@ BY_FIREWALL = Index("firewall")  # True: the nodes that report a problem with th
 BY_INGRESS = Index("ingress")  # True finds the ingress network, and those before it that are being removed
 BY_ROUTED = Index("routed")  # True finds the revisions that have routes
 BY_BACKUP = Index("backup")  # True finds the revisions that have backups
+BY_DATA = Index("data")  # True finds the revisions that write files, or have a dump
 BY_STANDBY = Index(
     "standby"
 )  # True finds the volumes that have a standby, and the revisions that ask for one
@@ -107,6 +110,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_ADDRESS: lambda revision: tuple(fixed_numbers(revision.spec).items()),
         BY_ROUTED: lambda revision: revision.spec.endpoint.routes and (True,),
         BY_BACKUP: lambda revision: () if revision.spec.backup is None else (True,),
+        BY_DATA: lambda revision: (True,) if writes_files(revision.spec) or has_dump(revision.spec) else (),
         BY_STANDBY: lambda revision: (True,) if revision.spec.standby_ns else (),
         BY_ROUTE: lambda revision: {route.host for route in revision.spec.endpoint.routes},
         BY_LOGIN: lambda revision: (

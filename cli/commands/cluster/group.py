@@ -26,13 +26,14 @@ from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.errors import InvalidArgument
 from covey.feature_level import FEATURE_LEVEL, STRICT_REVISIONS
+from covey.model.backup_schedules import CLUSTER_DEFAULT, NEVER, VOLUME_DEFAULT, cluster_policy, volume_policy
 from covey.model.backups import policy_text
 from covey.model.cluster.pause import pause_words
 from covey.model.objects import AuditSummary, Cluster
 from covey.model.quantity import age, duration_ns, duration_text, elapsed_text, wait_text
 from covey.model.routing.routes import proxy_protocol_subnets, route_settings
 from covey.model.specs import BackupPolicy, DataWait, ProxyProtocol, RouteSettings
-from covey.parse.backup import backup_policy
+from covey.parse.backup import cluster_setting
 from covey.parse.data_wait import cluster_wait
 from covey.parse.routes import trusted_proxies
 from covey.wording import text
@@ -141,9 +142,15 @@ def status(host: Host, form: str | ListTemplate) -> int:
 )
 @click.option(
     "--backup",
-    type=ParsedType("settings", lambda text: backup_policy(text) or BackupPolicy()),
-    help="Back up the cluster's state and images on this cron schedule, as in '@hourly keep-daily=7'. Takes "
-    "the same settings as a service's --backup. none disables backups.",
+    type=ParsedType("settings", lambda text: cluster_setting(text, CLUSTER_DEFAULT)),
+    help="When the cluster's state and images are backed up: settings as for a service's --backup, default or none. "
+    f"[default: {policy_text(CLUSTER_DEFAULT)}]",
+)
+@click.option(
+    "--volume-backup",
+    type=ParsedType("settings", lambda text: cluster_setting(text, VOLUME_DEFAULT)),
+    help="When the services without a --backup are backed up: settings as for that, default or none. "
+    f"[default: {policy_text(VOLUME_DEFAULT)}]",
 )
 @click.option("--route-http-port", type=_PORT, help="Port on which nodes serve routes by HTTP. [default: 80]")
 @click.option(
@@ -192,7 +199,9 @@ def update(host: Host, /, **options: Any) -> None:
                 if chosen:
                     await manager.update_cluster(found.meta.version, spec)
                 if chosen.get("refuse_risky_changes") is False:
-                    await _warn_of_older_managers(manager)
+                    await _warn_of_older_managers(manager, "--risky-changes warn", "refuse risky changes")
+                if chosen.get("backup") == NEVER:
+                    await _warn_of_older_managers(manager, "--backup none", "save the cluster's state")
                 if spec.autolock is False:
                     await wait_autolock_applied(host)
                 return replace(found, spec=spec)
@@ -212,12 +221,12 @@ def update(host: Host, /, **options: Any) -> None:
         run(show_key)
 
 
-async def _warn_of_older_managers(manager: ClusterClient) -> None:
-    """A leader of the last release forgets `warn` whenever it changes the settings, since that is its default."""
+async def _warn_of_older_managers(manager: ClusterClient, setting: str, otherwise: str) -> None:
+    """A leader of the last release forgets a `setting` that is its default."""
     if (await manager.cluster()).feature_level < FEATURE_LEVEL:
         print_warnings(
             [
-                "managers of the last release do not store --risky-changes warn, and upgraded ones refuse risky changes "
+                f"managers of the last release do not store {setting}, and upgraded ones {otherwise} "
                 "without it; repeat this command once all managers are upgraded"
             ]
         )
@@ -245,6 +254,14 @@ def accept_loss(host: Host) -> None:
     )
 
 
+def _backups_text(found: Cluster, policy: BackupPolicy | None, stated: BackupPolicy | None) -> str:
+    if policy is not None:
+        return policy_text(policy)
+    if stated == NEVER:
+        return "off"
+    return "off, until you choose" if found.backups.secret_id else "off, until there is a destination"
+
+
 def _print_settings(found: Cluster) -> None:
     spec = found.spec
     history = spec.task_history_per_slot
@@ -260,7 +277,8 @@ def _print_settings(found: Cluster) -> None:
     echo(f"Ingress network: {'closed' if spec.closed_ingress else 'open'}")
     echo(f"Confinement of new tasks: {_confinement_text(found)}")
     echo(f"Notifications: {_notifications_text(found)}")
-    echo(f"Backups of the cluster: {policy_text(spec.backup) if spec.backup and spec.backup.cron else 'off'}")
+    echo(f"Backups of the cluster: {_backups_text(found, cluster_policy(found), spec.backup)}")
+    echo(f"Backups of volumes: {_backups_text(found, volume_policy(found), spec.volume_backup)}")
     after_ns = spec.rebalance_after_ns
     echo(
         f"Rebalancing: {f'once a node has been healthy for {duration_text(after_ns)}' if after_ns else 'off'}"

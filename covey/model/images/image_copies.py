@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 from covey import limits
+from covey.model.backup_schedules import cluster_policy
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, ClusterImage, Node
 from covey.model.states import NodeState
@@ -41,7 +42,7 @@ def shortage_words(view: StoredObjects, image: ClusterImage) -> tuple[str, str]:
         )
         return f"image {image.title} has only one copy available, on {up[0]}", remedy
     again = "load it again (`covey image load`, or `covey build`)"
-    if any(cluster.spec.backup is not None for cluster in view.all(Cluster)):
+    if any(cluster_policy(cluster) for cluster in view.all(Cluster)):
         again = f"restore it (`covey backup restore cluster.images`), or {again}"
     if down:
         return (

@@ -3,13 +3,14 @@
 from collections.abc import Iterable, Iterator
 
 from covey.backups.dumped_files import dumped_mounts, saved_mounts
+from covey.model.backup_schedules import declines_backups, with_schedule
 from covey.model.backups import has_dump
 from covey.model.names import listed
-from covey.model.objects import Volume
+from covey.model.objects import Cluster, Volume
 from covey.model.project_data import anonymous_targets
 from covey.model.specs import Mount, ServiceSpec
 from manager.backups.destination import settings_of
-from manager.store.lookup import name_of_node
+from manager.store.lookup import find_cluster, name_of_node
 from manager.store.view import BY_VOLUME, View
 
 
@@ -18,7 +19,7 @@ def backup_warnings(
 ) -> list[str]:
     """Say what a new spec does not save. `image_volumes` only count if `has_new_backups`."""
     if spec.backup is None:
-        return []
+        return _unscheduled_dump(view, spec, before)
     warnings = list[str]()
     if has_new_backups(spec, before):
         texts = [
@@ -31,6 +32,23 @@ def backup_warnings(
             "backup: nothing is saved until the cluster has a destination: covey backup destination SECRET"
         )
     return warnings
+
+
+def _unscheduled_dump(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Warn of a way to dump that no schedule uses. One beside `none` is only named when that begins."""
+    cluster = find_cluster(view) or Cluster()
+    scheduled = with_schedule(cluster, spec)
+    if not has_dump(spec) or (scheduled.backup is not None and has_dump(scheduled)):
+        return []
+    if before is not None and has_dump(before) and declines_backups(before) and declines_backups(spec):
+        return []
+    label = "backup-database" if spec.backup_database else "backup-command"
+    if spec.mode.kind.job:
+        return [f"backup: {label} has no effect, since a dump needs a task that keeps running"]
+    remedy = (
+        "add --backup" if cluster.backups.secret_id else "set a destination: covey backup destination SECRET"
+    )
+    return [f"backup: {label} makes no backups without a schedule; {remedy}"]
 
 
 def has_new_backups(spec: ServiceSpec, before: ServiceSpec | None) -> bool:

@@ -71,7 +71,7 @@ def keep_in_deploy(view: View, wanted: ServiceSpec, current: Revision) -> KeptPr
     if ended:
         raise FailedPrecondition(
             f"it would lose {nouns(ended)}, which the files no longer have; put that back, or end it in words: "
-            + ", ".join(f"`{each.options[0].key}: {each.off}`" for each in ended)
+            + ", ".join(each.ending(f"`{each.options[0].key}: {{}}`") for each in ended)
         )
     owner = current.spec.task.network_of
     if owner != wanted.task.network_of and has_owner_by_hand(current, history_of(view, current.service_id)):
@@ -101,7 +101,7 @@ def keep_in_docker_update(sent: ServiceSpec, current: Revision) -> KeptProtectio
     has = current.spec
     present = [each for each in differing(sent, has) if each.is_set(has)]
     if ended := [each for each in present if each is not DUMP and not each.statement(sent)]:
-        labels = ", ".join(f"{each.options[0].label}={each.off}" for each in ended)
+        labels = ", ".join(each.ending(f"{each.options[0].label}={{}}") for each in ended)
         raise FailedPrecondition(
             f"service {sent.name} would lose {nouns(ended)}; keep the label, or end that in words, with the "
             f"service label {labels}"
@@ -221,5 +221,5 @@ def _move_text(taker: str, taken: Sequence[str], loser: str, protection: Protect
     key = protection.options[0].key
     return (
         f"service {taker}: it would take {listed(taken)} from {loser}, but not its {protection.noun}; give it "
-        f"`{key}` too, or end that in words: `{key}: {protection.off}`"
+        f"`{key}` too, or end that in words: {protection.ending(f'`{key}: {{}}`')}"
     )

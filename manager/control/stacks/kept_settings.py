@@ -18,6 +18,7 @@ from covey.model.services.autoscaling import scales_itself, with_replicas
 from covey.model.specs import Mount, PortConfig, ServiceSpec
 from covey.option import DeclaredField, Option, fields_of
 from covey.parse.labelled_options import DRAIN_TIME
+from covey.protections import BACKUPS
 
 S = TypeVar("S", bound=Struct)
 
@@ -34,6 +35,8 @@ def with_kept_settings(wanted: ServiceSpec, present: ServiceSpec) -> ServiceSpec
         wanted = DRAIN_TIME.put(wanted, DRAIN_TIME.labelled(wanted.labels))
     else:
         wanted = DRAIN_TIME.put(wanted, present.endpoint.drain_ns)
+    if BACKUPS.statement(wanted):  # the files have the last word on `--backup none`
+        present = replace(present, no_backup=False)
     return _merged(wanted, present, fields_of(ServiceSpec, _is_kept))
 
 

@@ -59,7 +59,7 @@ def restored_content(
     """
     upgraded = migrated([*(item for item in objects if not isinstance(item, Cluster)), cluster])
     cluster = next(item for item in upgraded if isinstance(item, Cluster))
-    kept = with_restored_backups([item for item in upgraded if item is not cluster])
+    kept = with_restored_backups(cluster, [item for item in upgraded if item is not cluster])
     nodes = [sole_manager(item, node_id) for item in kept if isinstance(item, Node)]
     if node_id not in {node.id for node in nodes}:
         nodes.append(

@@ -15,6 +15,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import errors, limits
+from covey.model.backup_schedules import NEVER
 from covey.model.data_waits import awaits_data
 from covey.model.objects import BackupSeries, BackupSettings, Binding, Cluster, Node, Service, Task
 from covey.model.specs import StoredFileSpec
@@ -119,7 +120,9 @@ class CopiesWorld(StandbysWorld):
 
     def _create_services(self, draft: Draft) -> None:
         secret = create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 1)
-        draft.put(replace(next(iter(draft.all(Cluster))), backups=BackupSettings(secret.id, ADDRESS)))
+        cluster = next(iter(draft.all(Cluster)))
+        spec = replace(cluster.spec, backup=NEVER, volume_backup=NEVER)
+        draft.put(replace(cluster, spec=spec, backups=BackupSettings(secret.id, ADDRESS)))
 
     async def _play(self) -> None:
         await self.calm()

@@ -12,6 +12,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.model.assignments import VolumeReport
+from covey.model.backup_schedules import NEVER
 from covey.model.data_waits import awaits_data
 from covey.model.objects import (
     BackupSeries,
@@ -190,7 +191,9 @@ class OperatorWorld(World):
         cluster = next(iter(draft.all(Cluster)))
         destination = create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 1)
         settings = BackupSettings(destination.id, ADDRESS)
-        draft.put(replace(cluster, backups=settings))
+        draft.put(
+            replace(cluster, backups=settings, spec=replace(cluster.spec, backup=NEVER, volume_backup=NEVER))
+        )
         draft.put(Network(id=NETWORKS[1], spec=NetworkSpec(name="b")))
         if self.operator.fixes_addresses:
             addresses.prepare(draft)

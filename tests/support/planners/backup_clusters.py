@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup, choose_backups
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
+from covey.model.backup_schedules import NEVER
 from covey.model.backups import Backup, SeriesEntry
 from covey.model.cluster.bootstrap import ClusterContent
 from covey.model.objects import (
@@ -43,7 +44,7 @@ from manager.control.node_recovery import plan_recovery
 from manager.control.nodes import remove_node
 from manager.control.services.changes import start_service
 from manager.group.bootstrap.content import restored_content
-from manager.store.lookup import find_service
+from manager.store.lookup import find_service, get_cluster
 from manager.store.tables import Tables
 from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.moving_cluster import MovingCluster
@@ -55,7 +56,7 @@ FINISH = Advice(AdviceKind.RESTORE_BACKUP, source="again")
 
 
 class BackupCluster(MovingCluster):
-    """The test ends each attempt itself."""
+    """It has no default schedules. The test ends each attempt itself."""
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
@@ -64,7 +65,8 @@ class BackupCluster(MovingCluster):
         secret = self.call(
             lambda draft: create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 0)
         )
-        self.set_cluster(backups=BackupSettings(secret.id, "s3:there"))
+        spec = replace(get_cluster(self.tables).spec, backup=NEVER, volume_backup=NEVER)
+        self.set_cluster(backups=BackupSettings(secret.id, "s3:there"), spec=spec)
 
     def deploy_separate(self, replicas: int) -> str:
         """Create the service `db`, each of whose replicas has its own volume `data`."""

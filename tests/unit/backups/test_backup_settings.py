@@ -48,7 +48,8 @@ def test_flags_and_labels_set_and_remove_backups() -> None:
         DB, {"label_add": [("covey.backup", text), ("covey.backup-command", "pg_dumpall")]}
     )
     assert replace(labelled, labels={}) == spec
-    assert update_spec(spec, {"backup": "None", "backup_command": "none"}) == DB
+    assert update_spec(spec, {"backup": "None", "backup_command": "none"}) == replace(DB, no_backup=True)
+    assert update_spec(replace(spec, no_backup=True), {"backup": "default", "backup_command": "none"}) == DB
     assert like(spec, mounts=True) == like(DB, mounts=True)
 
 

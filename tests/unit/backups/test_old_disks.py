@@ -209,7 +209,7 @@ async def test_a_series_of_the_last_release_goes_on_and_names_its_volume_only_af
         sent.append(request)
         yield NodeCallResponse(saved_backup=SavedBackup(snapshot_id="bb"))
 
-    (attempt,) = BackupPlanner().plan(draft, {}, 0, 10**18)
+    (attempt,) = (each for each in BackupPlanner().plan(draft, {}, 0, 10**18) if each.item.source == source)
     assert (attempt.series.good_id, attempt.obstacle, attempt.item.generation) == ("aa", "", "7")
     attempt = stamp_attempt(draft, attempt, [], 10**18)
     await Attempts(draft, None, call_node, None)._write_on_node(attempt, SaveBackup())

@@ -54,6 +54,7 @@ SPEC = ServiceSpec(
     standby_ns=10**10,
     error_limit=ErrorLimit(5, 10**11),
     backup=backup_policy("0 3 * * * keep-daily=7 dump-covers=/db shrink-guard=off check-data=off"),
+    no_backup=True,
     backup_command="pg_dumpall",
     backup_database="postgres",
 )

@@ -14,6 +14,7 @@ from covey.docker_json import service_spec
 from covey.docker_json.parse.services import updated_service
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
+from covey.model.backup_schedules import declines_backups, takes_default
 from covey.model.objects import Cluster, Revision
 from covey.model.placement.sidecars import with_owner
 from covey.model.specs import ServiceSpec, StoredFileSpec
@@ -54,7 +55,7 @@ class Setting(NamedTuple):
     def is_in(self, spec: ServiceSpec, text: str) -> bool:
         option = option_like(self.name)
         assert option is not None
-        return option.put(spec, option.parse(text)) == spec
+        return option.put(spec, option.parse(text)) == replace(spec, no_backup=False)
 
 
 LIST = Setting("allow-from", "192.0.2.7", "192.0.2.0/24", "198.51.100.0/24", "any")
@@ -181,7 +182,7 @@ async def test_the_files_end_it_only_in_words(shop: Shop, setting: Setting, by_l
         with pytest.raises(FailedPrecondition, match="which the files no longer have") as refused:
             await shop.deploy(files("user: nobody"), plan=plan)
     assert setting.is_in(shop.spec, setting.first)
-    words = re.findall("`(.*)`", str(refused.value))[0]
+    words = re.findall("`(.*?)`", str(refused.value))[-1]
     await shop.deploy(files(f"deploy: {{labels: {setting.label(setting.off)}}}" if by_label else words))
     assert setting.is_in(shop.spec, setting.off)
     await shop.deploy(files())
@@ -481,3 +482,38 @@ async def test_a_rollback_keeps_an_owner_of_the_files_if_it_may_be_a_vpn(
     await shop.deploy(only("user: nobody", "network_mode: service:vpn", vpn))
     await shop.roll_back_by(door)
     assert (shop.spec.task.network_of, shop.spec.task.container.user) == ("shop_vpn" * is_vpn, "")
+
+
+async def test_backup_none_stays_until_somebody_says_otherwise(shop: Shop) -> None:
+    await shop.deploy(files())
+    await shop.flag("backup", "none")
+    await shop.deploy(files("user: nobody"))
+    await shop.docker_deploy({})
+    assert declines_backups(shop.spec)
+    await shop.deploy(files("x-backup: default"))
+    await shop.deploy(files())
+    assert takes_default(shop.spec)
+    await shop.deploy(files("x-backup: none"))
+    assert declines_backups(shop.spec)
+    await shop.deploy(files())
+    assert takes_default(shop.spec)
+    await shop.docker_deploy(BACKUP.label("None"))
+    assert declines_backups(shop.spec)
+    await shop.flag("backup", "default")
+    assert takes_default(shop.spec)
+
+
+async def test_the_files_give_up_a_schedule_for_the_default(shop: Shop) -> None:
+    await shop.deploy(files(BACKUP.key(BACKUP.first)))
+    with pytest.raises(FailedPrecondition, match="`x-backup: default` or `x-backup: none`"):
+        await shop.deploy(files())
+    await shop.deploy(files("x-backup: default"))
+    assert takes_default(shop.spec)
+
+
+@pytest.mark.parametrize("door", ["service", "stack"])
+async def test_a_rollback_does_not_end_the_default_backups(shop: Shop, door: str) -> None:
+    await shop.deploy(files("x-backup: none"))
+    await shop.deploy(files("user: nobody"))
+    await shop.roll_back_by(door)
+    assert (shop.spec.task.container.user, takes_default(shop.spec)) == ("", True)
