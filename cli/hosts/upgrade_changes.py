@@ -189,6 +189,15 @@ def _data_waits(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
         )
 
 
+def _backups(before: BeforeUpgrade) -> Iterator[UpgradeChange]:
+    if before.has_old_managers and before.cluster.backups.secret_id and before.cluster.spec.backup is None:
+        yield UpgradeChange(
+            "The cluster's state and images are saved hourly, so the password of the backup destination also opens its "
+            "keys and secrets",
+            "run this after the upgrade: covey cluster update --backup none",
+        )
+
+
 _CHANGES: Sequence[Callable[[BeforeUpgrade], Iterator[UpgradeChange]]] = (
     _encryption,
     _ingress,
@@ -199,4 +208,5 @@ _CHANGES: Sequence[Callable[[BeforeUpgrade], Iterator[UpgradeChange]]] = (
     _deploys,
     _risks,
     _data_waits,
+    _backups,
 )

@@ -26,6 +26,7 @@ RARELY = "@yearly keep-last=2"
 def secret(dev: DevCluster, tmp_path: Path) -> Iterator[str]:
     """The secret of a destination, which the test names."""
     (tmp_path / "secret").write_text(f"RESTIC_REPOSITORY={tmp_path}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+    dev.decline_default_backups()
     dev.covey("secret", "create", "backups", str(tmp_path / "secret"))
     yield "backups"
     dev.power_on()
@@ -212,7 +213,7 @@ def test_a_series_follows_a_move_but_not_an_empty_start(dev: DevCluster, root: P
     assert (
         b"good"
         in plain_restic(
-            root / name, "dump", "--tag=whole", "latest", "volume.tar", password="another-long-password"
+            root / name, "dump", "--tag=whole", "latest", "volume/rows", password="another-long-password"
         ).stdout
     )
     dev.covey("backup", "run", "app")

@@ -45,6 +45,7 @@ def secret(dev: SeveralManagers, tmp_path: Path) -> Iterator[Path]:
     try:
         server.start()
         file.write_text(server.secret)
+        dev.decline_default_backups()
         dev.covey("secret", "create", "backups", str(file))
         dev.until("the destination", lambda: dev.covey("backup", "destination", "backups"), 120)
         yield file

@@ -46,6 +46,7 @@ def s3(dev: SeveralManagers, tmp_path: Path) -> Iterator[S3Server]:
     try:
         server.start()
         (tmp_path / "secret").write_text(server.secret)
+        dev.decline_default_backups()
         dev.covey("secret", "create", "backups", str(tmp_path / "secret"))
         dev.until("the destination", lambda: dev.covey("backup", "destination", "backups"), 120)
         yield server

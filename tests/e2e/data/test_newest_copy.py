@@ -58,6 +58,7 @@ def follow(dev: DevCluster, text: str, part: str) -> None:
 
 def set_destination(dev: DevCluster, folder: Path) -> None:
     (folder / "secret").write_text(f"RESTIC_REPOSITORY={folder}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+    dev.decline_default_backups()
     dev.covey("secret", "create", "backups", str(folder / "secret"))
     dev.covey("backup", "destination", "backups")
 

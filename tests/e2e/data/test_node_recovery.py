@@ -32,6 +32,7 @@ def dev(tmp_path: Path) -> Iterator[DevCluster]:
     with several_managers("recover", managers=1, workers=1) as made:
         made.until_agents_answer()
         (tmp_path / "secret").write_text(f"RESTIC_REPOSITORY={tmp_path}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+        made.decline_default_backups()
         made.covey("secret", "create", "backups", str(tmp_path / "secret"))
         made.covey("backup", "destination", "backups")
         made.covey("node", "update", "--availability", "pause", "m1")

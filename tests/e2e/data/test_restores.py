@@ -30,6 +30,7 @@ SAVED = (
 @pytest.fixture(autouse=True)
 def root(dev: DevCluster, tmp_path: Path) -> Iterator[Path]:
     (tmp_path / "secret").write_text(f"RESTIC_REPOSITORY={tmp_path}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+    dev.decline_default_backups()
     dev.covey("secret", "create", "backups", str(tmp_path / "secret"))
     dev.covey("backup", "destination", "backups")
     yield tmp_path / "root"

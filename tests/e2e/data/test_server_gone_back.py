@@ -35,6 +35,7 @@ def problems(dev: DevCluster) -> list[dict[str, str]]:
 
 def create_app(dev: DevCluster, folder: Path, node: str) -> None:
     (folder / "secret").write_text(f"RESTIC_REPOSITORY={folder}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+    dev.decline_default_backups()
     dev.covey("secret", "create", "backups", str(folder / "secret"))
     dev.covey("backup", "destination", "backups")
     saved = ("--mount=source=data,target=/data", "--backup=@yearly keep-last=1")

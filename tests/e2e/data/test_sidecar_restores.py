@@ -28,6 +28,7 @@ SURVIVORS = ("m1", "w2")
 @pytest.fixture(autouse=True)
 def destination(dev: DevCluster, tmp_path: Path) -> Iterator[None]:
     (tmp_path / "secret").write_text(f"RESTIC_REPOSITORY={tmp_path}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+    dev.decline_default_backups()
     dev.covey("secret", "create", "backups", str(tmp_path / "secret"))
     dev.covey("backup", "destination", "backups")
     yield

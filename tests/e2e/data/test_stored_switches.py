@@ -37,6 +37,7 @@ def dev(tmp_path: Path) -> Iterator[DevCluster]:
     """The service db writes on w1, and has its standby on w2. It also reads a volume that has only a backup."""
     with btrfs_cluster(managers=3, btrfs=("w1:1g", "w2:1g")) as dev:
         (tmp_path / "secret").write_text(f"RESTIC_REPOSITORY={tmp_path}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+        dev.decline_default_backups()
         dev.covey("secret", "create", "backups", str(tmp_path / "secret"))
         dev.covey("backup", "destination", "backups")
         dev.covey("node", "update", "--availability", "pause", "w2")

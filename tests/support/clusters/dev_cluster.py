@@ -19,6 +19,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.stored_volumes import read_volumes
 from covey.errors import CoveyError, Refused
+from covey.model.backup_schedules import CLUSTER_DEFAULT, VOLUME_DEFAULT
 from covey.model.objects import Binding
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ProxyProtocol, RouteSettings
 from covey.model.states import EndpointState, FileKind, TaskState
@@ -268,6 +269,10 @@ class DevCluster:
         if any(any(self.paths.state(node).glob("trash/[0-9]*")) for node in self.config.nodes):
             self.covey("trash", "rm", "--all", "--force")
 
+    def decline_default_backups(self) -> None:
+        """Have a destination get only the backups that the test asks for."""
+        self.covey("cluster", "update", "--backup", "none", "--volume-backup", "none")
+
     def settings(self) -> Settings:
         return self.until("the settings", lambda: self.call(_settings))
 
@@ -333,7 +338,11 @@ class DevCluster:
 async def _settings(client: ClusterClient) -> Settings:
     (ingress,) = (each.spec for each in await client.networks() if each.spec.ingress)
     spec = (await client.cluster()).spec
-    return Settings(replace(spec, routes=spec.routes or RouteSettings()), ingress)
+    backups = {
+        "backup": spec.backup or CLUSTER_DEFAULT,
+        "volume_backup": spec.volume_backup or VOLUME_DEFAULT,
+    }
+    return Settings(replace(spec, routes=spec.routes or RouteSettings(), **backups), ingress)
 
 
 async def _ready_tasks(client: ClusterClient, service: str) -> set[str]:

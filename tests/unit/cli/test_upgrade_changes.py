@@ -3,7 +3,7 @@
 from cli.hosts.remote_host import RemoteHost, parse_login
 from cli.hosts.upgrade_changes import BeforeUpgrade, changes_text, upgrade_changes
 from cli.hosts.upgrade_networks import why_not_encrypted
-from covey.model.objects import Cluster, Node, NodeDescription, NodeNetworking, NodeStatus
+from covey.model.objects import BackupSettings, Cluster, Node, NodeDescription, NodeNetworking, NodeStatus
 from covey.model.specs import ClusterSpec, EndpointSpec, OneOff, PortConfig, ServiceSpec
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import NodeState, PublishMode
@@ -41,6 +41,12 @@ def test_the_advice_is_for_afterwards_if_the_release_does_not_know_the_setting()
         [True, False, True, False],
         [False, False, True, False],
     )
+
+
+def test_a_cluster_with_a_destination_is_told_that_its_state_goes_there() -> None:
+    cluster = Cluster(spec=CHOSEN, feature_level=8, backups=BackupSettings("secret", "s3:there"))
+    (change,) = upgrade_changes(before(8, **SET)._replace(cluster=cluster))
+    assert change.to_keep.endswith("after the upgrade: covey cluster update --backup none")
 
 
 def test_a_host_that_blocks_other_subnets_keeps_its_list() -> None:
