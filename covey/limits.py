@@ -696,6 +696,7 @@ backup_data_period_s = 7 * 86_400  # between two checks that also read data
 backup_data_read_bytes = 500 * 1024 * 1024  # of one such check, chosen at random
 backup_series_check_timeout_s = 600.0  # of a check; backups of its series wait for it
 backup_unchecked_s = 3 * 86_400  # a series whose checks fail for so long is a problem
+backup_freeze_s = 10.0  # how long a task may be frozen for a copy of its database
 backup_database_ready_s = 300  # for a database that has just started, until it takes a dump
 backup_task_start_s = 600.0  # for the task that a dump is loaded into, until it runs and is healthy
 backup_reason_chars_max = 300  # of restic's or a command's own words in an error

@@ -118,12 +118,18 @@ class BackupOperations:
         yield NodeCallResponse(saved_backup=found)
 
     async def _save_volume(self, request: SaveBackup) -> SavedBackup:
-        async with self._volumes.reading(request.volume) as directory:
+        async with self._volumes.at_one_moment(
+            request.volume, list(request.without), is_database=request.is_database, next_ns=request.next_ns
+        ) as files:
             saved = await save_files(
-                _restic(request), directory, request.at_ns, without=list(request.without)
+                _restic(request), files.directory, request.at_ns, without=files.without, staged=files.staged
             )
         return SavedBackup(
-            snapshot_id=saved.snapshot_id, size_bytes=saved.size_bytes, warnings=saved.warnings
+            snapshot_id=saved.snapshot_id,
+            size_bytes=saved.size_bytes,
+            warnings=saved.warnings,
+            consistent=True,
+            unsaved=files.unsaved,
         )
 
     async def load(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:

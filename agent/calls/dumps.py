@@ -13,8 +13,9 @@ from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanage
 from importlib import resources
 from itertools import groupby
 from pathlib import PurePosixPath
+from uuid import uuid4
 
-from agent.runtime.runtime import CommandNotStarted, CommandSession, ContainerFacts
+from agent.runtime.runtime import Command, CommandNotStarted, CommandSession, ContainerFacts
 from covey import limits
 from covey.backups.databases import (
     DATABASES,
@@ -29,7 +30,7 @@ from covey.backups.postgres_passwords import is_password_of
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.waiting import cancel_and_wait
 from covey.model.backups import command_argv
-from covey.v1.backups_pb2 import LoadBackup, LoadedDump, SavedBackup
+from covey.v1.backups_pb2 import LoadBackup, LoadedDump, SaveBackup, SavedBackup
 from covey.v1.exec_pb2 import Exec
 
 from .exec_operations import command_in, known_task_id
@@ -59,7 +60,7 @@ async def make_dump(node: NodeParts, call: ReceivedCall, found: SavedBackup) -> 
     """
     request, task_id = call.request.save_backup, known_task_id(node, call)
     if request.database:
-        pieces = _dump_database(node, task_id, request.database, found)
+        pieces = _dump_database(node, task_id, request, found)
     else:
         pieces = _dump_by_command(node, task_id, request.command)
     async with aclosing(pieces):
@@ -216,11 +217,11 @@ async def _load_by_command(
 
 
 async def _dump_database(
-    node: NodeParts, task_id: str, setting: str, found: SavedBackup
+    node: NodeParts, task_id: str, request: SaveBackup, found: SavedBackup
 ) -> AsyncGenerator[bytes, None]:
-    database, _ = database_of(setting)
+    database, _ = database_of(setting := request.database)
     stderr, edges = _Stderr(database), _Edges()
-    async with _script(node, task_id, setting, "dump") as session:
+    async with _script(node, task_id, setting, "dump", is_chosen=request.is_chosen) as session:
         async with aclosing(_output(session, stderr)) as pieces:
             async for piece in pieces:
                 edges.add(piece)
@@ -355,7 +356,14 @@ async def verified_dump(database: DatabaseKind, dump: AsyncIterator[bytes]) -> A
 
 @asynccontextmanager
 async def _script(
-    node: NodeParts, task_id: str, setting: str, action: str, part: str = "", load: LoadBackup | None = None
+    node: NodeParts,
+    task_id: str,
+    setting: str,
+    action: str,
+    part: str = "",
+    load: LoadBackup | None = None,
+    *,
+    is_chosen: bool = False,
 ) -> AsyncIterator[CommandSession]:
     """Run a database's script during the block. If the block raises, remove what the script has left in the task."""
     database, path = database_of(setting)
@@ -366,15 +374,19 @@ async def _script(
         "COVEY_MOUNTS=" + "\n".join(posixpath.normpath(each.target) for each in facts.mounts),
         "COVEY_RESTORED=" + "\n".join(map(posixpath.normpath, load.restored_paths if load else ())),
         "COVEY_KEEP_PASSWORDS=" + ("1" if load and load.keep_passwords else ""),
+        "COVEY_CHOSEN=" + ("1" if is_chosen else ""),
     ]
+    run = f"covey-{uuid4().hex}"
 
-    def open_script(action: str, ready_s: int) -> AbstractAsyncContextManager[CommandSession]:
-        argv = ("/bin/sh", "-c", _SCRIPTS[database.script], "covey", action, str(ready_s), part or path)
-        wanted = Exec(argv=argv, env=env, interactive=action == "load")
-        return node.runtime.open_command(task_id, command_in(node, task_id, wanted))
+    def command(action: str, ready_s: int = limits.backup_database_ready_s, name: str = "covey") -> Command:
+        argv = ("/bin/sh", "-c", _SCRIPTS[database.script], name, action, str(ready_s), part or path)
+        wanted = Exec(argv=argv, env=[*env, f"COVEY_RUN={run}"], interactive=action == "load")
+        return command_in(node, task_id, wanted)
 
     try:
-        async with open_script(action, limits.backup_database_ready_s) as session:
+        async with node.runtime.open_command(task_id, command(action, name=run)) as session:
+            if database.needs_guard and action == "dump":
+                await node.runtime.detach_command(task_id, command("guard"))
             yield session
     except CommandNotStarted as error:
         raise FailedPrecondition(
@@ -383,7 +395,7 @@ async def _script(
         ) from error
     except BaseException:
         if action in database.needs_clean_after and task_id in node.tasks.records:
-            await _clean(open_script("clean", _CLEAN_TIMEOUT_S), task_id)
+            await _clean(node.runtime.open_command(task_id, command("clean", _CLEAN_TIMEOUT_S)), task_id)
         raise
 
 

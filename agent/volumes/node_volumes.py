@@ -13,7 +13,7 @@ from collections.abc import (
 )
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path, PurePosixPath
-from typing import Protocol, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 
 from google.protobuf.message import Message
 from msgspec import Struct
@@ -96,6 +96,18 @@ class SetAside(Struct, frozen=True):
     at_ns: int
     cause: str
     bytes: int = -1
+
+
+class FilesToSave(NamedTuple):
+    """What a backup reads: a `directory`, `without` some paths in it, and with copies that stand in for the `staged`.
+
+    `unsaved` says why a database is left out, with the remedy.
+    """
+
+    directory: Path
+    without: Collection[str] = ()
+    staged: Mapping[str, Path] = {}
+    unsaved: str = ""
 
 
 class NodeVolumes(Protocol):
@@ -202,8 +214,13 @@ class NodeVolumes(Protocol):
         """Yield the volume's files as a tar archive. Raises `NotFound`."""
         ...
 
-    def reading(self, name: str) -> AbstractAsyncContextManager[Path]:
-        """Give the directory with the volume's files to a backup. Raises `NotFound`, and refuses one that is lost."""
+    def at_one_moment(
+        self, name: str, without: Collection[str] = (), *, is_database: bool = False, next_ns: int = 0
+    ) -> AbstractAsyncContextManager[FilesToSave]:
+        """Give the volume's files to a backup, each database as of one moment. `SaveBackup` describes the options.
+
+        Raises `NotFound`, and refuses a volume that is lost.
+        """
         ...
 
     async def restore(

@@ -8,7 +8,7 @@ Only `NAME/data` becomes a subvolume, so that snapshots have neither the record 
 import asyncio
 import logging
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Collection, Mapping
 from contextlib import asynccontextmanager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
@@ -32,7 +32,8 @@ from .io.trash import Trash
 from .io.volume_files import needs_copy
 from .io.volume_mounts import VolumeMounts
 from .io.volume_program import work_on_files
-from .node_volumes import VolumeRecord, VolumeUser, is_named, volume_names
+from .node_volumes import FilesToSave, VolumeRecord, VolumeUser, is_named, volume_names
+from .one_moment import OneMoment
 from .volume_errors import VolumeLost
 from .volume_records import VolumeRecords
 from .volumes import DATA_ID, Volumes
@@ -62,6 +63,18 @@ class SnapshotVolumes(CheckedVolumes):
         super().__init__(volumes, records, mounts, trash, holders)
         self.directory = records.directory
         self._converting = defaultdict[str, asyncio.Lock](asyncio.Lock)
+        self._one_moment = OneMoment(self.directory, holders, self.uses)
+
+    @asynccontextmanager
+    async def at_one_moment(
+        self, name: str, without: Collection[str] = (), *, is_database: bool = False, next_ns: int = 0
+    ) -> AsyncIterator[FilesToSave]:
+        """See `NodeVolumes.at_one_moment`."""
+        async with (
+            self.reading(name) as volume,
+            self._one_moment.files(name, volume, without, is_database=is_database, next_ns=next_ns) as files,
+        ):
+            yield files
 
     # --- becoming a subvolume ---
 

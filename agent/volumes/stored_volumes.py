@@ -273,7 +273,7 @@ class StoredVolumes:
 
     @asynccontextmanager
     async def reading(self, name: str, what: str = "backed up") -> AsyncIterator[Path]:
-        """See `NodeVolumes.reading`. `what` names the operation in errors."""
+        """Give the directory with a volume's files to a reader. `what` names the operation in errors."""
         await self._resume(name)
         with self._as_busy(name, what):
             with disk_errors(name, what):

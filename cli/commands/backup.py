@@ -13,6 +13,7 @@ from cli.dependent_restarts import DependentRestarts, no_restart_option
 from cli.destination_file import DESTINATION_FILE, DestinationFile
 from cli.docker_compat import DockerCompatGroup
 from cli.options import example
+from cli.risk_option import accept_risk_option
 from cli.show.jsonable import json_array
 from covey.backups.io.catalog import Catalog
 from covey.client.backups import BackupClient, BackupSteps
@@ -209,12 +210,24 @@ async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]
                 failed += 1
                 gone = f"{slot_name(before.source)} no longer uses that data, or its backups were disabled"
                 print_error(f"{source_text(before.source)}: {gone if now is None else now.error}")
+            elif now.skipped:
+                print_notes(_skip_notes(now))
             else:
                 echo(f"{now.id}:{now.good_id}")
                 print_warnings(_findings(before, now))
+                if now.unsaved is not None:
+                    failed += 1
+                    print_error(f"{source_text(now.source)}: {now.unsaved.text}")
         if waiting and not await poll.again():
             raise FailedPrecondition("the backups are still queued; `covey backup ls` shows the running ones")
     return failed
+
+
+def _skip_notes(series: BackupSeries) -> list[str]:
+    """That a good dump stands for the files needs no note."""
+    if series.source.volume:
+        return []
+    return [f"the files of {slot_name(series.source)} are saved in place of its dump: {series.skipped}"]
 
 
 def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
@@ -265,6 +278,7 @@ def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
     "--no-keep", is_flag=True, help="Delete the replaced files instead of moving them to the trash."
 )
 @no_restart_option
+@accept_risk_option
 @click.pass_obj
 def restore(
     host: Host,

@@ -47,6 +47,7 @@ class DatabaseKind(NamedTuple):
     - `script`: the file in `scripts/` that dumps and loads the database.
     - `needs_clean_after`: the script's actions that leave something behind if they are killed. Its action `clean`
       removes that.
+    - `needs_guard`: a dump may take a lock that would outlive it. The script's action `guard` then releases it.
     - `options`: maps options of the task's command to environment variables, in which the script gets their values.
     - `begins`, `ends`: patterns for the beginning and the end of a whole dump.
     - `size`: reads from the beginning of a dump how long the dump must be.
@@ -63,6 +64,7 @@ class DatabaseKind(NamedTuple):
     title: str = ""
     script: str = ""
     needs_clean_after: tuple[str, ...] = ()
+    needs_guard: bool = False
     options: Mapping[str, str] = {}
     begins: bytes = b""
     ends: bytes = b""
@@ -154,6 +156,7 @@ DATABASES: Mapping[str, DatabaseKind] = {
         title="MongoDB",
         script="mongodb.sh",
         needs_clean_after=("load",),
+        needs_guard=True,
         options={"--port": "COVEY_PORT"},
         reader=MongodbReader,
         begins=rb"MongoDB dump, members: \d+( [\w.:\[\]-]+)?\n\x6d\xe2\x99\x81",

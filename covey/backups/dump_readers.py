@@ -49,7 +49,7 @@ class DumpReader:
         yield self._part, piece
 
 
-_STANDALONE = b"MongoDB dump, members: 0"
+_STANDALONE = b"MongoDB dump, members: 0\n"  # releases up to 0.8.0 did not lock it
 
 
 class MongodbReader(DumpReader):
@@ -66,7 +66,7 @@ class MongodbReader(DumpReader):
             "the dump is not of one moment, as its server was standalone: it may have only some of the writes that "
             "were made during the backup"
             if self._head == _STANDALONE
-            else "the dump is of one moment: it has the oplog of its replica set"
+            else "the dump is of one moment"
         ]
         yield self._part, piece
 

@@ -5,7 +5,10 @@ import re
 from collections.abc import Sequence
 from pathlib import PurePosixPath
 
+from msgspec.structs import replace
+
 from covey.model.specs import Mount, ServiceSpec
+from covey.model.states import MountKind
 from covey.model.volumes import local_mounts
 
 from .databases import database_of, database_paths
@@ -44,6 +47,26 @@ def dumped_files(spec: ServiceSpec, source: str, more: Sequence[str] = ()) -> tu
 def dumped_mounts(spec: ServiceSpec) -> list[Mount]:
     """List the mounts of the volumes that the dump covers, entirely or in part."""
     return [mount for mount in saved_mounts(spec) if dumped_files(spec, mount.source)]
+
+
+def covers_mount(spec: ServiceSpec, mount: Mount) -> bool:
+    """Tell whether the dump would cover files of a mount, if that were a named local volume."""
+    container = replace(spec.task.container, mounts=(Mount(MountKind.VOLUME, "any", target=mount.target),))
+    return bool(dumped_files(replace(spec, task=replace(spec.task, container=container)), "any"))
+
+
+def dumps_folder(spec: ServiceSpec) -> bool:
+    """Tell whether the files of the `backup_database` are in a folder of the node."""
+    binds = (
+        each for each in spec.task.container.mounts if each.kind is MountKind.BIND and not each.read_only
+    )
+    return bool(spec.backup_database) and any(covers_mount(spec, each) for each in binds)
+
+
+def lacks_dump_covers(spec: ServiceSpec) -> bool:
+    """Tell whether a command dumps a service with several volumes, and nobody has said which ones it covers."""
+    is_open = bool(spec.backup_command) and not (spec.backup and spec.backup.dump_covers)
+    return is_open and len({each.source for each in saved_mounts(spec)}) > 1
 
 
 def _dumped_paths(spec: ServiceSpec) -> list[str]:

@@ -102,6 +102,8 @@ def shrunk_from(made: Backup, earlier: Sequence[Backup]) -> Backup | None:
 
 
 def _has_shrunk(made: Backup, last: Backup) -> bool:
+    if made.lacks_database or made.partial > last.partial:  # a database is left out now
+        return False
     return last.size_bytes >= limits.backup_shrinking_bytes_min and 2 * made.size_bytes < last.size_bytes
 
 
@@ -109,7 +111,8 @@ def expired(backups: Iterable[Backup], keep: Retention, zone: tzinfo, newest_id:
     """Select the backups that no rule keeps and that are not protected. Without `keep-` rules, all stay.
 
     The rules apply separately to scheduled backups and to those made by hand. The backup `newest_id` has just been
-    made. It always stays, and its time is used as the current time.
+    made. It always stays, and its time is used as the current time. One that lacks a database pushes out none that
+    has it.
 
     If the data ends with its task (`Backup.task_id`), the backups of earlier tasks stay, like those of an ended series.
     """
@@ -121,8 +124,9 @@ def expired(backups: Iterable[Backup], keep: Retention, zone: tzinfo, newest_id:
     task_id = ordered[0].task_id
     ordered = list(takewhile(lambda each: each.task_id == task_id, ordered))
     by_hand = [each for each in ordered if each.by_hand]
-    kept.update(_kept_by_rules([each for each in ordered if not each.by_hand], keep, zone))
-    kept.update(_kept_by_rules(by_hand, keep, zone))
+    for some in (by_hand, [each for each in ordered if not each.by_hand]):
+        kept.update(_kept_by_rules(some, keep, zone))
+        kept.update(_kept_by_rules([each for each in some if not each.lacks_database], keep, zone))
     # A rule for periods, such as keep-daily, keeps only the last backup of each period. A backup made by hand just
     # before a repair would then push out the one made before the mistake. So all recent backups by hand stay, unless
     # keep-last is the only rule.

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import Backup, SeriesEntry, slot_name, time_text
 from covey.model.names import listed
@@ -97,11 +98,36 @@ def chosen_by(all_series: Sequence[SeriesEntry], name: str) -> list[ChosenBackup
     if not (meant := [each for each in meant if each.backups]):
         raise NotFound(f"{plain} has no complete backup; `covey backup ls` lists all backups")
     if not colon:
-        return [
-            ChosenBackup(each, each.backups[-1]) for each in meant if not _continues_in_another(each, meant)
-        ]
+        present = dump_or_files([each for each in meant if not _continues_in_another(each, meant)])
+        return [ChosenBackup(each, newest_backup(each)) for each in present]
     having = [each for each in meant if any(id.startswith(backup.id) for backup in each.backups)]
     return [ChosenBackup(series := (having or meant)[0], backup_named(series, id))]
+
+
+def newest_backup(series: SeriesEntry) -> Backup:
+    """Return the newest backup of a series that has any. One that lacks a database counts only if all do."""
+    return next((each for each in series.backups[::-1] if not each.lacks_database), series.backups[-1])
+
+
+def dump_or_files(all_series: Sequence[SeriesEntry]) -> list[SeriesEntry]:
+    """Where a slot's data is saved both by a dump and as files, leave out the older of the two.
+
+    The files count only if all the dump's volumes have been saved whole since. Volumes that are saved together with
+    the dump of a command do not replace that: it may be of a server that Covey does not know.
+    """
+    left_out = set[str]()
+    for dump in (each for each in all_series if each.backups and not each.source.volume):
+        last, slot, ids = dump.backups[-1], slot_name(dump.source), dump.source.lineages
+        of_slot = (e for e in all_series if e.backups and e.source.volume and slot_name(e.source) == slot)
+        files = [(each, newest_backup(each)) for each in of_slot if each.source.lineage in ids]
+        since_ns = last.at_ns + (limits.backup_time_limit_ns if len(ids) > 1 and not last.database else 0)
+        whole = (e for _, e in files if e.consistent and not (e.partial or e.lacks_database))
+        if sum(each.at_ns > since_ns for each in whole) == len(ids):
+            left_out.add(dump.name)
+        else:
+            older = (each.name for each, backup in files if backup.consistent or backup.at_ns < last.at_ns)
+            left_out.update(set(older) - set(last.beside))
+    return [each for each in all_series if each.name not in left_out]
 
 
 def _continues_in_another(series: SeriesEntry, others: Sequence[SeriesEntry]) -> bool:
@@ -153,7 +179,10 @@ def _saved_beside(
         if not by_id:
             _check_readable(series, f"to restore only the dump, specify {dump.series.name}:{dump.backup.id}")
         later = [each for each in series.backups if by_id and each.at_ns >= dump.backup.at_ns]
-        found += [ChosenBackup(series, each) for each in later[:1] or series.backups[-1:]]
+        found += [
+            ChosenBackup(series, each)
+            for each in later[:1] or ([newest_backup(series)] if series.backups else [])
+        ]
     return found
 
 

@@ -23,6 +23,7 @@ _COUNTER_MAX = 2**62  # a generation or a stamp must leave room for raising it
 def tags_of(backup: Backup) -> list[str]:
     """Return the tags of a whole backup."""
     flags = {WHOLE: True, "by-hand": backup.by_hand, "partial": backup.partial}
+    flags |= {"consistent": backup.consistent, "lacks-database": backup.lacks_database}
     facts = (
         ("bytes", str(backup.size_bytes)),
         ("order", str(backup.order)),
@@ -61,6 +62,8 @@ def backup_of(id: str, at_ns: int, tags: Sequence[str], repository: int = 0) -> 
         database=facts.get("database", ""),
         path=facts.get("path", ""),
         partial="partial" in facts,
+        consistent="consistent" in facts,
+        lacks_database="lacks-database" in facts,
         beside=tuple(value for key, value in pairs if key == "beside"),
         repository=repository,
         covers=tuple(value for key, value in pairs if key == "covers"),

@@ -86,6 +86,16 @@ def database_server(spec: ServiceSpec, tasks: Iterable[Task] = ()) -> DatabaseSe
     return DatabaseServer(title, tuple(held), evidence)
 
 
+def dump_kind(spec: ServiceSpec, title: str) -> str:
+    """Return the `--backup-database` that Covey may choose for a server; empty if there is none.
+
+    The dump of a standalone MongoDB would lock writes for much longer than a copy of its files does.
+    """
+    words = (*spec.task.container.command, *spec.task.container.args)
+    kind = next((name for name, each in DATABASES.items() if each.title == title and not each.takes_path), "")
+    return "" if kind == "mongodb" and not any("--replSet" in each for each in words) else kind
+
+
 def is_tool(spec: ServiceSpec, tasks: Sequence[Task] = ()) -> bool:
     """Tell whether a service at most works with a database's files: its node, or else its command, shows no server."""
     if (server := database_server(spec, tasks)) is None or server.is_certain:

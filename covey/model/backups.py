@@ -193,7 +193,8 @@ def series_by_copy(all_series: Iterable[BackupSeries], volumes: Iterable[Volume]
     """
     by_id = defaultdict[str, list[BackupSeries]](list)
     for series in all_series:
-        for id in () if series.has_ended and series.is_partial else series.source.lineages:
+        is_replaced = series.skipped or (series.has_ended and series.is_partial)
+        for id in () if is_replaced else series.source.lineages:
             by_id[id].append(series)
     return {each.id: _deciding_series(by_id[each.id]) for each in volumes if each.id in by_id}
 

@@ -17,6 +17,16 @@ DATABASE_FILES = {
 }
 """For each server, a pattern for the last components of a path."""
 
+_INNODB = ("ibtmp1", r"ib_logfile0|#innodb_redo/.+")
+_PARTS = {  # what a directory has while its server runs, and its log
+    "PostgreSQL": (r"postmaster\.pid", r"pg_(wal|xlog)/.+"),
+    "MariaDB": _INNODB,
+    "MySQL": _INNODB,
+    "MongoDB": ("journal", r"journal/.+"),
+    "etcd": ("snap/db", r"wal/.+"),
+}
+_TABLESPACE = r"pg_tblspc/\d+|[^/]+/[^/]+\.isl"
+
 
 def database_with(paths: Collection[str]) -> str:
     """Return the name of the server that one of these paths belongs to; empty if there is none."""
@@ -24,3 +34,18 @@ def database_with(paths: Collection[str]) -> str:
         if any(map(re.compile(rf"(^|/)({pattern})\Z").search, paths)):
             return name
     return ""
+
+
+def is_split(title: str, paths: Collection[str]) -> bool:
+    """Tell whether a server that runs has its log or a tablespace outside its directory.
+
+    `paths` are relative to that directory, two levels deep.
+    """
+
+    def has(pattern: str) -> bool:
+        return any(map(re.compile(pattern).fullmatch, paths))
+
+    if title not in _PARTS:
+        return False
+    running, log = _PARTS[title]
+    return has(running) and (not has(log) or has(_TABLESPACE))

@@ -134,7 +134,19 @@ def _gone_back(series: BackupSeries, since_ns: int) -> Iterator[ClusterProblem]:
 
 
 def _omissions(series: BackupSeries, since_ns: int) -> Iterator[ClusterProblem]:
-    if (found := series.warnings) and found.at_ns > since_ns:
+    if (found := series.unsaved) and not series.has_ended:
+        cause, _, remedy = found.text.rpartition("; ")
+        yield ClusterProblem(
+            f"{ProblemKind.BACKUP_INCOMPLETE}:{series.id}",
+            ProblemKind.BACKUP_INCOMPLETE,
+            ProblemSeverity.WARNING,
+            f"The backup of {source_text(series.source)} lacks a database",
+            f"{cause}. Its other files are saved, and no old backup expires",
+            f"{remedy}; then: {run_command(series.source)}",
+            began_at_ns=found.at_ns,
+            service=series.source.service,
+        )
+    elif (found := series.warnings) and found.at_ns > since_ns:
         yield ClusterProblem(
             f"{ProblemKind.BACKUP_INCOMPLETE}:{series.id}",
             ProblemKind.BACKUP_INCOMPLETE,

@@ -3,9 +3,11 @@
 import re
 import shlex
 
+from msgspec.structs import replace
+
 from covey.backups.databases import database_setting
-from covey.backups.dumped_files import dumped_mounts, saved_mounts
-from covey.derived.database_servers import database_server
+from covey.backups.dumped_files import dumped_mounts, dumps_folder, lacks_dump_covers, saved_mounts
+from covey.derived.database_servers import database_server, dump_kind
 from covey.errors import InvalidArgument
 from covey.model.backups import has_dump, policy_text
 from covey.model.names import listed
@@ -37,7 +39,7 @@ def check_backup(spec: ServiceSpec) -> None:
     _check_covers(spec, policy)
     if has_dump(spec):
         _check_dumped_volumes(spec, policy)
-    elif not saved_mounts(spec):
+    elif not (saved_mounts(spec) or _may_be_dumped(spec)):
         left = f" ({listed(left_out)})" if (left_out := _left_out_texts(spec)) else ""
         raise invalid(
             "backup",
@@ -45,6 +47,27 @@ def check_backup(spec: ServiceSpec) -> None:
             f"has nothing to save, since the service writes to no named local volume{left}; mount one, or give a "
             f"backup-database or backup-command{_copy_advice(spec)}",
         )
+
+
+def check_backup_change(spec: ServiceSpec, before: ServiceSpec | None) -> None:
+    """Refuse what a service may keep, but not get."""
+    if (
+        spec.backup is not None
+        and lacks_dump_covers(spec)
+        and not (before and before.backup and lacks_dump_covers(before))
+    ):
+        targets = listed([each.target for each in saved_mounts(spec)])
+        raise InvalidArgument(
+            f"backup-command: service {spec.name} has several volumes, at {targets}; add dump-covers=PATH to its "
+            "backup to say which of them the dump replaces, or dump-covers=none. The others are saved as files",
+            field="backup-command",
+        )
+
+
+def _may_be_dumped(spec: ServiceSpec) -> bool:
+    """Tell whether it looks like a server whose folder Covey can dump, once its node has confirmed that."""
+    kind = dump_kind(spec, server.title) if (server := database_server(spec)) else ""
+    return bool(kind) and dumps_folder(replace(spec, backup_database=kind))
 
 
 def _check_dump(spec: ServiceSpec) -> None:
@@ -107,12 +130,9 @@ def backup_doubts(spec: ServiceSpec) -> list[str]:
 
 def backup_risks(spec: ServiceSpec) -> list[str]:
     """Say which data the backups of a service may lack, although one might think that they have it."""
-    if (policy := spec.backup) is None:
-        if spec.backup_database and (server := database_server(spec)) and server.is_certain and server.mounts:
-            return ["backup-database makes no backups without a schedule; add --backup"]
-        label = "backup-database" if spec.backup_database else "backup-command"
-        return [f"{label} has no effect without a schedule; add --backup"] if has_dump(spec) else []
-    return (_not_saved(spec) if _leaves_data_out(spec) else []) + _command_doubts(spec, policy)
+    if spec.backup is None:
+        return []
+    return (_not_saved(spec) if _leaves_data_out(spec) else []) + _command_doubts(spec)
 
 
 def _leaves_data_out(spec: ServiceSpec) -> bool:
@@ -126,18 +146,17 @@ def _not_saved(spec: ServiceSpec) -> list[str]:
     return [f"not saved{' as files' if has_dump(spec) else ''}: {left_out}{_copy_advice(spec)}"]
 
 
-def _command_doubts(spec: ServiceSpec, policy: BackupPolicy) -> list[str]:
+def _command_doubts(spec: ServiceSpec) -> list[str]:
     doubts = [
         f"a dump by this command can be incomplete, or load only in part, without an error; use --backup-database {kind} "
         "--backup-command none (in a stack file: x-backup-database)"
         for kind, pattern in _KNOWN_DUMPS.items()
         if pattern.search(spec.backup_command)
     ]
-    targets = {each.source: each.target for each in saved_mounts(spec)}
-    if spec.backup_command and len(targets) > 1 and not policy.dump_covers:
+    if lacks_dump_covers(spec):
         doubts.append(
-            f"only the dump is saved, and its restore empties {listed(list(targets.values()))}; add dump-covers=PATH "
-            "to --backup to say which volumes the dump replaces, and the others are saved as files"
+            f"the restore of its dump empties {listed([each.target for each in saved_mounts(spec)])}, so these are "
+            "saved as files too; add dump-covers=PATH to --backup to say which volumes the dump replaces"
         )
     return doubts
 

@@ -66,6 +66,7 @@ def _notes(series: SeriesEntry, backup: Backup, now_ns: int) -> str:
     notes = (
         "manual" if backup.by_hand else "",
         "without the database" if backup.partial else "",
+        "lacks a database" if backup.lacks_database else "",
         f"last before a {kept.cause.replace('-', ' ')}, kept for {age((kept.until_ns - now_ns) / 1e9).lower()}"
         if kept
         else "",
@@ -87,6 +88,10 @@ def status_text(series: BackupSeries | None, now_ns: int) -> str:
         return f"failed: {first_line(series.error)}"
     if series.owed_ns or 0 < series.schedule.next_ns <= now_ns:
         return "due"
+    if series.skipped:
+        return (
+            "saved by its dump" if series.source.volume else f"saved as files: {first_line(series.skipped)}"
+        )
     return (
         f"next in {age((series.schedule.next_ns - now_ns) / 1e9).lower()}"
         if series.schedule.next_ns
@@ -153,15 +158,15 @@ def first_backup_notes(spec: ServiceSpec, before: ServiceSpec | None) -> list[st
 
 
 def _moment_of_dumps(spec: ServiceSpec) -> str:
-    """Say whether the dumps of MongoDB are of one moment. Its configuration file may also name a replica set."""
+    """Say how the dumps of MongoDB come to be of one moment. Its configuration file may also name a replica set."""
     container = spec.task.container
     if spec.backup is None or spec.backup_database != "mongodb":
         return ""
     if any("--replSet" in each for each in (*container.command, *container.args)):
         return "its dumps are of one moment, as they have the oplog of its replica set"
     return (
-        "its dumps are of one moment only if MongoDB runs as a replica set, for which one member is enough; those of "
-        "a standalone server may have only some of the writes that are made meanwhile"
+        "writes wait during each dump, unless MongoDB runs as a replica set, for which one member is enough; without "
+        "--backup-database, its files are copied instead, and it pauses only for a moment"
     )
 
 

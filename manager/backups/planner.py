@@ -7,6 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
+from covey.backups.dumped_files import ALL_FILES
 from covey.errors import FailedPrecondition
 from covey.model.backup_schedules import cluster_policy
 from covey.model.backups import (
@@ -44,10 +45,11 @@ from manager.volumes.upgrade import VOLUMES_SINCE, is_migrated
 
 from .coverage import why_unscheduled
 from .destination import check_not_paused, destination_secret
+from .dump_or_files import is_pending, skipped, stands_for_files
 from .known_series import end_series, forget_oldest_series
 from .recovery_basis import basis_of, follows_changes
 from .schedules import ScheduledItem, own_items, service_items
-from .sources import BackupItem, is_doubtful
+from .sources import BackupItem, dump_series, is_doubtful, whole
 from .stamps import find_gone_back, next_marks, with_first_stamps, with_stamps
 
 _CHECK_RETRY_MS = 3_600_000
@@ -164,6 +166,8 @@ class BackupPlanner:
             item = items[series.id]
             if now_ms - self._new_since_ms.get(series.id, now_ms - _UNCONFIRMED_MS) < _UNCONFIRMED_MS:
                 continue
+            if item.is_optional and item.source.volume and not (item := _after_dump(draft, series, item)):
+                continue
             # A dump and the volumes beside it are never saved at the same time. The dump goes first (`_urgency`), so
             # that the backups of the volumes have all the files that its rows refer to.
             if not _has_room(item, running) or not taken.isdisjoint((item.dump, *item.beside)):
@@ -209,6 +213,20 @@ class BackupPlanner:
                 self._checked_at_ms[key] = now_ms
                 return series, item.spec.backup
         return None
+
+
+def _after_dump(draft: Draft, series: BackupSeries, item: BackupItem) -> BackupItem | None:
+    """Return what is left to save of a volume whose dump is optional; None if that is nothing, or not known yet."""
+    dump = dump_series(draft, item)
+    if dump is not None and is_pending(dump):
+        return None
+    if dump is None or not stands_for_files(dump, series):
+        return whole(item)
+    if ALL_FILES not in item.without:
+        return item
+    done = replace(series, attempts=series.attempts + 1, finished=series.attempts + 1, unsaved=None)
+    draft.put(skipped(done, "its dump has all its data"))
+    return None
 
 
 def _is_wanted(series: BackupSeries) -> bool:
@@ -258,6 +276,8 @@ def _update_series(
         before = draft.get(BackupSeries, name)
         series = replace(before or _new_series(draft, name, item.source), node_id=item.node_id)
         volumes = () if item.source.volume else tuple(each.name for each in item.volumes)
+        if series.has_ended and item.is_optional and not item.source.volume:
+            series = replace(series, skipped="its last dump is from before the series was interrupted")
         series = replace(series, volumes=volumes, has_ended=False, is_removed=False)
         # Release 0.4.0 could store fewer attempts than have finished.
         series = replace(series, attempts=max(series.attempts, series.finished))
@@ -307,8 +327,15 @@ def _interrupted(series: BackupSeries) -> BackupSeries:
 def _has_room(item: BackupItem, running: Collection[BackupItem]) -> bool:
     """Tell whether another attempt fits the limits of the cluster and of the item's node.
 
-    Services may share a volume, but only one attempt at a time reads it.
+    Services may share a volume, but only one attempt at a time reads it. The files of a service are saved for one slot
+    at a time, so that no two of its replicas are frozen together.
     """
+    service, place = item.source.service, item.source.place
+    if item.source.volume and any(
+        each.source.volume and each.source.service == service and each.source.place != place
+        for each in running
+    ):
+        return False
     on_node = Counter(each.source.volume for each in running if each.node_id == item.node_id)
     is_read = bool(item.source.volume and on_node[item.source.volume])
     return len(running) < limits.backups_at_once and on_node.total() < limits.backups_per_node and not is_read
@@ -389,10 +416,26 @@ def record_success(
         series = with_stamps(series, attempt.marks)
         good = replace(series, address=address, good_id=made.id, good_at_ns=made.at_ns)
         good = replace(good, chosen_at_ns=0, chosen_id="")
-        good = replace(good, is_partial=made.partial, is_doubtful=is_doubtful(draft, attempt.item))
-        if (text := "\n".join(made.warnings)) != (series.warnings or BackupFinding()).text:
-            good = replace(good, warnings=BackupFinding(made.at_ns, text) if text else None)
+        good = replace(good, is_partial=made.partial, is_doubtful=is_doubtful(draft, attempt.item, made))
+        good = _with_warnings(draft, good, attempt.item, made)
         draft.put(replace(good, owed_ns=0, failures=0, shrinking=shrinking or series.shrinking))
+
+
+def _with_warnings(view: View, series: BackupSeries, item: BackupItem, made: Backup) -> BackupSeries:
+    """Note what a new backup lacks. If that is a database, its first warning says so."""
+
+    def finding(text: str, earlier: BackupFinding | None) -> BackupFinding | None:
+        return (
+            earlier if earlier and earlier.text == text else BackupFinding(made.at_ns, text) if text else None
+        )
+
+    warnings, unsaved, why = made.warnings, "", ""
+    if made.lacks_database and is_migrated(view):
+        unsaved, warnings = warnings[0], warnings[1:]
+    elif warnings and item.is_optional and not item.source.volume:
+        why, warnings = f"the dump is incomplete: {warnings[0]}", ()
+    series = replace(series, skipped=why, unsaved=finding(unsaved, series.unsaved))
+    return replace(series, warnings=finding("\n".join(warnings), series.warnings))
 
 
 def record_end(
@@ -405,13 +448,10 @@ def record_end(
     """
     if (series := _current_series(draft, attempt)) is not None:
         ended = replace(series, finished=attempt.series.attempts, ends_by_ns=0, error=error)
-        draft.put(
-            replace(
-                ended,
-                failures=series.failures + (1 if failed else 0),
-                address="" if is_unready else series.address,
-            )
-        )
+        failures, address = series.failures + (1 if failed else 0), "" if is_unready else series.address
+        ended = replace(ended, failures=failures, address=address)
+        is_replaced = failed and attempt.item.is_optional and not series.source.volume
+        draft.put(skipped(ended, error) if is_replaced else ended)
 
 
 def record_check(draft: Draft, name: str, now_ns: int, *, has_read: bool = False, error: str = "") -> None:

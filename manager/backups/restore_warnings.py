@@ -1,16 +1,20 @@
 """Says what a restore cannot close, hold back or undo."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
-from msgspec.structs import replace
-
-from covey.backups.dumped_files import dumped_files, saved_mounts
+from covey.backups.dumped_files import covers_mount, saved_mounts
+from covey.backups.selection import ChosenBackup
+from covey.derived.bindings import slots_of
+from covey.model.backups import Backup, SeriesEntry, time_text
 from covey.model.names import listed
 from covey.model.networks import predefined
-from covey.model.specs import Mount, ServiceSpec
-from covey.model.states import MountKind
+from covey.model.objects import BackupSeries, Volume
+from covey.model.specs import ServiceSpec
 from manager.scheduler.sidecars import sidecar_services
 from manager.store.view import View
+from manager.volumes.homes import Indexed
+
+from .sources import database_volumes
 
 
 def open_way(view: View, spec: ServiceSpec) -> str:
@@ -29,14 +33,43 @@ def overwrite_warnings(spec: ServiceSpec, *, has_volumes: bool) -> Iterator[str]
     sources = [
         each.source
         for each in spec.task.container.mounts
-        if each.source and not each.read_only and each not in saved_mounts(spec) and _is_covered(spec, each)
+        if each.source and not each.read_only and each not in saved_mounts(spec) and covers_mount(spec, each)
     ]
     if sources or not has_volumes:
         where = f"in {listed(sources)}" if sources else f"of {spec.name}"
         yield f"the dump is loaded over the current data {where}, which is not kept; this cannot be undone"
 
 
-def _is_covered(spec: ServiceSpec, mount: Mount) -> bool:
-    """Tell whether the dump would cover files of a mount, if that were a named local volume."""
-    container = replace(spec.task.container, mounts=(Mount(MountKind.VOLUME, "any", target=mount.target),))
-    return bool(dumped_files(replace(spec, task=replace(spec.task, container=container)), "any"))
+def torn_database_risks(view: View, chosen: Sequence[ChosenBackup]) -> list[str]:
+    """Name the backups in which a release up to 0.8.0 may have copied the files of a database while it ran."""
+    return [
+        f"{series.name}:{backup.id} was made by an earlier release, which copied the files of a database even while it "
+        "ran, so they may be damaged or lack transactions; unless it was stopped then, prefer a dump or a later "
+        f"backup (`covey backup ls {series.source.service}`)"
+        for series, backup in chosen
+        if series.source.volume
+        and not (backup.consistent or backup.partial)
+        and _may_have_run(view, series, backup)
+    ]
+
+
+def _may_have_run(view: View, series: SeriesEntry, backup: Backup) -> bool:
+    """The store knows that of the last backup. Of an earlier one, it knows only whether the volume is a server's."""
+    known, volume = (
+        view.get(BackupSeries, series.name) or BackupSeries(),
+        view.get(Volume, series.source.lineage),
+    )
+    if known.is_doubtful or (known.good_id == backup.id and backup.by_hand):
+        return known.is_doubtful
+    slots = slots_of(Indexed(view), volume) if volume else ()
+    return any(series.source.volume in database_volumes(view, *each) for each in slots)
+
+
+def passed_over_warnings(chosen: Sequence[ChosenBackup]) -> list[str]:
+    """Name the newer backups that lack a database."""
+    return [
+        f"{series.name}:{last.id}, from {time_text(last)}, has newer files, but lacks a database"
+        for series, backup in chosen
+        for last in series.backups[-1:]
+        if last.lacks_database and last != backup
+    ]

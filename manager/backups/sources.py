@@ -4,11 +4,18 @@ from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
-from covey.backups.dumped_files import ALL_FILES, dumped_files, dumped_mounts, saved_mounts
+from covey.backups.dumped_files import (
+    ALL_FILES,
+    dumped_files,
+    dumped_mounts,
+    dumps_folder,
+    lacks_dump_covers,
+    saved_mounts,
+)
 from covey.derived.bindings import BoundVolume, bound_mounts
 from covey.derived.bindings import slots_of as slots_bound_to
-from covey.derived.database_servers import database_server, writable_mounts
-from covey.model.backups import IMAGES, STATE, has_dump, series_name
+from covey.derived.database_servers import UNNAMED, database_server, writable_mounts
+from covey.model.backups import IMAGES, STATE, Backup, has_dump, series_name
 from covey.model.binding_owners import owning_service, owning_slot
 from covey.model.names import listed, place_name
 from covey.model.objects import (
@@ -17,7 +24,6 @@ from covey.model.objects import (
     Binding,
     Cluster,
     Node,
-    Revision,
     Service,
     Task,
     Volume,
@@ -31,9 +37,12 @@ from covey.model.volume_states import has_directory
 from covey.model.volumes import volume_name
 from manager.images.catalog import images_in_use
 from manager.store.lookup import get_cluster
-from manager.store.view import BY_BACKUP, BY_SERVICE, View
+from manager.store.view import BY_SERVICE, View
 from manager.volumes.homes import Indexed
 from manager.volumes.records import at_place
+from manager.volumes.upgrade import VOLUMES_SINCE, is_migrated
+
+from .dump_or_files import with_chosen_dump
 
 
 class SlotVolumes(NamedTuple):
@@ -57,6 +66,7 @@ class BackupItem(NamedTuple):
 
     For a volume: it is mounted at `path`, and saved `without` the files that the slot's dump stands for. `dump` is the
     source of that dump, if there is one. For a dump: `beside` has the sources of the volumes that are saved with it.
+    `is_optional`: the volumes are saved whole if the dump is not made (`dump_or_files`).
     """
 
     source: BackupSource
@@ -70,16 +80,7 @@ class BackupItem(NamedTuple):
     dump: BackupSource | None = None
     generation: str = ""
     """Changes whenever a restore has replaced the data. The last backup before that is protected."""
-
-
-def services_with_backups(view: View) -> Iterator[tuple[Service, ServiceSpec]]:
-    """Yield the services that have backups, each with its stable spec."""
-    for id in sorted({each.service_id for each in view.find(Revision, BY_BACKUP, True)}):
-        service = view.get(Service, id)
-        if service is not None and not service.pending_delete:
-            spec = stable_revision(view, service).spec
-            if spec.backup is not None:
-                yield service, spec
+    is_optional: bool = False
 
 
 def best_tasks(view: View, service: Service, spec: ServiceSpec) -> dict[str, Task]:
@@ -136,18 +137,29 @@ def has_data(volume: Volume) -> bool:
 
 def items_of(view: View, service: Service, spec: ServiceSpec) -> Iterator[BackupItem]:
     """Yield the items of a service, one for each series. An unloaded slot has none."""
+    chosen = with_chosen_dump(spec, view.find(Task, BY_SERVICE, service.id))
+    has_choice = bool(chosen.backup_database) and (service.stopped or not spec.backup_database)
     for slot in slots_of(view, service, spec):
         if slot.place not in service.unloaded:
-            yield from _items_of_slot(view, service, spec, slot)
+            can_choose = has_choice and _is_upgraded(view, slot)
+            yield from _items_of_slot(view, service, chosen if can_choose else spec, slot, can_choose)
 
 
-def _items_of_slot(view: View, service: Service, spec: ServiceSpec, slot: SlotVolumes) -> list[BackupItem]:
-    """List the items of a slot: each volume that the dump does not stand for entirely, and then the dump."""
-    items, dumped = list[BackupItem](), list[Volume]()
+def _is_upgraded(view: View, slot: SlotVolumes) -> bool:
+    """Tell whether the managers and the nodes of a slot know optional dumps."""
+    nodes = filter(None, (view.get(Node, each.home) for each in slot.volumes))
+    return is_migrated(view) and all(each.description.feature_level >= VOLUMES_SINCE for each in nodes)
+
+
+def _items_of_slot(
+    view: View, service: Service, spec: ServiceSpec, slot: SlotVolumes, has_choice: bool
+) -> list[BackupItem]:
+    """List the items of a slot: each volume that the dump may not stand for entirely, and then the dump."""
+    items, dumped, is_twice = list[BackupItem](), list[Volume](), lacks_dump_covers(spec)
     for mount, _, volume in slot.bound:
         if without := dumped_files(spec, mount.source):
             dumped.append(volume)
-        if ALL_FILES not in without:
+        if has_choice or is_twice or ALL_FILES not in without:
             source = BackupSource(service.name, slot.place, volume.name, volume.id)
             item = BackupItem(source, spec, volume.home, slot, (volume,), mount.target, without)
             items.append(item._replace(generation=_generations([volume])))
@@ -158,11 +170,19 @@ def _items_of_slot(view: View, service: Service, spec: ServiceSpec, slot: SlotVo
         generation = str(service.dumps_loaded or "")
     else:
         return items
-    source, beside = BackupSource(service.name, slot.place, "", lineage), [each.source for each in items]
+    source, is_optional = BackupSource(service.name, slot.place, "", lineage), has_choice and bool(dumped)
+    beside = [each.source for each in items if ALL_FILES not in each.without]
     return [
-        *(each._replace(dump=source) for each in items),
-        BackupItem(source, spec, node_id, slot, dumped, beside=beside, generation=generation),
+        *(whole(each) if is_twice else each._replace(dump=source, is_optional=is_optional) for each in items),
+        BackupItem(
+            source, spec, node_id, slot, dumped, beside=beside, generation=generation, is_optional=is_optional
+        ),
     ]
+
+
+def whole(item: BackupItem) -> BackupItem:
+    """Return the item of a volume that is saved with all its files."""
+    return item._replace(without=(), dump=None)
 
 
 def _generations(volumes: Sequence[Volume]) -> str:
@@ -202,7 +222,7 @@ def ephemeral_data_warnings(item: BackupItem, paths: Sequence[str]) -> list[str]
     Only the node sees that, because an image can declare an anonymous volume inside a named one.
     """
     spec = item.spec
-    if spec.backup is None or spec.backup.external_data or not item.volumes:
+    if spec.backup is None or spec.backup.external_data or not (item.volumes or dumps_folder(spec)):
         return []
     if spec.backup_command and (covers := spec.backup.dump_covers):
         paths = [path for path in paths if any(map(PurePosixPath(path).is_relative_to, covers))]
@@ -221,10 +241,20 @@ def was_replaced(view: View, item: BackupItem) -> bool:
     return any(now is None or now.fault or now.generation != was.generation for was, now in pairs)
 
 
-def is_doubtful(view: View, item: BackupItem) -> bool:
-    """Tell whether a backup may lack earlier writes: it has the files of a database that runs, whoever saves them."""
-    if not item.source.volume or item.without:
-        return False
+def is_declared_database(view: View, item: BackupItem) -> bool:
+    """Tell whether a volume has the files of a server that only `--volume-sharing exclusive` declares."""
+    slots = (slot for each in item.volumes for slot in slots_bound_to(Indexed(view), each))
+    for service, slot in slots:
+        server = database_server(stable_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id))
+        if server and server.title == UNNAMED and item.source.volume in database_volumes(view, service, slot):
+            return not item.without
+    return False
+
+
+def is_doubtful(view: View, item: BackupItem, made: Backup) -> bool:
+    """Tell whether a backup may lack earlier writes: it lacks a database, or 0.8.0 has copied one that runs."""
+    if not item.source.volume or item.without or made.consistent:
+        return made.lacks_database
     slots = (slot for each in item.volumes for slot in slots_bound_to(Indexed(view), each))
     return any(
         item.source.volume in database_volumes(view, each, slot) for each, slot in slots if not each.stopped
@@ -275,8 +305,11 @@ def _lineage_without_volumes(spec: ServiceSpec, task: Task) -> str:
 
     It is the task's id, because the data may end with the task. Mounts do not prove otherwise: a bind may have only the
     settings of a database whose data is in its container. With `data=external`, the user says that the data outlives
-    the task. The lineage is then empty or, if the task has a writable bind, the node's id.
+    the task. The lineage is then empty or, if the task has a writable bind, the node's id. It is the node's id, too, if
+    the files of a known database are in a bind.
     """
+    if dumps_folder(spec):
+        return task.node_id
     if spec.backup is None or not spec.backup.external_data:
         return task.id
     has_bind = any(each.kind is MountKind.BIND and not each.read_only for each in spec.task.container.mounts)

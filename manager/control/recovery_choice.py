@@ -8,6 +8,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey.backups.dumped_files import saved_mounts
+from covey.backups.selection import dump_or_files
 from covey.derived.copy_advice import survivors
 from covey.derived.known_copies import CopyKind, KnownCopies, KnownCopy, has_replaced_files
 from covey.derived.lost_data import writing_slots
@@ -65,6 +66,7 @@ def newest_series(view: View, series: Sequence[SeriesEntry]) -> list[SeriesEntry
         known = view.get(BackupSeries, each.name) if each.unreadable else None
         return max((*(backup.at_ns for backup in each.backups), known.good_at_ns if known else 0))
 
+    series = dump_or_files(series)
     groups = dict[tuple[str, str], tuple[list[SeriesEntry], set[str]]]()
     parts = [each for each in series if each.backups and each.backups[-1].partial]
     for each in sorted((e for e in series if e not in parts), key=lambda e: -newest_ns(e)):

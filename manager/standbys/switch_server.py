@@ -30,7 +30,7 @@ from .switches import promote
 SWITCH_PLAN_PERIOD_S = 0.05  # while a switch is under way
 IDLE_PERIOD_S = 5.0  # otherwise, for a record whose commit has outlasted its request
 
-Restore = Callable[[pb.RestoreBackupsRequest], AsyncGenerator[pb.BackupProgress, None]]
+Restore = Callable[[pb.RestoreBackupsRequest, bool], AsyncGenerator[pb.BackupProgress, None]]
 
 log = logging.getLogger(__name__)
 
@@ -108,7 +108,8 @@ class SwitchServer:
                 request = pb.RestoreBackupsRequest(
                     names=restore.backups, node=restore.node_id, force=restore.force
                 )
-                async with aclosing(self._restore(request)) as steps:
+                accepts_risk = any(e.accepts_risk and restore in e.restores for e in under_way(self._store))
+                async with aclosing(self._restore(request, accepts_risk)) as steps:
                     async for step in steps:
                         progress.append(step)
         except Exception as error:  # noqa: BLE001  whatever a node has answered, only this switch fails

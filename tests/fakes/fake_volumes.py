@@ -12,7 +12,14 @@ from msgspec.structs import replace
 
 from agent.runtime.runtime import Container
 from agent.volumes.node_trash import TrashPolicy
-from agent.volumes.node_volumes import SetAside, StageFiller, VolumeRecord, check_receives, is_named
+from agent.volumes.node_volumes import (
+    FilesToSave,
+    SetAside,
+    StageFiller,
+    VolumeRecord,
+    check_receives,
+    is_named,
+)
 from agent.volumes.told_volumes import ToldVolumes
 from covey.errors import AlreadyExists, Conflict, NotFound
 from covey.model.assignments import ReportedVolume, VolumeReport
@@ -177,7 +184,9 @@ class FakeVolumes:
             raise NotFound(f"there is no volume {name} on this node")
         yield self.stored[name].archive
 
-    def reading(self, name: str) -> AbstractAsyncContextManager[Path]:
+    def at_one_moment(
+        self, name: str, without: Collection[str] = (), *, is_database: bool = False, next_ns: int = 0
+    ) -> AbstractAsyncContextManager[FilesToSave]:
         """Refuse: these volumes have no directory."""
         raise NotFound(f"volume {name} has no directory on this node")
 

@@ -6,7 +6,8 @@
 # `load` exits with 0 if it has read all its input, also after errors, which the agent finds on standard error.
 # There, `dump` may also write `covey-covers: PATH` for files that need no backup beside the dump.
 # COVEY_MOUNTS has the task's mount points, and COVEY_RESTORED those that this restore has written, one a line.
-# COVEY_SERVICE is the name of its service.
+# COVEY_SERVICE is the name of its service. COVEY_CHOSEN says that nobody has asked for the dump: after any warning, the
+# files are saved instead.
 set -eu
 action=$1 ready_s=$2 path=$3
 export LC_ALL=C LANGUAGE=C
@@ -23,6 +24,10 @@ fail() {
 
 warn() {
     printf 'covey-warning: %s\n' "$1" >&2
+}
+
+is_chosen() {
+    [ -n "${COVEY_CHOSEN:-}" ]
 }
 
 # warn_of TEXT NAMES: warns if there are any names, which come one a line.

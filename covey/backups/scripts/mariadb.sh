@@ -4,6 +4,7 @@
 
 # Unquoted, as it is several words. MYSQL_HOST may name another server.
 LOCAL='--protocol=socket --host=localhost --skip-ssl --default-character-set=utf8mb4 --max-allowed-packet=1G'
+OF_USERS="BINARY table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 
 sql() {
     "$client" $LOCAL --user="$user" --connect-timeout=10 --batch --raw --skip-column-names "$@"
@@ -51,7 +52,7 @@ connect() {
 }
 
 run_dumper() {
-    "$dumper" $LOCAL --user="$user" --comments --skip-dump-date --single-transaction "$@"
+    "$dumper" $LOCAL --user="$user" --comments --skip-dump-date "$moment" "$@"
 }
 
 # with_lines LINES COMMAND...: runs a command with each line as a further argument.
@@ -113,6 +114,29 @@ warn_of_unreadable_databases() {
     done)"
 }
 
+# What those who name the dump accept, as the manual says it.
+warn_of_choice() {
+    if [ "$user" != root ]; then
+        warn "without root's password, accounts are not saved"
+    elif [ -n "$(sql -e "SHOW ALL SLAVES STATUS; SHOW VARIABLES WHERE variable_name = 'wsrep_on' AND value = 'ON'")" ]; then
+        warn 'the state of its replication is not saved'
+    fi
+    [ -n "$MYSQL_PWD$is_random${MARIADB_ALLOW_EMPTY_ROOT_PASSWORD:-}${MYSQL_ALLOW_EMPTY_PASSWORD:-}" ] ||
+        warn 'without MARIADB_ROOT_PASSWORD, the server may not start on an empty volume to load the dump'
+    warn_of_rows 'FLOAT columns are rounded in' "SELECT DISTINCT CONCAT(table_schema, '.', table_name)
+        FROM information_schema.columns WHERE data_type = 'float' AND $OF_USERS ORDER BY 1"
+}
+
+# Only InnoDB and its like can be read as of one moment. For other tables, such as MyISAM's, writers have to wait. The
+# locks end with the dumper's connection. Only root can lock all databases at once.
+choose_moment() {
+    moment=--single-transaction
+    plain=$(sql -e "SELECT 1 FROM information_schema.tables JOIN information_schema.engines USING (engine)
+        WHERE transactions <> 'YES' AND $OF_USERS LIMIT 1")
+    [ -n "$plain" ] || return 0
+    if [ "$user" = root ]; then moment=--lock-all-tables; else moment=--lock-tables; fi
+}
+
 # The tables that users have created in the database `mysql`.
 dump_added_tables() {
     system='(columns|global|procs|proxies|tables)_priv|(column|(innodb_)?(index|table))_stats|(general|slow)_log'
@@ -153,6 +177,8 @@ other_files() {
 dump() {
     dumper=$(program mariadb-dump mysqldump)
     connect
+    choose_moment
+    ! is_chosen || warn_of_choice
     # --ignore-database would also skip a user's database `Sys`. But --databases needs at least one name.
     databases=$(sql -e "SELECT schema_name FROM information_schema.schemata WHERE BINARY schema_name
         NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', '#mysql50#lost+found') ORDER BY 1")

@@ -1,10 +1,15 @@
 # A dump is a line, and then the archive of mongodump. The line has the number of members of the replica set, which is 0
-# for a standalone server, and the address of the one that was dumped. The archive of a member includes its oplog.
+# for a standalone server, and the address of the one that was dumped, or else `locked`. The archive of a member includes
+# its oplog.
 #
 # `mongorestore --drop` would leave the collections that the dump lacks, and replace the user that it is logged in as.
 # So `load` drops all but that user itself. Without --drop, mongorestore leaves a user who exists as they are.
 #
+# A standalone server has no oplog, so writes are locked during its dump. That lock would outlive a script that is killed.
+# So `guard` runs beside `dump`, and goes on even without the agent.
+#
 # COVEY_PORT is the server's argument.
+locked=/tmp/.covey-locked
 
 # The beginning of each program for mongosh. It prints remarks of its own, so lines for this script begin with `covey-`.
 PRELUDE='
@@ -48,6 +53,7 @@ const members = (state.hosts || []).concat(state.passives || [], state.hidden ? 
 if (isLoad && state.secondary && members > 1) stop('$NOT_LOADABLE', "the server is a secondary");
 if (!state.ismaster && (isLoad || !state.secondary)) stop(1, "the server is no working member of a replica set");
 print("covey-server: " + (needsLogin ? "login" : "open") + " " + members + " " + (state.me || ""));
+print("covey-data: " + (options.storage?.dbPath || "/data/db"));
 const key = options.security?.keyFile || "";
 if (key.startsWith((options.storage?.dbPath || "/data/db").replace(/\/*$/, "/"))) print("covey-key: " + key);
 '
@@ -71,6 +77,12 @@ if (needsLogin) {
 FINISH='
 must({fsync: 1});
 if (must({rolesInfo: role}).roles.length) must({dropRole: role, writeConcern: {w: 1, j: true}});
+'
+
+# 20 is IllegalOperation: it is not locked.
+UNLOCK='
+const unlocked = attempt({fsyncUnlock: 1});
+if (!unlocked.ok && unlocked.code != 20) stop(1, "fsyncUnlock: " + unlocked.errmsg);
 '
 
 # Prints the rest of the lines of `output` that begin with covey-NAME.
@@ -128,12 +140,50 @@ run_tool() {
     fi
 }
 
+unlock() {
+    [ -e $locked ] || return 0
+    evaluate "$UNLOCK" && rm -f $locked
+}
+
+# COVEY_RUN is among the arguments of the script that dumps.
+guard() {
+    for each in /proc/[0-9]*; do
+        while case $(tr '\0' ' ' <"$each/cmdline") in *"$COVEY_RUN"*) ;; *) false ;; esac 2>/dev/null; do
+            sleep 1
+        done
+    done
+    find_login
+    within "$ready_s" unlock
+}
+
+# Prints the files that a restore empties with the database, and that MongoDB has not made.
+other_files() {
+    for each in "$(marked data)"/*; do
+        case ${each##*/} in
+            *.wt | WiredTiger* | journal | diagnostic.data | storage.bson | mongod.lock | _tmp | lost+found) ;;
+            *) case $(ls -A "$each") in '' | *.wt | collection*index) ;; *) printf '%s\n' "$each" ;; esac ;;
+        esac
+    done
+}
+
 dump() {
     connect
+    if is_chosen; then
+        [ "$members" = 1 ] || fail 1 'only the dump of a replica set with one member locks nothing, and can be loaded'
+        warn_of "other files beside the database's are not saved" "$(other_files)"
+    fi
     warn_of "the key file is among the database's files, and is not saved (move it to a secret)" "$(marked key)"
-    echo "MongoDB dump, members: $members${member:+ $member}"
-    [ "$members" = 0 ] || set -- --oplog
-    run_tool mongodump "$@" </dev/null
+    echo "MongoDB dump, members: $members ${member:-locked}"
+    if [ "$members" != 0 ]; then
+        run_tool mongodump --oplog </dev/null
+        return
+    fi
+    unlock || fail 1 "$said"
+    said=$(touch $locked 2>&1) || fail 1 "$said"
+    evaluate 'must({fsync: 1, lock: true});' || fail 1 "$said"
+    run_tool mongodump </dev/null
+    [ -e $locked ] || fail 1 'the lock has ended before the dump'
+    unlock || fail 1 "$said"
 }
 
 clean() {
@@ -163,6 +213,7 @@ c.members[0].host = \"${COVEY_MEMBER:-HOST:$port}\"; rs.reconfig(c, {force: true
 
 load() {
     read -r _ _ _ COVEY_MEMBERS COVEY_MEMBER
+    [ "$COVEY_MEMBERS" != 0 ] || COVEY_MEMBER=
     export COVEY_MEMBERS COVEY_MEMBER
     connect
     evaluate "$EMPTY" || fail 1 "$said"

@@ -105,6 +105,15 @@ warn_of_server() {
     warn_of "other files beside the database's are not saved (move them to another volume)" "$(other_files)"
 }
 
+# What those who name the dump accept, as the manual says it.
+warn_of_choice() {
+    [ "$(sql -c 'SELECT pg_is_in_recovery()')" = f ] || warn 'the server is a standby, which can load no dump'
+    [ -n "$(variable POSTGRES_PASSWORD)" ] || [ "${POSTGRES_HOST_AUTH_METHOD:-}" = trust ] ||
+        warn 'without POSTGRES_PASSWORD, the server may not start on an empty volume to load the dump'
+    warn_of_rows 'the settings of ALTER SYSTEM are not restored' \
+        "SELECT name FROM pg_file_settings WHERE sourcefile LIKE '%/postgresql.auto.conf' ORDER BY 1"
+}
+
 # pg_dump skips system schemas, and expects that an extension fills its tables itself unless it has registered them.
 warn_of_database() (
     export PGDATABASE="$1" PGOPTIONS="$PGOPTIONS -c search_path=pg_catalog -c lock_timeout=${ready_s}s"
@@ -143,6 +152,7 @@ dump() {
     done
     dump_settings
     warn_of_server
+    ! is_chosen || warn_of_choice
     sql -c "SELECT format('covey-covers: %s/%s', pg_tablespace_location(oid), ($VERSION_DIRECTORY))
         FROM pg_tablespace WHERE pg_tablespace_location(oid) LIKE '/%'" >&2
     # template1 is first, so that each database is dropped from a connection to another one. -2 marks a half-dropped one.

@@ -67,6 +67,7 @@ dump() {
     elif [ -z "${COVEY_USER:-}" ]; then
         warn_of 'users that are in no file are not saved (set aclfile, and run ACL SAVE)' "$(unsaved_users)"
     fi
+    ! is_chosen || ask info replication | grep -qx role:master || warn 'the server is a replica, which can load no dump'
     client --rdb - </dev/null
 }
 

@@ -54,6 +54,7 @@ from manager.backups.planner import (
 from manager.backups.sources import (
     dump_series,
     ephemeral_data_warnings,
+    is_declared_database,
     lacks_its_dump,
     was_replaced,
     without_covered,
@@ -249,7 +250,9 @@ class Attempts:
             saved.snapshot_id,
             at_ns,
             saved.size_bytes,
-            warnings=bounded_warnings([*ephemeral, *saved.warnings]),
+            warnings=bounded_warnings(filter(None, [saved.unsaved, *ephemeral, *saved.warnings])),
+            consistent=saved.consistent,
+            lacks_database=bool(saved.unsaved),
             task_id=item.slot.task.id if ephemeral and item.slot.task else "",
             by_hand=attempt.by_hand,
             generation=item.generation,
@@ -283,11 +286,14 @@ class Attempts:
             request.save_backup.MergeFrom(pb.SaveBackup(expected=expected, stamp=attempt.marks[0].stamp))
         if item.source.volume:
             request.save_backup.MergeFrom(pb.SaveBackup(volume=item.source.volume, without=item.without))
+            request.save_backup.is_database = is_declared_database(self._store, item)
+            request.save_backup.next_ns = 0 if attempt.by_hand else attempt.series.schedule.next_ns
         else:
             assert item.slot.task is not None, "there is no obstacle"
             request.task_id = item.slot.task.id
             request.save_backup.command = item.spec.backup_command
             request.save_backup.database = item.spec.backup_database
+            request.save_backup.is_chosen = item.is_optional
         try:
             saved = (await last_response(self._call_node, request)).saved_backup
         except CoveyError as error:
@@ -304,7 +310,7 @@ class Attempts:
     ) -> str:
         """Remove the backups that have expired. Returns the error to record if that fails; else empty.
 
-        Nothing is removed while a restore reads the series, or while the dump that it is saved with fails. Nor if the
+        Nothing is removed while a restore reads the series, or while its database is not saved. Nor if the
         new backup `lacks` something that older ones have; that text then becomes the error.
         """
         name, policy, old = attempt.series.id, attempt.policy, None
@@ -312,7 +318,8 @@ class Attempts:
             if lacks:
                 raise FailedPrecondition(lacks)
             old = expired(contents.series.backups, policy.keep, zone_of(policy.schedule.zone), made.id)
-            if not self._access.is_read(name) and not lacks_its_dump(self._store, attempt.item):
+            is_lacking = made.lacks_database or lacks_its_dump(self._store, attempt.item)
+            if not (self._access.is_read(name) or is_lacking):
                 await self._access.catalog().forget(contents, old, prune=bool(attempt.series.error))
         except Exception as error:  # noqa: BLE001  the new backup is good all the same
             log.warning("%s: %s", name, text := f"old backups could not be removed: {_text(name, error)}")

@@ -43,12 +43,14 @@ from manager.backups.known_series import (
 )
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
+from manager.backups.restore_warnings import passed_over_warnings, torn_database_risks
 from manager.control.files.changes import check_unused, update_file
 from manager.control.lost_nodes import LostNode, find_lost_node, find_lost_service
 from manager.control.node_recovery import lost_switches, plan_recovery, wanted_series
 from manager.control.paging import split_pages
 from manager.control.volumes.switch_plan import awaits_retirement
 from manager.control.volumes.switch_records import with_ids
+from manager.data_check.check import check_change
 from manager.dispatcher.call_node import CallNode
 from manager.images.runner.image_server import ImageServer
 from manager.store.draft import Draft
@@ -218,11 +220,13 @@ class SeriesServer:
     async def _restore(
         self, request: pb.RestoreBackupsRequest, caller: Caller
     ) -> AsyncIterator[pb.BackupProgress]:
-        async with aclosing(self.restore(request)) as steps:
+        async with aclosing(self.restore(request, caller.accepts_risk, caller.risk_code)) as steps:
             async for step in steps:
                 yield step
 
-    async def restore(self, request: pb.RestoreBackupsRequest) -> AsyncGenerator[pb.BackupProgress, None]:
+    async def restore(
+        self, request: pb.RestoreBackupsRequest, accepts_risk: bool, risk_code: str = ""
+    ) -> AsyncGenerator[pb.BackupProgress, None]:
         """Carry out a restore, for a command or for a switch. For the leader."""
         catalog, names = self._access.catalog(), list(request.names)
         with naming_other_copies(self._store, names):
@@ -237,6 +241,10 @@ class SeriesServer:
             return
         for warning in chosen[0].backup.warnings:
             yield pb.BackupProgress(warning=f"when this backup was made: {warning}")
+        risks = torn_database_risks(self._store, chosen)
+        accepted = check_change(Draft(self._store), accepted=accepts_risk, code=risk_code, others=risks)
+        for warning in (*accepted, *passed_over_warnings(chosen)):
+            yield pb.BackupProgress(warning=warning)
         force, keep, into = request.force, not request.no_keep, request.into
         try:
             plan = plan_restore(self._store, chosen, request.node, request.command, force=force, into=into)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from covey.backups.dumped_files import dumped_mounts, saved_mounts
+from covey.backups.dumped_files import dumped_mounts, dumps_folder, saved_mounts
 from covey.model.backup_schedules import declines_backups, with_schedule
 from covey.model.backups import has_dump
 from covey.model.names import listed
@@ -72,7 +72,7 @@ def has_new_backups(spec: ServiceSpec, before: ServiceSpec | None) -> bool:
 
 
 def _of_dumps(view: View, spec: ServiceSpec, image_volumes: Iterable[str]) -> Iterator[str]:
-    if spec.backup is not None and spec.backup.external_data:
+    if (spec.backup is not None and spec.backup.external_data) or dumps_folder(spec):
         return
     if all(_nodes_without_files(view, each) for each in dumped_mounts(spec)):
         yield (

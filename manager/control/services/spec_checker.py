@@ -21,6 +21,7 @@ from covey.model.specs import ContainerSpec, RegistryAuth, ServiceSpec
 from covey.model.updates.stable_revision import current_revision
 from covey.v1 import specs_pb2
 from covey.validation import validate
+from covey.validation.backups import check_backup_change
 from covey.version_gate import require
 from covey.wire.codec import from_message
 from manager.images.catalog import image_meant_by, image_with_digest, image_with_name
@@ -94,6 +95,7 @@ class SpecChecker:
             sent, kept = keep_in_docker_update(sent, current_revision(self._store, present))
         self.check(sent)
         before = None if present is None else current_revision(self._store, present).spec
+        check_backup_change(sent, before)
         known = _known_from_cluster(sent, before)
         spec, warnings = await self.with_digest(
             changes.with_credentials(self._store, service_id, sent), resolve or known is not None, known

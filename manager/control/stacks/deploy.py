@@ -29,6 +29,7 @@ from covey.v1.control_pb2 import (
     STACK_ACTION_UPDATE,
     StackAction,
 )
+from covey.validation.backups import check_backup_change
 from covey.wording.backups import first_backup_notes
 from manager.control.files.changes import create_file, roll_services, update_file
 from manager.control.networks.changes import create_network
@@ -214,6 +215,8 @@ class _StackWriter:
             SpecChange(self._stored(name), before.get(name), self._stack.image_volumes.get(name) or ())
             for name in (each.name for each in self._stack.services)
         ]
+        for each in written:
+            check_backup_change(each.spec, each.before)
         removed = [spec for name, spec in before.items() if name not in after]
         self._warnings += change_warnings(self._draft, SpecOrigin.DEPLOY, written, removed)
         self._warnings += clash_warnings(self._draft, self._stack.name, before.values(), after.values())

@@ -153,9 +153,13 @@ def test_a_canary_changes_no_backup_until_it_is_promoted(cluster: BackupCluster)
 
 
 @pytest.mark.parametrize("is_global", [False, True])
-def test_each_volume_is_a_series(cluster: BackupCluster, is_global: bool) -> None:
+def test_each_volume_is_a_series_and_replicas_take_turns(cluster: BackupCluster, is_global: bool) -> None:
     cluster.back_up(cluster.deploy("db", "mode=global") if is_global else cluster.deploy_separate(3))
-    saved = cluster.saved()
+    saved = list[tuple[str, str]]()
+    for after_s in (60, 0, 0):
+        (attempt,) = cluster.begun(after_s)  # no two replicas may be frozen together
+        cluster.finish(attempt)
+        saved.append((attempt.series.id, attempt.item.node_id))
     assert (len(dict(saved)), sorted(node for _, node in saved)) == (3, ["a", "b", "c"])
 
 

@@ -89,7 +89,8 @@ def test_only_sequences_of_later_databases_get_a_placeholder() -> None:
 
 @pytest.mark.parametrize("piece_bytes", [1, 1000])
 @pytest.mark.parametrize(
-    ("members", "note"), [(b"0", "is not of one moment"), (b"10 db:1", "is of one moment")]
+    ("members", "note"),
+    [(b"0", "is not of one moment"), (b"0 locked", "is of one moment"), (b"10 db:1", "is of one moment")],
 )
 def test_a_dump_of_mongodb_says_whether_it_is_of_one_moment(
     members: bytes, note: str, piece_bytes: int

@@ -96,7 +96,7 @@ def test_a_command_for_a_known_database_and_one_beside_other_volumes_are_warned_
 
 @pytest.mark.parametrize(
     ("args", "said"),
-    [((), "are of one moment only if"), (("sh", "-c", "mongod --replSet=rs0"), "are of one moment,")],
+    [((), "writes wait during each dump"), (("sh", "-c", "mongod --replSet=rs0"), "are of one moment,")],
 )
 def test_whether_the_dumps_of_mongodb_are_of_one_moment_is_noted_once(
     args: tuple[str, ...], said: str
