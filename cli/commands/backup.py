@@ -9,6 +9,7 @@ import click
 from click import echo
 
 from cli.app import print_error, print_notes, print_warnings, run
+from cli.backup_coverage import show_coverage
 from cli.dependent_restarts import DependentRestarts, no_restart_option
 from cli.destination_file import DESTINATION_FILE, DestinationFile
 from cli.docker_compat import DockerCompatGroup
@@ -34,7 +35,7 @@ _PASSWORD_BYTES_MAX = 1_024
 
 @click.group(cls=DockerCompatGroup)
 def backup() -> None:
-    """Manage the scheduled backups of volumes and databases. Enable them for a service with --backup."""
+    """Manage the scheduled backups of volumes and databases. They begin once there is a destination."""
 
 
 def _follow(host: Host, call: Callable[[BackupClient], BackupSteps]) -> None:
@@ -59,18 +60,29 @@ def _follow(host: Host, call: Callable[[BackupClient], BackupSteps]) -> None:
     epilog=example("covey secret create backups restic.env", "covey backup destination backups"),
 )
 @click.argument("secret", required=False)
-@click.option("--rm", "remove", is_flag=True, help="Unset the destination. Existing backups are kept.")
+@click.option(
+    "--rm",
+    "remove",
+    is_flag=True,
+    help="Unset the destination, which ends the default schedules. Existing backups are kept.",
+)
 @click.pass_obj
 def destination(host: Host, secret: str | None, remove: bool) -> None:
     """Set the secret that configures where backups are stored, or show the current destination.
 
     The secret has lines with RESTIC_REPOSITORY, RESTIC_PASSWORD and the keys of the storage: S3, SFTP or a REST server.
     The leader checks that it can write there. Keep a copy of the secret outside the cluster.
+
+    From then on, the cluster's state and images are saved hourly, and the volumes of services nightly. The command lists
+    what is saved and what is not, on standard error. To change the schedules, see --backup of services, and --backup and
+    --volume-backup of `covey cluster update`.
     """
     if secret is not None and (remove or not secret):
         raise click.UsageError("give either the name of a secret or --rm")
     if secret or remove:
         _follow(host, lambda client: client.set_destination(secret or ""))
+        if secret:
+            show_coverage(host)
         return
 
     async def work() -> str:
@@ -82,6 +94,7 @@ def destination(host: Host, secret: str | None, remove: bool) -> None:
             "the cluster has no backup destination; set one with `covey backup destination SECRET`"
         )
     echo(address)
+    show_coverage(host)
 
 
 @backup.command(

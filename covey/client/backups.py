@@ -4,6 +4,7 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 
 from covey.derived.recovery_plan import RecoveryPlan
+from covey.model.backup_coverage import CoveredData
 from covey.model.backups import SeriesEntry
 from covey.model.objects import BackupSeries
 from covey.v1 import backups_pb2 as pb
@@ -34,6 +35,15 @@ class BackupClient:
         async def read() -> list[BackupSeries]:
             pages = self._channel.stream(Calls.list_backup_series, pb.ListBackupSeriesRequest(ended=ended))
             return [from_message(each, BackupSeries) async for page in pages for each in page.series]
+
+        return await retry_unavailable(read)
+
+    async def coverage(self) -> list[CoveredData]:
+        """Return the data that the schedules save, and the data of services that they do not."""
+
+        async def read() -> list[CoveredData]:
+            pages = self._channel.stream(Calls.list_backup_coverage, pb.ListBackupCoverageRequest())
+            return [from_message(each, CoveredData) async for page in pages for each in page.data]
 
         return await retry_unavailable(read)
 

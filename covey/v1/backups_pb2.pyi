@@ -30,6 +30,34 @@ class ListBackupSeriesResponse(_message.Message):
     series: _containers.RepeatedCompositeFieldContainer[_objects_pb2.BackupSeries]
     def __init__(self, series: _Optional[_Iterable[_Union[_objects_pb2.BackupSeries, _Mapping]]] = ...) -> None: ...
 
+class ListBackupCoverageRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListBackupCoverageResponse(_message.Message):
+    __slots__ = ("data",)
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    data: _containers.RepeatedCompositeFieldContainer[CoveredData]
+    def __init__(self, data: _Optional[_Iterable[_Union[CoveredData, _Mapping]]] = ...) -> None: ...
+
+class CoveredData(_message.Message):
+    __slots__ = ("name", "service", "node_id", "schedule", "reason", "is_dumped", "bytes")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    IS_DUMPED_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    service: str
+    node_id: str
+    schedule: str
+    reason: str
+    is_dumped: bool
+    bytes: int
+    def __init__(self, name: _Optional[str] = ..., service: _Optional[str] = ..., node_id: _Optional[str] = ..., schedule: _Optional[str] = ..., reason: _Optional[str] = ..., is_dumped: _Optional[bool] = ..., bytes: _Optional[int] = ...) -> None: ...
+
 class SetBackupDestinationRequest(_message.Message):
     __slots__ = ("secret",)
     SECRET_FIELD_NUMBER: _ClassVar[int]

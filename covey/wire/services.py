@@ -232,6 +232,12 @@ class BackupsService:
         READERS,
         ServedBy.UP_TO_DATE,
     )
+    list_backup_coverage = ServerStream(
+        backups_pb2.ListBackupCoverageRequest,
+        backups_pb2.ListBackupCoverageResponse,
+        READERS,
+        ServedBy.UP_TO_DATE,
+    )
     set_backup_destination = ServerStream(
         backups_pb2.SetBackupDestinationRequest, backups_pb2.BackupProgress, OPERATORS
     )

@@ -2,7 +2,7 @@
 
 from collections.abc import Container, Iterator
 
-from covey.backups.dumped_files import saved_mounts
+from covey.backups.dumped_files import covers_mount, saved_mounts
 from covey.derived.bindings import data_folders
 from covey.derived.default_backups import is_dispensable
 from covey.model.backup_coverage import CoveredData
@@ -13,7 +13,7 @@ from covey.model.backup_schedules import (
     is_undecided,
     volume_policy,
 )
-from covey.model.backups import IMAGES, STATE, policy_text
+from covey.model.backups import IMAGES, STATE, policy_text, slot_name
 from covey.model.objects import Cluster, Node, Service, Task
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import MountKind
@@ -24,7 +24,7 @@ from manager.store.view import BY_DATA, BY_SERVICE, View
 from manager.volumes.records import at_place
 
 from .schedules import service_items, services_by
-from .sources import SlotVolumes, slots_of
+from .sources import BackupItem, SlotVolumes, slots_of
 
 
 def why_unscheduled(view: View, cluster: Cluster, service: Service, spec: ServiceSpec) -> str:
@@ -52,15 +52,21 @@ def coverage(view: View) -> list[CoveredData]:
         item, source = each.item, each.item.source
         assert item.spec.backup is not None, "it is scheduled"
         schedule = policy_text(item.spec.backup) + (" (not while it is stopped)" if each.is_stopped else "")
-        for name in [volume.name for volume in item.volumes] or [
-            f"the dump of {source.service}.{source.place}"
-        ]:
+        for name in _names(item):
             row = CoveredData(name, source.service, item.node_id, schedule, is_dumped=not source.volume)
             rows.setdefault((item.node_id, name), row)
     for service, spec in services_by(view, BY_DATA):
         for row in _others(view, cluster, service, spec, rows) if spec.one_off is None else ():
             rows.setdefault((row.node_id, row.name), row)
     return [*_own(view, cluster), *sorted(rows.values(), key=lambda e: (e.service, e.name, e.node_id))]
+
+
+def _names(item: BackupItem) -> list[str]:
+    """Name what an item saves: its volumes, or the folders of its database, or else its slot."""
+    folders = (
+        e.source for e in data_folders(item.spec) if item.spec.backup_database and covers_mount(item.spec, e)
+    )
+    return [each.name for each in item.volumes] or list(folders) or [slot_name(item.source)]
 
 
 def _own(view: View, cluster: Cluster) -> Iterator[CoveredData]:

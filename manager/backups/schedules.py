@@ -112,6 +112,6 @@ def _makes_needless(
     is_replica = source.service == item.source.service
     if not item.source.volume:
         return is_replica and not source.volume and source.lineage == item.source.lineage
-    if item.dump in kept and (item.without or source == item.dump):
+    if (is_replica and source.place == item.source.place) or (item.without and item.dump in kept):
         return False
     return is_replica or new.is_default

@@ -25,6 +25,7 @@ from covey.v1 import objects_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import BackupsService
+from manager.backups.coverage import coverage
 from manager.backups.destination import (
     check_not_paused,
     clear_destination,
@@ -69,7 +70,7 @@ _RETIRED_POLL_S, _RETIRED_WAIT_S = 0.1, 15.0  # for a node that has just returne
 
 
 class SeriesServer:
-    """Handles the RPCs about scheduled backups. All but `ListBackupSeries` need the leader."""
+    """Handles the RPCs about scheduled backups. All but the two that only list the store need the leader."""
 
     def __init__(
         self,
@@ -91,6 +92,7 @@ class SeriesServer:
         """List the RPCs that this server handles."""
         return [
             bind(BackupsService.list_backup_series, self._list_series),
+            bind(BackupsService.list_backup_coverage, self._list_coverage),
             bind(BackupsService.set_backup_destination, self._set_destination),
             bind(BackupsService.change_backup_password, self._change_password),
             bind(BackupsService.list_backups, self._list),
@@ -111,6 +113,12 @@ class SeriesServer:
         found = self._store.all(BackupSeries) if request.ended else live_series(self._store)
         for page in split_pages([to_message(each, objects_pb2.BackupSeries) for each in found]):
             yield pb.ListBackupSeriesResponse(series=page)
+
+    async def _list_coverage(
+        self, request: pb.ListBackupCoverageRequest, caller: Caller
+    ) -> AsyncIterator[pb.ListBackupCoverageResponse]:
+        for page in split_pages([to_message(each, pb.CoveredData) for each in coverage(self._store)]):
+            yield pb.ListBackupCoverageResponse(data=page)
 
     async def _set_destination(
         self, request: pb.SetBackupDestinationRequest, caller: Caller
@@ -144,7 +152,8 @@ class SeriesServer:
                 note="the destination already contains backups; `covey backup ls` lists what is there"
             )
         yield pb.BackupProgress(
-            note="keep a copy of the secret outside the cluster: no backup can be read without it"
+            note="keep a copy of the secret outside the cluster: no backup can be read without it. Guard it well: it "
+            "also opens the cluster's keys and secrets"
         )
         if warning := _weak_password(destination.password):
             yield pb.BackupProgress(warning=warning)

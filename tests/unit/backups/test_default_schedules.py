@@ -1,5 +1,6 @@
 """What a cluster saves when it has nothing but a destination."""
 
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -8,6 +9,7 @@ from msgspec.structs import replace
 
 from cli.spec.apply_options import update_spec
 from covey.backups.destination import read_destination
+from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.backup_schedules import CLUSTER_DEFAULT, NEVER, VOLUME_DEFAULT
 from covey.model.backups import IMAGES, STATE
@@ -15,7 +17,9 @@ from covey.model.objects import BackupSettings, BackupSource, ClusterImage, Node
 from covey.model.project_data import kept_volume_name, with_kept_volumes
 from covey.model.specs import Mount, StoredFileSpec
 from covey.model.states import MountKind
+from covey.model.volumes import ANONYMOUS_LABEL
 from covey.parse.backup import backup_policy
+from covey.wording.backup_coverage import coverage_text
 from manager.backups.coverage import coverage
 from manager.backups.destination import clear_destination, set_destination
 from manager.backups.planner import BackupPlanner, request_backups
@@ -253,3 +257,41 @@ def test_nothing_begins_by_itself_while_the_last_release_may_lead() -> None:
     cluster.choose(backup=NEVER)
     assert get_cluster(cluster.tables).spec.backup is None, "it would fail on a schedule without times"
     assert (cluster.made(DAY_S), cluster.undecided()) == ([], [])
+
+
+def test_a_command_without_dump_covers_does_not_displace_the_files_of_its_own_slot(
+    cluster: NamedCluster,
+) -> None:
+    id = cluster.deploy("db", "", mount("rows"), mount("uploads"))
+    stable = cluster.revision(id)  # as release 0.8.0 has accepted it
+    cluster.write(lambda draft: draft.put(replace(stable, spec=replace(stable.spec, backup_command="dump"))))
+    assert cluster.night() == [("db", "dump"), ("db", "rows"), ("db", "uploads")]
+
+
+def test_the_list_has_sizes_and_the_volumes_that_only_nodes_know(cluster: NamedCluster) -> None:
+    cluster.only("a")
+    cluster.deploy("web")
+    cluster.flags(
+        cluster.deploy("pg", "", replace(POSTGRES, kind=MountKind.BIND, source="/srv/pg")),
+        backup_database="postgres",
+    )
+    cluster.run(10)
+    anonymous = NodeVolume("f" * 64, node_id="a", labels={ANONYMOUS_LABEL: ""}, size_bytes=2_000)
+    volumes = (
+        NodeVolume("data", node_id="a", size_bytes=3 * 10**9),
+        NodeVolume("forgotten", node_id="a", size_bytes=0),
+        NodeVolume("data", node_id="b", superseded=True),
+        replace(anonymous, used_by=("web.1",)),
+        replace(anonymous, name="e" * 64),
+    )
+    lines = coverage_text(coverage(cluster.tables), volumes, {"a": "w1"}).splitlines()
+    assert [re.split("  +", line.partition(";")[0].partition(" keep-")[0]) for line in lines] == [
+        ["SAVED", "SERVICE", "NODE", "SIZE", "SCHEDULE"],
+        ["cluster.state", "@hourly"],
+        ["/srv/pg (as a dump)", "pg", "w1", "0 3 * * *"],
+        ["data", "web", "w1", "3GB", "0 3 * * *"],
+        [""],
+        ["NOT SAVED", "SERVICE", "NODE", "SIZE", "WHY"],
+        ["forgotten", "w1", "0B", "no service writes to it"],
+        ["f" * 12, "web", "w1", "2kB", "it is anonymous, and ends with its container"],
+    ]

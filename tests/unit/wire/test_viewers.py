@@ -63,7 +63,7 @@ def test_the_methods_of_viewers() -> None:
             "WatchService",
         ),
         *("ListRouteCertificates", "GetRouteRoot"),
-        "ListBackupSeries",
+        *("ListBackupSeries", "ListBackupCoverage"),
         *("ListTasks", "ReadLogs", "ListNetworks", "GetNetwork", "InspectNetwork", "ListFiles", "GetFile"),
     }
 

@@ -1,0 +1,44 @@
+"""Formats what backups save, with sizes, and what they do not. Pure."""
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from covey.client.volumes import NodeVolume
+from covey.model.backup_coverage import CoveredData
+from covey.model.quantity import data_size
+from covey.model.volumes import ANONYMOUS_LABEL
+
+from .text import table
+
+
+def coverage_text(
+    rows: Sequence[CoveredData], volumes: Sequence[NodeVolume], nodes: Mapping[str, str]
+) -> str:
+    """List the managers' `rows`, and the nodes' other `volumes`. `nodes` has the names of nodes, by their ids."""
+    sizes = {(each.node_id, each.name): each.size_bytes for each in volumes}
+
+    def cells(row: CoveredData) -> tuple[str, ...]:
+        size = row.bytes or sizes.get((row.node_id, row.name), -1)
+        name = f"{row.name} (as a dump)" if row.is_dumped else row.name
+        return name, row.service, nodes.get(row.node_id, ""), data_size(size) if size >= 0 else ""
+
+    saved = [(*cells(each), each.schedule) for each in rows if each.schedule]
+    left = [(*cells(each), each.reason) for each in (*rows, *_others(rows, volumes)) if not each.schedule]
+    parts = ((("SAVED", "SCHEDULE"), saved), (("NOT SAVED", "WHY"), left))
+    return "\n\n".join(
+        table((first, "SERVICE", "NODE", "SIZE", last), lines) for (first, last), lines in parts if lines
+    )
+
+
+def _others(rows: Sequence[CoveredData], volumes: Sequence[NodeVolume]) -> Iterator[CoveredData]:
+    """Yield the volumes that no service keeps its data in. Anonymous ones only count while a container has them."""
+    known = {(each.node_id, each.name) for each in rows}
+    for each in volumes:
+        if (each.node_id, each.name) in known or each.superseded:
+            continue
+        if ANONYMOUS_LABEL not in each.labels:
+            why = "no service writes to it; `covey volume backup` saves it once"
+            yield CoveredData(each.name, node_id=each.node_id, reason=why)
+        elif each.used_by:
+            why = "it is anonymous, and ends with its container; mount a named volume there"
+            service, size = each.used_by[0].partition(".")[0], max(each.size_bytes, 0)
+            yield CoveredData(each.name[:12], service, each.node_id, reason=why, bytes=size)
