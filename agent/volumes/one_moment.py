@@ -1,7 +1,8 @@
-"""Gives a backup the files of a volume so that each database among them is of one moment, as after a power cut.
+"""Gives a backup the files of a volume so that each database among them is of one moment, as after a crash.
 
-A subvolume gets a snapshot. Elsewhere, the files of the databases are copied while they run, and if any has changed by
-then, once more while their tasks are frozen. Nothing is frozen while the backup is sent.
+The tasks of the volume are frozen for that moment. A subvolume then gets a snapshot. Elsewhere, the files of the databases
+are copied before, and only what has changed is copied in the freeze; if nothing has, there is none. The backup is sent
+afterwards.
 """
 
 # shell: copies files in a thread, and freezes tasks
@@ -12,7 +13,7 @@ import logging
 import threading
 import time
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -82,7 +83,8 @@ class OneMoment:
         why = f"its log or a tablespace is outside its directory; {_OTHERWISE}"
         paths, result = [path for each in found if each not in left for path in each.paths], live
         try:
-            if await asyncio.to_thread(_snapshot, live.directory, copy):
+            if await asyncio.to_thread(_can_snapshot, live.directory):
+                await self._snapshot(name, live.directory, copy, next_ns)
                 result = live._replace(directory=copy)
             elif paths:
                 paths = await self._copy(name, live.directory, paths, copy, next_ns)
@@ -95,45 +97,58 @@ class OneMoment:
             await run_to_end(partial(delete_folder, copy))
         return await asyncio.to_thread(_without, result, left, why, folder) if left else result
 
+    async def _snapshot(self, name: str, volume: Path, copy: Path, next_ns: int) -> None:
+        """Only with a freeze does it have all writes that were not synced. Without one, it is as after a power cut."""
+        # It is writable, so that it can be deleted like other files.
+        take = partial(subvolumes.snapshot, volume, copy, writable=True)
+        await asyncio.to_thread(subvolumes.flush, volume)
+        with suppress(_Unsaved):
+            async with self._frozen(name, next_ns):
+                await run_to_end(take)
+        if not await asyncio.to_thread(copy.exists):
+            await run_to_end(take)
+
     async def _copy(
         self, name: str, volume: Path, paths: Sequence[str], target: Path, next_ns: int
     ) -> list[str]:
         """Copy some paths as of one moment. Returns those that are not inside another."""
-        if next_ns and self._ran_out.get(name) == next_ns:
-            raise _Unsaved(_TOO_SLOW)
         stop = threading.Event()
         copy = DatabaseCopy(volume, paths, target, stop)
         for _ in range(2):  # the second pass is short, so that little is left for the freeze
             await _in_thread(copy.update, stop)
             if await _in_thread(copy.is_current, stop):
                 return copy.paths
-        try:
-            async with self._holders.frozen([name], 1, limits.backup_freeze_s):
-                began_s = time.monotonic()
-                async with asyncio.timeout(limits.backup_freeze_s):
-                    await _in_thread(partial(copy.update, is_frozen=True), stop)
-                    is_still = await _in_thread(copy.is_current, stop)
-        except (Unavailable, TimeoutError) as error:
-            _log.warning("the freeze for the backup of volume %s has failed: %r", name, error)
-            self._ran_out[name] = next_ns
-            raise _Unsaved(_TOO_SLOW) from error
-        _log.info("froze the tasks of volume %s for %.3f s", name, time.monotonic() - began_s)
+        async with self._frozen(name, next_ns):
+            await _in_thread(partial(copy.update, is_frozen=True), stop)
+            is_still = await _in_thread(copy.is_current, stop)
         if not is_still:
             raise _Unsaved(
                 f"something writes to it that has not mounted the volume by its name; mount it so, {_OTHERWISE}"
             )
         return copy.paths
 
+    @asynccontextmanager
+    async def _frozen(self, name: str, next_ns: int) -> AsyncIterator[None]:
+        """Freeze the tasks of a volume. Raises `_Unsaved` if the time runs out, or has done so for this `next_ns`."""
+        if next_ns and self._ran_out.get(name) == next_ns:
+            raise _Unsaved(_TOO_SLOW)
+        most_s, began_s = limits.backup_freeze_s, time.monotonic()
+        try:
+            async with self._holders.frozen([name], 1, most_s), asyncio.timeout(most_s):
+                yield
+        except (Unavailable, TimeoutError) as error:
+            _log.warning("the freeze for the backup of volume %s has failed: %r", name, error)
+            self._ran_out[name] = next_ns or self._ran_out.get(name, 0)
+            raise _Unsaved(_TOO_SLOW) from error
+        _log.info("froze the tasks of volume %s for %.3f s", name, time.monotonic() - began_s)
+
 
 async def _in_thread(work: Callable[[], T], stop: threading.Event) -> T:
     return await run_to_end(work, stop.set)
 
 
-def _snapshot(volume: Path, copy: Path) -> bool:
-    """Make a snapshot if that would have all files. It is writable, so that it can be deleted like other files."""
-    if can := subvolumes.is_subvolume(volume) and not subvolumes.has_subvolumes(volume):
-        subvolumes.snapshot(volume, copy, writable=True)
-    return can
+def _can_snapshot(volume: Path) -> bool:
+    return subvolumes.is_subvolume(volume) and not subvolumes.has_subvolumes(volume)
 
 
 def _with_copy(live: FilesToSave, paths: Sequence[str], copy: Path) -> FilesToSave:
