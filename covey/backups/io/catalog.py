@@ -22,7 +22,7 @@ from covey.backups.destination import Repository
 from covey.backups.retention import in_order
 from covey.backups.selection import series_meant
 from covey.backups.tags import WHOLE, backup_of, tags_of
-from covey.errors import Corrupt, FailedPrecondition, NotFound, Unauthenticated, Unavailable
+from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unauthenticated, Unavailable
 from covey.io.waiting import cancel_and_wait
 from covey.model.backups import Backup, SeriesEntry
 from covey.model.objects import BackupSource
@@ -75,6 +75,7 @@ class Catalog:
         self.damage = ""
         self._restic = Restic(destination.below(CATALOG))
         self._keys = dict[str, str]()
+        self._key_ids = dict[tuple[str, bool], str]()  # by directory, and by whether it is the owner's key
 
     async def open(self, *, create: bool, read_only: bool = False) -> bool:
         """Check that the password opens the catalog. Returns whether the catalog existed.
@@ -199,7 +200,7 @@ class Catalog:
         """
         try:
             try:
-                return await Restic(self.destination.below(_directory(series, number))).snapshots()
+                return await Restic(self._below(_directory(series, number))).snapshots()
             except Unauthenticated:
                 # The password is being changed, or this repository has lost the owner's key. Try the key of the series.
                 return await Restic(await self.repository(series, number)).snapshots()
@@ -226,7 +227,22 @@ class Catalog:
                     f"the key of series {name} is lost, since {error}; `covey backup "
                     "destination SECRET` creates a new key"
                 ) from None
-        return self.destination.below(_directory(series, number), self._keys[name])
+        return self._below(_directory(series, number), self._keys[name])
+
+    def _below(self, directory: str, key: str = "") -> Repository:
+        """Return a repository with the `key` of its series, or else the owner's password. See `_note_key_ids`."""
+        found, id = self.destination.below(directory, key), self._key_ids.get((directory, not key))
+        return replace(found, env=found.env | {"RESTIC_KEY_HINT": id}) if id else found
+
+    async def _note_key_ids(self, series: SeriesEntry) -> None:
+        """Find out which key belongs to which password, so that restic need not try both, for half a second each.
+
+        An id that is missing or outdated costs only that time. So an error is left to the next call to report.
+        """
+        if (_directory(series), False) not in self._key_ids:
+            with suppress(CoveyError):
+                for key in await Restic(await self.repository(series)).keys():
+                    self._key_ids[_directory(series), not key.current] = key.id
 
     async def begin(self, series: SeriesEntry, *, has_backups: bool = False) -> SeriesEntry:
         """Make a series ready for backups: give it an entry, a key and a repository. Returns it as the catalog has it.
@@ -250,6 +266,7 @@ class Catalog:
             await self._make_ready(
                 series, number, may_create=number == series.damaged_repositories and not has_backups
             )
+        await self._note_key_ids(series)
         return series
 
     async def _with_all_repositories(self, series: SeriesEntry) -> SeriesEntry:
