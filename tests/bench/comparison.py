@@ -26,7 +26,7 @@ _AGED, _RUN = "test_aged_node.py", "`docker run --rm IMAGE true`"
 _OTHER_PEERS = {
     _ROUTES: (f"{COVEY}.*", "Traefik.*"),
     "test_image_speed.py": ("`covey image load`", "A registry.*"),
-    "test_backup_speed.py": (COVEY, "`tar` piped to `restic`"),
+    "test_backup_speed.py": (COVEY, ".*`restic`.*"),
 }
 _MORE_IS_BETTER = re.compile("per second|that succeed")  # all other rows with a peer are costs
 ROWS = (
