@@ -26,12 +26,17 @@ def plain_restic(
     )
 
 
+def _restic_command(process: Path) -> bytes:
+    program, *arguments = (process / "cmdline").read_bytes().split(b"\0")
+    return arguments[0] if program.endswith(b"restic") else b""
+
+
 def saving_restic(dev: DevCluster, node: str) -> int:
     """The pid of the restic by which a node's agent writes a backup, once that has been given data; else 0."""
     agents = members.processes_of_module(dev.paths, node, "agent")
     for each in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
-            if parent_of(int(each.name)) in agents and b"--stdin" in (each / "cmdline").read_bytes():
+            if parent_of(int(each.name)) in agents and _restic_command(each) == b"backup":
                 read = int((each / "io").read_text().split()[1])
                 return int(each.name) if read > 1 << 20 else 0
     return 0
@@ -42,7 +47,7 @@ def is_reading_backup(dev: DevCluster, node: str) -> bool:
     agents = members.processes_of_module(dev.paths, node, "agent")
     for each in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
-            if parent_of(int(each.name)) in agents and b"\0dump\0" in (each / "cmdline").read_bytes():
+            if parent_of(int(each.name)) in agents and _restic_command(each) in (b"dump", b"restore"):
                 return True
     return False
 
