@@ -79,7 +79,7 @@ def create(dev: DevCluster, name: str, node: str = "w1") -> Path:
 
 def test_small_volumes_are_saved(dev: DevCluster, destination: Path, table: Benchmark) -> None:
     table.workload = (
-        f"{SMALL_SERVICES} services on two nodes have a volume with 100 kB each. One `covey backup run` saves them all to "
+        f"{SMALL_SERVICES} services on two nodes have a volume of 100 kB each. One `covey backup run` saves them all to "
         "a directory of the same machine. Nearly all the time is restic's, which derives a key at each call."
     )
     names = [f"small{number}" for number in range(SMALL_SERVICES)]
