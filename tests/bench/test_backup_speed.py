@@ -63,10 +63,8 @@ def destination(dev: DevCluster, tmp_path_factory: pytest.TempPathFactory) -> Pa
     folder = tmp_path_factory.mktemp("backups")
     (folder / "secret").write_text(f"RESTIC_REPOSITORY={folder}/covey\nRESTIC_PASSWORD={PASSWORD}\n")
     dev.covey("secret", "create", "backups", str(folder / "secret"))
+    dev.decline_default_backups()
     dev.covey("backup", "destination", "backups")
-    dev.covey(
-        "backup", "run", "--cluster", timeout_s=600
-    )  # so that these do not run beside the first measurement
     return folder / "covey"
 
 

@@ -36,7 +36,7 @@ from covey.model.backups import VOLUME_TREE
 
 from . import confinement
 from .confinement import ResticRoot
-from .restic_settings import MemoryFiles, proxy_env, restic_env, storage_options
+from .restic_settings import CredentialFiles, proxy_env, restic_env, storage_options
 
 # The host name in all snapshots. `restic forget` groups snapshots by host. With a single name, a user who runs it
 # directly gets one group for a series, whichever nodes the volume has been on.
@@ -77,10 +77,9 @@ _OF_FILE = re.compile(r"^(?:error: |ignoring error for )(.*)", re.MULTILINE)
 _VANISHED = re.compile(
     r"^(error: (?!.*/repository/).* /volume/.*: no such file or directory$|scan: .*)\n?", re.MULTILINE
 )
-# Newer versions try a key that S3 does not know for 15 minutes.
+# A key that S3 refuses. Newer versions try it for 15 minutes, and the words of older ones look like `_MISSING`.
 _WRONG_KEY = re.compile(
-    r"returned error, retrying after [^:]*: (.*(Access Key Id you provided does not exist|signature we calculated).*)",
-    re.IGNORECASE,
+    r"The (AWS )?(Access Key Id you provided does not|request signature we calc).*", re.IGNORECASE
 )
 _STDERR_BYTES_MAX = 1024 * 1024
 
@@ -366,7 +365,7 @@ class Restic:
         if is_linux() and path:
             # On a bare mount point, a new repository would be begun, and the mount would hide it later.
             await asyncio.to_thread(HostMounts().require, path, wait_s=limits.volume_mount_timeout_s)
-        with closing(MemoryFiles()) as files:
+        with closing(CredentialFiles()) as files:
             program, options = (
                 [_find_restic()],
                 storage_options(repository, files, is_init=argv[0] == "init"),
@@ -419,7 +418,7 @@ class Restic:
             async with self._time_limit(restic, timeout_s) as limit:
                 while not (await asyncio.wait([ending], timeout=_WATCH_S))[0]:
                     if refusal := _WRONG_KEY.search(restic.errors()):
-                        raise self._unavailable(refusal[1])
+                        raise self._unavailable(refusal[0])
                     now = _work_done(restic.pid) if while_working else (0, 0)
                     if now[0] >= moved + _PROGRESS_BYTES or now[1] >= ticks + _PROGRESS_TICKS:
                         moved, ticks = now
@@ -439,6 +438,8 @@ class Restic:
 
     def _error(self, stderr: str) -> CoveyError:
         where, stderr = self._repository.shown, _as_text(stderr)
+        if refusal := _WRONG_KEY.search(stderr):
+            return self._unavailable(refusal[0])
         if "wrong password or no key found" in stderr:
             return Unauthenticated(
                 f"the password is wrong for {where}; `covey backup password` sets the password of all series"

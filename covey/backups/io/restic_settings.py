@@ -13,7 +13,7 @@ from covey.io.syscalls import memfd_create
 _PROXY_VARIABLES = ("http_proxy", "https_proxy", "no_proxy")
 
 
-class MemoryFiles:
+class CredentialFiles:
     """Files in memory that only root can read, until `close`.
 
     Their `paths` name this process by its id, not as `/proc/self`, because ssh closes the file descriptors that it
@@ -54,7 +54,7 @@ def proxy_env() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name.lower() in _PROXY_VARIABLES}
 
 
-def storage_options(repository: Repository, files: MemoryFiles, *, is_init: bool) -> list[str]:
+def storage_options(repository: Repository, files: CredentialFiles, *, is_init: bool) -> list[str]:
     """Return restic's options for HTTPS or SFTP. The files that they name exist until `files` is closed."""
     if (server := sftp_server(repository.address)) is None:
         return ["--cacert", files.add(repository.ca_pem)] if repository.ca_pem else []

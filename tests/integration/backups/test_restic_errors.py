@@ -1,4 +1,4 @@
-"""Errors that only newer versions of restic word differently, or wait out. A script stands in for them."""
+"""Errors that versions of restic word differently, or wait out. A script stands in for them."""
 
 import json
 from pathlib import Path
@@ -11,7 +11,7 @@ from covey.errors import Corrupt, CoveyError, Unavailable
 
 pytestmark = [pytest.mark.anyio, pytest.mark.programs]
 DAMAGE = "config or key 12 is damaged: ciphertext verification failed"
-WRONG_KEY = "Stat: The Access Key Id you provided does not exist in our records."
+WRONG_KEY = "The Access Key Id you provided does not exist in our records."
 
 
 @pytest.mark.parametrize(
@@ -24,13 +24,14 @@ WRONG_KEY = "Stat: The Access Key Id you provided does not exist in our records.
             DAMAGE,
         ),
         (
-            f"Stat(<config/0000000000>) returned error, retrying after 1.2s: {WRONG_KEY}",
+            f"Stat(<config/0000000000>) returned error, retrying after 1.2s: Stat: {WRONG_KEY}",
             "exec sleep 900",
             Unavailable,
             WRONG_KEY,
         ),
+        (f"Fatal: unable to open config file: Stat: {WRONG_KEY}", "exit 1", Unavailable, WRONG_KEY),
     ],
-    ids=["JSON", "wrong key"],
+    ids=["JSON", "wrong key, retried", "wrong key"],
 )
 async def test_the_cause_is_shown_alone(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, said: str, then: str, kind: type[CoveyError], reason: str

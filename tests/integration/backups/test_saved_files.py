@@ -10,12 +10,14 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from agent.volumes.io.saved_files import SavedFiles, restore_files, save_files
 from agent.volumes.io.volume_program import VolumeFilesError, pack
+from agent.volumes.node_volumes import VolumeRecord
 from covey import limits
 from covey.backups.destination import Repository
 from covey.backups.io import confinement
@@ -26,6 +28,7 @@ from covey.io.process import require_program
 from covey.io.syscalls import unmount
 from tests.support.data import odd_tree
 from tests.support.data.backups import PASSWORD, plain_restic
+from tests.support.data.node_volumes import agent_volumes
 from tests.support.data.rest_server import LOGIN, Handler, RestServer
 from tests.support.odd_trees import make_deep
 
@@ -108,6 +111,22 @@ async def test_a_restored_tree_equals_its_original(
     assert saved.size_bytes == pytest.approx(sum([len(each) async for each in pack(volume)]), rel=0.3)
     assert plain_restic(repository, "restore", "latest", "--target", str(tmp_path / "plain")).returncode == 0
     assert odd_tree.describe(tmp_path / "plain/volume") == odd_tree.describe(volume)
+
+
+async def test_a_bound_folder_is_saved_and_replaced(restic: Restic, volume: Path, tmp_path: Path) -> None:
+    os.chown(volume, 999, 998)
+    os.chmod(volume, 0o2750)
+    before = odd_tree.describe_volume(volume)
+    async with agent_volumes(tmp_path / "node") as volumes:
+        await volumes.create(
+            VolumeRecord("bound", options={"type": "none", "device": str(volume), "o": "bind"})
+        )
+        async with volumes.reading("bound") as directory:
+            saved = await save_files(restic, directory, time.time_ns())
+        write(volume, "later")
+        os.chown(volume, 0, 0)
+        await volumes.restore("bound", partial(restore_files, restic, saved.snapshot_id), None)
+    assert odd_tree.describe_volume(volume) == before
 
 
 async def test_only_what_has_changed_is_sent(restic: Restic, repository: Path, volume: Path) -> None:

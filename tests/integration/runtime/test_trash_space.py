@@ -86,6 +86,20 @@ async def test_a_restore_evicts_only_what_it_needs(volumes: StoredVolumes) -> No
 
 
 @on_20_mib
+async def test_room_is_made_before_a_program_restores(volumes: StoredVolumes) -> None:
+    await fill(volumes, db=0, uploads=1, logs=12)
+    await remove(volumes, "db", "uploads", "logs")
+
+    async def program(stage: Path) -> list[str]:
+        (stage / "new").mkdir(parents=True)
+        (stage / "new/rows").write_bytes(bytes(10 * MIB))
+        return []
+
+    await volumes.restore("data", program, None, size=10 * MIB)
+    assert trashed(volumes) == ["db", "uploads"]
+
+
+@on_20_mib
 async def test_the_trash_gives_up_inodes(volumes: StoredVolumes) -> None:
     await fill(volumes, db=1, many=0, live=0)
     for name in ("many", "live"):
