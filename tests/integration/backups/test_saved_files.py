@@ -267,6 +267,22 @@ async def test_errors_tell_the_files_from_the_repository(
 
 
 @pytest.mark.campaign
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_no_backup_builds_on_a_lost_folder_of_the_last(
+    restic: Restic, repository: Path, volume: Path, is_deleted: bool
+) -> None:
+    (volume / "large").write_bytes(os.urandom(MIB))
+    await save_files(restic, volume, time.time_ns())
+    folders, size = min(stored(repository).items(), key=lambda each: each[1])
+    if is_deleted:
+        os.unlink(folders)
+    else:
+        folders.write_bytes(bytes(size))
+    with pytest.raises(Corrupt, match="is damaged"):
+        await save_files(restic, volume, time.time_ns())
+
+
+@pytest.mark.campaign
 async def test_a_server_is_reached_by_its_name_and_may_stall(
     repository: Path, volume: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
