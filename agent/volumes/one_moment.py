@@ -1,8 +1,7 @@
 """Gives a backup the files of a volume so that each database among them is of one moment, as after a crash.
 
-The tasks of the volume are frozen for that moment. A subvolume then gets a snapshot. Elsewhere, the files of the databases
-are copied before, and only what has changed is copied in the freeze; if nothing has, there is none. The backup is sent
-afterwards.
+The tasks of the volume are frozen for that moment. A subvolume then gets a snapshot. Elsewhere, the databases are copied
+before, and only what has changed is copied in the freeze; if nothing has, there is none. The backup is sent afterwards.
 """
 
 # shell: copies files in a thread, and freezes tasks
