@@ -4,6 +4,7 @@ import json
 import secrets
 import shlex
 from collections.abc import Iterator
+from contextlib import aclosing
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -120,13 +121,13 @@ def test_a_restore_gives_the_documents_and_users_of_the_backup(
 
     covey("service", "stop", "shop_db")
     said = covey("backup", "restore", "--force", "shop_db")
-    assert ("the dump is of one moment" if is_member else "the dump is not of one moment") in said
+    assert "the dump is of one moment" in said
     assert warnings_in(said) == []
     covey("service", "update", "--force", "shop_db")
     assert ask(CONTENTS) == before
     count, others, highest = ticks()
     assert written <= count == highest < last
-    assert not is_member or count - others in (0, 1)
+    assert count - others in (0, 1)
     assert not is_member or ask("print(db.hello().me)") == "db:27100\n"
 
 
@@ -174,6 +175,48 @@ def test_a_load_keeps_the_login_of_its_target_and_fails_if_anything_is_missing(d
         await answer(db, "db.changeUserPassword('the owner', 'changed')", 27200)
         with pytest.raises(FailedPrecondition, match="refuses the login; set MONGO_INITDB_ROOT_USERNAME"):
             await db.dump()
+
+    db.play(steps)
+
+
+def test_a_standalone_server_is_locked_for_its_dump_and_no_longer(db: DatabaseBed) -> None:
+    async def is_unlocked() -> bool:
+        return await answer(db, "print(!!db.adminCommand({currentOp: 1}).fsyncLock)") == "false\n"
+
+    async def steps() -> None:
+        await start(db, env={})
+        await db.until_healthy()
+        await answer(db, FILL)
+        async with aclosing(db.pieces()) as pieces:
+            async for piece in pieces:
+                if b"c100\0" in piece:
+                    break
+            assert not await is_unlocked()
+        await db.until(is_unlocked)  # the script was killed
+        async with db.running(shlex.join(client(WRITER))):
+            await db.until(has_ticks)
+            dump = await db.dump()
+            assert (await is_unlocked(), await db.leftovers()) == (True, [])
+        assert await db.load(dump) == []
+        count, others, highest = map(int, (await answer(db, TICKS)).split())
+        assert (count - others in (0, 1), count) == (True, highest)
+
+    async def has_ticks() -> bool:
+        return not (await answer(db, TICKS)).startswith("0 ")
+
+    db.play(steps)
+
+
+def test_a_dump_that_covey_has_chosen_names_other_files(db: DatabaseBed) -> None:
+    async def steps() -> None:
+        await start(db, "mongod", "--replSet", "rs0", env=dict.fromkeys(LOGIN, ""))
+        await db.until_healthy()
+        await answer(db, INITIATE.replace("HOST", "127.0.0.1:27017"))
+        await db.dump(is_chosen=True)
+        assert db.saved.warnings == []
+        (db.data / "notes").touch()
+        await db.dump(is_chosen=True)
+        assert [each.rpartition(" ")[2] for each in db.saved.warnings] == ["/data/db/notes"]
 
     db.play(steps)
 

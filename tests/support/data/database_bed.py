@@ -119,13 +119,13 @@ class DatabaseBed:
         async with self.bed.runtime.open_command(_TASK, Command(args=("sh", "-c", script))):
             yield
 
-    def pieces(self, setting: str = "") -> AsyncGenerator[bytes, None]:
-        request = SaveBackup(database=setting or self.sample.setting)
+    def pieces(self, setting: str = "", *, is_chosen: bool = False) -> AsyncGenerator[bytes, None]:
+        request = SaveBackup(database=setting or self.sample.setting, is_chosen=is_chosen)
         self.saved = SavedBackup()
         return make_dump(self._node, _call(NodeCallRequest(task_id=_TASK, save_backup=request)), self.saved)
 
-    async def dump(self, setting: str = "") -> bytes:
-        return b"".join([each async for each in self.pieces(setting)])
+    async def dump(self, setting: str = "", *, is_chosen: bool = False) -> bytes:
+        return b"".join([each async for each in self.pieces(setting, is_chosen=is_chosen)])
 
     async def load(self, dump: bytes, setting: str = "", *, keep_passwords: bool = False) -> list[str]:
         """Load a dump, and return the failures and warnings."""
