@@ -1,4 +1,4 @@
-"""Copies files between a task and this machine, for `covey cp`."""
+"""Copies files between a task and this machine, for `covey cp`. `covey backup cp` writes its copies in the same way."""
 
 import os
 import stat
@@ -39,6 +39,7 @@ class TaskCopy:
     ) -> None:
         self._channel = channel
         self._task_id = task_id
+        self._files = TaskFiles(channel, task_id)
         self._source = source
         self._target = target
         self._archive = archive
@@ -50,27 +51,14 @@ class TaskCopy:
         if self._target.is_stream:
             if sys.stdout.isatty():
                 raise FailedPrecondition("standard output is a terminal; redirect it to a file or to tar")
-            written = 0
-            async with aclosing(self._data(asked)) as pieces:
-                async for piece in pieces:
-                    written += sys.stdout.buffer.write(piece)
-            sys.stdout.buffer.flush()
-            return written
-        status = await self._status(self._source.path, follow_link=self._follow_link)
+            return await write_to_stdout(self._data(asked))
+        status = await self._files.status(self._source.path, follow_link=self._follow_link)
         if status is None:
             raise NotFound(f"{self._source} does not exist; check the path")
-        folder, asked.name = place_copy(self._source, stat.S_ISDIR(status.mode), *_target_here(self._target))
+        folder, asked.name = place_copy(self._source, stat.S_ISDIR(status.mode), *target_here(self._target))
         asked.sparse = True
-        unpacking = _Unpacked(folder, UnpackRules(keep_owners=self._archive, privileged=self._archive))
-        async with OwnThread("unpack", unpacking.close) as thread, aclosing(self._data(asked)) as pieces:
-            work = await thread.run(unpacking.open)
-            async for piece in pieces:
-                await thread.run(partial(work.add, piece))
-            await thread.run(work.finish)
-        if work.left_out:
-            when = "with --archive" if is_linux() else "to Linux"
-            print_warnings([f"devices are only copied {when}; left out: {', '.join(work.left_out[:5])}"])
-        return work.bytes
+        rules = UnpackRules(keep_owners=self._archive, privileged=self._archive)
+        return await unpack_here(folder, rules, self._data(asked))
 
     async def _data(self, asked: ReadArchive) -> AsyncGenerator[bytes, None]:
         request = NodeCallRequest(task_id=self._task_id, read_archive=asked)
@@ -81,12 +69,7 @@ class TaskCopy:
 
     async def upload(self) -> int:
         """Copy to the task."""
-        status = await self._status(self._target.path)
-        target = self._target
-        if status is not None and stat.S_ISLNK(status.mode):
-            target = target._replace(path=status.link_target)
-            status = await self._status(target.path)
-        there = _existing(target, status.mode if status is not None else 0)
+        target, there = await self._files.target(self._target)
         if self._source.is_stream:
             if there is not Existing.FOLDER:
                 raise InvalidArgument(
@@ -103,12 +86,32 @@ class TaskCopy:
 
     async def _send(self, folder: str, data: AsyncIterator[bytes]) -> int:
         asked = WriteArchive(path=folder, keep_kinds=True, keep_owners=self._archive)
+        return await self._files.send(asked, data)
+
+
+class TaskFiles:
+    """The files of a task, as the target of a copy."""
+
+    def __init__(self, channel: Channel, task_id: str) -> None:
+        self._channel = channel
+        self._task_id = task_id
+
+    async def target(self, target: CopyPlace) -> tuple[CopyPlace, Existing]:
+        """Return a target without a last link, and what is there."""
+        status = await self.status(target.path)
+        if status is not None and stat.S_ISLNK(status.mode):
+            target = target._replace(path=status.link_target)
+            status = await self.status(target.path)
+        return target, _existing(target, status.mode if status is not None else 0)
+
+    async def send(self, asked: WriteArchive, data: AsyncIterator[bytes]) -> int:
+        """Unpack an archive. Returns how many bytes its files have."""
         async with call_node(
             self._channel, NodeCallRequest(task_id=self._task_id, write_archive=asked)
         ) as call:
             return await send_archive(call, data)
 
-    async def _status(self, path: str, *, follow_link: bool = False) -> PathStatus | None:
+    async def status(self, path: str, *, follow_link: bool = False) -> PathStatus | None:
         """Describe a path of the task; None if nothing is there."""
         asked = ReadPathStatus(path=path, follow_link=follow_link)
         try:
@@ -118,6 +121,30 @@ class TaskCopy:
                 return (await anext(call.responses)).path_status
         except NotFound:
             return None
+
+
+async def write_to_stdout(data: AsyncGenerator[bytes, None]) -> int:
+    """Write to standard output. Returns how many bytes that were."""
+    written = 0
+    async with aclosing(data):
+        async for piece in data:
+            written += sys.stdout.buffer.write(piece)
+    sys.stdout.buffer.flush()
+    return written
+
+
+async def unpack_here(folder: str, rules: UnpackRules, archive: AsyncGenerator[bytes, None]) -> int:
+    """Unpack an archive into a folder of this machine. Returns how many bytes its files have."""
+    unpacking = _Unpacked(folder, rules)
+    async with OwnThread("unpack", unpacking.close) as thread, aclosing(archive):
+        work = await thread.run(unpacking.open)
+        async for piece in archive:
+            await thread.run(partial(work.add, piece))
+        await thread.run(work.finish)
+    if work.left_out:
+        when = "by `covey cp --archive`" if is_linux() else "to Linux"
+        print_warnings([f"devices are only copied {when}; left out: {', '.join(work.left_out[:5])}"])
+    return work.bytes
 
 
 class _Unpacked:
@@ -144,7 +171,7 @@ class _Unpacked:
             os.close(self._root)
 
 
-def _target_here(target: CopyPlace) -> tuple[CopyPlace, Existing]:
+def target_here(target: CopyPlace) -> tuple[CopyPlace, Existing]:
     """Return a target on this machine, without a last link to a file, and what is there."""
     try:
         mode = os.stat(target.path).st_mode

@@ -207,6 +207,7 @@ class _Writing:
             inherit_owners=self._asked.inherit_owners,
             privileged=True,
             id_shift=shift,
+            only_new=self._asked.only_new,
         )
         self.unpacking = Unpacking(root, os.fsencode(self._asked.path), rules)
         self._open.callback(self.unpacking.close)

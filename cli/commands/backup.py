@@ -10,6 +10,7 @@ from click import echo
 
 from cli.app import print_error, print_notes, print_warnings, run
 from cli.backup_coverage import show_coverage
+from cli.backup_files import copy_files, list_files
 from cli.dependent_restarts import DependentRestarts, no_restart_option
 from cli.destination_file import DESTINATION_FILE, DestinationFile
 from cli.docker_compat import DockerCompatGroup
@@ -36,6 +37,10 @@ _PASSWORD_BYTES_MAX = 1_024
 @click.group(cls=DockerCompatGroup)
 def backup() -> None:
     """Manage the scheduled backups of volumes and databases. They begin once there is a destination."""
+
+
+backup.add_command(list_files)
+backup.add_command(copy_files)
 
 
 def _follow(host: Host, call: Callable[[BackupClient], BackupSteps]) -> None:

@@ -42,6 +42,7 @@ class UnpackRules:
     """How files are made.
 
     - `keep_kinds`: refuse to replace a folder by something else, and the other way round.
+    - `only_new`: refuse to replace anything, or to add to a folder that exists.
     - `keep_owners`: files belong to whom the archive says. Else to `owner`, or without one, to us.
     - `inherit_owners`: without these, a file keeps the owner of the one that it replaces, or gets that of its folder.
     - `id_shift` is added to the owners of the archive and to `owner`, for a user namespace.
@@ -58,6 +59,7 @@ class UnpackRules:
     exact: bool = False
     inherit_owners: bool = False
     id_shift: int = 0
+    only_new: bool = False
 
 
 class Unpacking:
@@ -142,6 +144,7 @@ class Unpacking:
         top = self._enter(())
         for name, staged in list(self._staged.items()):
             with naming("make", self._shown((name,))):
+                self._require_new(top, name)
                 os.rename(staged, name, src_dir_fd=top, dst_dir_fd=top)
             del self._staged[name]
 
@@ -190,6 +193,7 @@ class Unpacking:
                 self._inherit_owner(parent, unfinished, name)
                 self._describe(file, entry)
                 if unfinished != name:
+                    self._require_new(parent, name)
                     os.rename(unfinished, name, src_dir_fd=parent, dst_dir_fd=parent)
                 self.bytes += size
             except BaseException:
@@ -278,6 +282,8 @@ class Unpacking:
         Returns whether it stays. Raises `FailedPrecondition` if it is of another kind, and kinds are kept.
         """
         name = self._real(parts)[-1]
+        with naming("write", self._shown(parts)):
+            self._require_new(parent, name)
         try:
             mode = os.stat(name, dir_fd=parent, follow_symlinks=False).st_mode
         except OSError:
@@ -298,6 +304,13 @@ class Unpacking:
             elif entry.kind is not ArchivedKind.FILE or self._rules.exact:
                 os.unlink(name, dir_fd=parent)
         return False
+
+    def _require_new(self, parent: int, name: bytes) -> None:
+        """Apply `only_new`. That is repeated before a file gets its name, as its data may have taken long."""
+        if self._rules.only_new:
+            with suppress(FileNotFoundError):
+                os.stat(name, dir_fd=parent, follow_symlinks=False)
+                raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST))
 
     def _make_folder(self, parent: int, parts: PathParts) -> None:
         """Make a folder that only we can use until all is in it. At the top, it gets its name at the end."""

@@ -10,6 +10,7 @@
 * `selection`: which series and backups the names on a command line mean.
 * `io.restic`: runs restic on one repository. Nodes only save and read.
 * `io.restic_settings`: its environment and options. `io.confinement`: the root in which it sees a volume.
+* `saved_paths`: which backup has a path. `io.backup_files` lists and reads it there, with `io.archive_parts`.
 * `io.catalog`: the series of a destination, with their keys and backups. It needs the owner's password.
 
 The *owner's password* is the `RESTIC_PASSWORD` of the destination's secret, and opens all repositories. Each series

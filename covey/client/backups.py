@@ -52,6 +52,14 @@ class BackupClient:
         answers = self._channel.stream(Calls.list_backups, pb.ListBackupsRequest(names=names))
         return [from_message(each.series, SeriesEntry) async for each in answers]
 
+    def list_files(self, name: str, path: bytes) -> AsyncGenerator[pb.ListBackupFilesResponse, None]:
+        """List the files at and below a path, in the backups that a name means; all of them without a path."""
+        return self._channel.stream(Calls.list_backup_files, pb.BackupFilesRequest(name=name, path=path))
+
+    def read_files(self, name: str, path: bytes) -> AsyncGenerator[pb.ReadBackupFilesResponse, None]:
+        """Read one file, folder or dump of a backup, as a tar archive."""
+        return self._channel.stream(Calls.read_backup_files, pb.BackupFilesRequest(name=name, path=path))
+
     async def run(self, service: str | None) -> list[BackupSeries]:
         """Ask for backups of a service, or with None of the cluster itself.
 

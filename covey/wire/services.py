@@ -245,6 +245,12 @@ class BackupsService:
         backups_pb2.ChangeBackupPasswordRequest, backups_pb2.BackupProgress, OPERATORS
     )
     list_backups = ServerStream(backups_pb2.ListBackupsRequest, backups_pb2.ListBackupsResponse, OPERATORS)
+    list_backup_files = ServerStream(
+        backups_pb2.BackupFilesRequest, backups_pb2.ListBackupFilesResponse, OPERATORS
+    )
+    read_backup_files = ServerStream(
+        backups_pb2.BackupFilesRequest, backups_pb2.ReadBackupFilesResponse, OPERATORS
+    )
     run_backups = Unary(backups_pb2.RunBackupsRequest, backups_pb2.RunBackupsResponse, OPERATORS)
     restore_backups = ServerStream(backups_pb2.RestoreBackupsRequest, backups_pb2.BackupProgress, OPERATORS)
     plan_recovery = ServerStream(backups_pb2.PlanRecoveryRequest, backups_pb2.PlanRecoveryResponse, OPERATORS)

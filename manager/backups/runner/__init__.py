@@ -3,6 +3,7 @@
 Scheduled backups, which `manager.backups` plans:
 
 * `series_server`: handles the RPCs of `covey backup`.
+* `file_server`: handles those that list and read single files of a backup.
 * `backup_loop`: runs the planner on the leader, and starts attempts and checks.
 * `attempts`: carries out one attempt to make a backup, or one check.
 * `restorer`: carries out a restore. `load_lease` stores that its dump is being loaded.

@@ -62,6 +62,7 @@ from .attempts import Attempts
 from .backup_loop import BackupLoop
 from .cluster_series import ClusterSeries
 from .destination_access import DestinationAccess
+from .file_server import BackupFileServer
 from .load_lease import loading_dump
 from .refusals import checked_refusal
 from .restorer import Restorer
@@ -100,6 +101,7 @@ class SeriesServer:
             bind(BackupsService.restore_backups, self._restore),
             bind(BackupsService.plan_recovery, self._plan_recovery),
             bind(BackupsService.remove_backups, self._remove),
+            *BackupFileServer(self._store, self._access).bindings(),
         ]
 
     async def make_backups(self) -> None:

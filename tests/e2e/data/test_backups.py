@@ -59,6 +59,11 @@ def test_a_volume_is_saved_on_its_schedule_and_restored_on_another_node(dev: Dev
     dev.covey("backup", "destination", secret)
     (done,) = dev.until("a backup", lambda: [each for each in series(dev) if each.finished], 120)
     assert (done.error, dev.running("app")) == ("", tasks)
+    dev.covey("exec", "app", "sh", "-c", "echo later > /data/rows")
+    assert "exists, so nothing was copied" in dev.refused("backup", "cp", "app", "/data/rows", "app:/data")
+    dev.covey("backup", "cp", "app", "/data/rows", "app:/data/earlier")
+    assert dev.covey("exec", "app", "cat", "/data/earlier", "/data/rows") == "1 2 3later\n"
+    dev.covey("exec", "app", "cp", "/data/earlier", "/data/rows")
     assert dev.covey("backup", "restore", "app", "--node", "w2").startswith(f"{done.id}:")
     assert (files(dev, "w2") / "rows").read_text() == "1 2 3"
 
@@ -105,6 +110,52 @@ def test_a_dump_and_the_files_beside_it_are_restored_into_another_service(
     assert (held("app-db"), dev.running("app")) == ({"rows": "1\n"}, tasks)
     dev.covey("volume", "revert", "--force", "staging-up")
     assert held("staging-up") == {"own": "3\n"}
+
+
+@pytest.mark.campaign
+def test_files_and_a_dump_are_copied_out_of_a_backup(dev: DevCluster, root: Path, tmp_path: Path) -> None:
+    def shell(script: str) -> str:
+        return dev.covey("exec", "app", "sh", "-c", script)
+
+    dump = ("--backup", f"{RARELY} dump-covers=none", "--backup-command", "echo rows")
+    dev.create("app", *MOUNT, *ON_W1, *dump, dev.tools)
+    shell("cd /data; mkdir -m 750 up; echo 1 > up/a; echo 2 > up/b; chown -R 33:44 up")
+    dev.covey("backup", "run", "app", timeout_s=120)
+    listed = [line.split() for line in dev.covey("backup", "files", "app").splitlines()]
+    assert [each[-1] for each in listed] == ["/data", "/data/up", "/data/up/a", "/data/up/b", "dump"]
+    assert listed[1][0] == "drwxr-x---"
+    assert dev.covey("backup", "cp", "app", "dump", "-") == "rows\n"
+    assert "has no /data/down" in dev.refused("backup", "files", "app", "/data/down")
+
+    (here := tmp_path / "here").mkdir()
+    for path in ("dump", "/data/up"):
+        dev.covey("backup", "cp", "app", path, str(here))
+    assert ((here / "dump").stat().st_mode & 0o777, (here / "up/b").read_text()) == (0o600, "2\n")
+    assert "exists" in dev.refused("backup", "cp", "app", "/data/up/a", str(here / "dump"))
+    assert (here / "dump").read_text() == "rows\n"
+
+    shell("rm -r /data/up")
+    dev.covey("backup", "cp", "app", "/data/up", "app:/data")
+    assert shell("stat -c '%u:%g %a' /data/up /data/up/a") == "33:44 750\n33:44 644\n"
+    shell("cd /data/up; echo changed > a; rm b; echo 3 > c")
+    dev.covey("backup", "cp", "--force", "app", "/data", "app:/")
+    assert shell("cat /data/up/*") == "1\n2\n3\n"
+
+
+@pytest.mark.campaign
+def test_a_running_service_with_an_empty_volume_is_refreshed_by_one_command(
+    dev: DevCluster, root: Path
+) -> None:
+    dev.create("app", *MOUNT, *ON_W1, "--backup", RARELY, dev.tools)
+    for name in ("staging", "worker"):
+        dev.create(name, "--mount=source=staged,target=/data", "--accept-risk", *ON_W1, dev.tools)
+    for text, force in (("1", ()), ("2", ("--force",))):
+        (files(dev, "w1") / "rows").write_text(text)
+        dev.covey("backup", "run", "app", timeout_s=120)
+        dev.covey("backup", "restore", "app", "--into", "staging", *force, timeout_s=120)
+        for name in ("staging", "worker"):
+            dev.until_ready(name)
+            assert dev.covey("exec", name, "cat", "/data/rows") == text
 
 
 @pytest.mark.campaign

@@ -50,6 +50,19 @@ def test_an_odd_tree_there_and_back(tmp_path: Path, piece: int) -> None:
     assert (tmp_path / "out" / "tree" / "sparse").stat().st_blocks * 512 < odd_tree.HOLE_BYTES
 
 
+@pytest.mark.parametrize("kind", [tarfile.REGTYPE, tarfile.DIRTYPE])
+@pytest.mark.parametrize("sent_bytes", [0, 1024], ids=["before", "meanwhile"])
+def test_only_new_replaces_nothing(tmp_path: Path, kind: bytes, sent_bytes: int) -> None:
+    data = made(entry("a", kind), data=bytes(2000))[: 512 if kind == tarfile.DIRTYPE else None]
+    with unpacking(tmp_path, rules=UnpackRules(only_new=True)) as work:
+        if sent_bytes:
+            work.add(data[:sent_bytes])
+        (tmp_path / "a").write_text("present")
+        with pytest.raises(CoveyError, match="exists"):
+            work.add(data[sent_bytes:] + bytes(1024))
+    assert {each.name: each.read_text() for each in tmp_path.iterdir()} == {"a": "present"}
+
+
 def test_gnu_tar_reads_and_writes_the_same(tmp_path: Path) -> None:
     tree = odd_tree.make(tmp_path / "tree")
     for number, sparse in enumerate((True, False)):
