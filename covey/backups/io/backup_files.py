@@ -127,7 +127,7 @@ class BackupFiles:
 def not_saved(chosen: ChosenBackup, path: bytes) -> NotFound:
     """Return the error for a path that a backup does not have."""
     series, backup = chosen
-    dumped = " (the database's files are in its dump)" if backup.partial else ""
+    dumped = " (it lacks the files of a database)" if backup.partial or backup.lacks_database else ""
     return NotFound(
         f"{series.name}:{backup.id} has no {shown(path)}{dumped}; check the path with `covey backup files`, or name "
         f"another backup from `covey backup ls {series.name}`"

@@ -106,7 +106,9 @@ def _omissions(
     if path == shown_top(chosen):
         for warning in chosen.backup.warnings:
             yield pb.BackupProgress(warning=f"when this backup was made: {warning}")
-        if chosen.backup.partial:
+        if chosen.backup.lacks_database:
+            yield pb.BackupProgress(warning="a database could not be saved, and is not in this backup")
+        elif chosen.backup.partial:
             yield pb.BackupProgress(warning="the database's files are not in this backup, but in its dump")
 
 
