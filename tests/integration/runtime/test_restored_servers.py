@@ -14,7 +14,7 @@ from tests.support.data.database_bed import DatabaseBed
 from tests.support.data.sample_databases import MARIADB, POSTGRES, REDIS, SampleDatabase
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
-GUIDE = Path(__file__).parents[3] / "docs/how-to/back-up-databases.md"
+GUIDE = Path(__file__).parents[3] / "docs/how-to/back-up-data.md"
 
 # Each function of `public` fits better than the built-in one of its name, and fails if anything calls it.
 LOOKALIKES = "".join(

@@ -168,8 +168,9 @@ EXPECTED = {
         r"w1 is now a worker",
         r"yes \(2 of 3",
     ),
-    "back-up.md": (r"COVEY-BACKUP encrypted 1", r"web\.\d .*Running"),
+    "back-up-data.md": (r"COVEY-BACKUP encrypted 1", r"web\.\d .*Running"),
     "recover-a-cluster.md": (
+        r" /data/note\nin the backup: worth keeping\n",
         r"backups are paused",
         r"\nworth keeping\n",
         r"notes\.1\.notes\.\w+ +1 .* next in ",
