@@ -4,11 +4,9 @@ from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from manager.backups.planner import BackupAttempt
 from manager.backups.sources import BackupItem
 from tests.fakes.fake_standbys import FakeStandbys
 from tests.fakes.fake_volume_disk import Rows, TrashEntry
-from tests.sim.manager import Manager
 from tests.sim.operations.destination import Destination
 
 RETENTION_NS = 12 * 10**9
@@ -78,9 +76,8 @@ class Backups(Destination):
     def _held(self) -> list[str]:
         return [*super()._held(), *self.restoring]
 
-    def _begin(self, leader: Manager, attempt: BackupAttempt) -> None:
-        is_heard = self.world.has_session(self.world.agent(attempt.item.node_id))
-        super()._begin(leader, attempt if is_heard else attempt._replace(obstacle="its node does not answer"))
+    def _answers(self, node_id: str) -> bool:
+        return super()._answers(node_id) and self.world.has_session(self.world.agent(node_id))
 
     def _files(self, item: BackupItem) -> tuple[Rows, int, str]:
         name = self.volumes[item.source] = item.volumes[0].name
@@ -89,7 +86,7 @@ class Backups(Destination):
         return volume.rows if volume else frozenset(), 1, "an old disk" if is_old else ""
 
     def volume_of(self, series: str) -> str:
-        return self.volumes[self.series[series][-1].source]
+        return self.volumes[self.entries[series].source]
 
     def names(self) -> list[str]:
         return [name for name in self.series if self.whole(name)]

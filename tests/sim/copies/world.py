@@ -35,7 +35,7 @@ from tests.sim.copies import commands, events, services
 from tests.sim.copies.storage import Backups, Copy, Disk
 from tests.sim.copies.texts import hints_about, mentions, names_a_copy
 from tests.sim.copies.writes import Retentions, WriteChecker
-from tests.sim.operations.destination import ADDRESS
+from tests.sim.operations.catalog import ADDRESS
 from tests.sim.standbys.coroutines import abort, sleep, spawn
 from tests.sim.standbys.leader import StandbyLeader
 from tests.sim.standbys.world import LIMITS, StandbysWorld, volumes_of
@@ -98,7 +98,7 @@ class CopiesWorld(StandbysWorld):
     # --- the phases of a run ---
 
     def _run(self) -> None:
-        with pytest.MonkeyPatch.context() as patch:
+        with pytest.MonkeyPatch.context() as patch, self.destination.on_virtual_time():
             for name, value in _LIMITS.items():
                 patch.setattr(limits, name, value)
             patch.setattr("manager.backups.runner.restorer.Poll", partial(_Poll, self))

@@ -5,7 +5,7 @@
 * `operator` chooses the commands, and sends them.
 * `told` is what the operator believes of each service, from what was typed and answered.
 * `promise` is the base of the checkers: `versions`, `addresses`, `replicas`, `data`, `backups` and `jobs`.
-* `destination` makes the scheduled backups, and keeps them.
+* `destination` keeps the scheduled backups. The product makes them, with the stand-ins in `catalog`.
 * `world` runs all this under faults, and lists the checkers.
 
 Checkers look at containers, at the network tables of nodes, and at what `ps` and `inspect` would show. They import

@@ -104,17 +104,21 @@ def _wait_for_attempt(
 
 
 def turn_off_and_on(operator: "Operator", draft: Draft) -> Typed | None:
-    """While an attempt runs: `--backup none` and back, or `stack rm` and a deploy. Then ask for a backup."""
-    if not operator.world.destination.busy or (service := operator.choose(draft, _has_backups)) is None:
+    """While an attempt runs: end the schedule and set it again, or `stack rm` and a deploy. Then ask for a backup."""
+    if (
+        not any(operator.world.destination.busy.values())
+        or (service := operator.choose(draft, _has_backups)) is None
+    ):
         return None
     spec, rng = inspect(draft, service).spec, operator.rng
+    says_none = rng.random() < 0.7
 
     def set_policy(
         operator: "Operator", draft: Draft, policy: object, then: Callable[[], None]
     ) -> Typed | None:
         if (now := find_service(draft, spec.name)) is None:
             return None
-        changed = replace(inspect(draft, now).spec, backup=policy)
+        changed = replace(inspect(draft, now).spec, backup=policy, no_backup=says_none and not policy)
         commands.send_update(operator, draft, now, changed)
         return Typed("update", spec.name, {spec.name: changed}, then=then)
 

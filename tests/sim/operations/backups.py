@@ -109,11 +109,12 @@ class DrillsTouchNoBackups(Promise):
 
 
 class RowsGetSaved(Promise):
-    """The rows of a service with backups get into one."""
+    """The rows of a service get into a backup, by its schedule or the default, unless it says `none`."""
 
     def eventually(self, told: Told) -> Iterator[str]:
         world, volume = self.world, volume_of(told.asked)
-        if told.asked.backup and world.running(told) and not (world.is_drill or world.is_stuck(told)):
+        is_saved = told.asked.backup or (world.default_schedule and volume and not told.asked.no_backup)
+        if is_saved and world.running(told) and not (world.is_drill or world.is_stuck(told)):
             found = world.destination.newest(volume)
             if found is None or world.disks.committed[volume] - found[1].rows:
                 yield "has rows that are in no backup"

@@ -26,7 +26,7 @@ from covey.model.objects import (
     Task,
     VolumeMark,
 )
-from covey.model.specs import NetworkSpec, StoredFileSpec
+from covey.model.specs import BackupPolicy, NetworkSpec, Retention, StoredFileSpec
 from covey.model.states import Availability, NodeRole, NodeState, ServiceModeKind
 from manager.control.files.changes import create_file
 from manager.control.nodes import remove_node
@@ -55,7 +55,8 @@ from tests.sim.operations import (
     sidecars,
     versions,
 )
-from tests.sim.operations.destination import ADDRESS, Destination, Snapshot
+from tests.sim.operations.catalog import ADDRESS
+from tests.sim.operations.destination import Destination, Snapshot
 from tests.sim.operations.operator import Operator
 from tests.sim.operations.promise import Promise
 from tests.sim.operations.stack import LOGINS, NETWORKS, SECRET, image_of, is_bad, volume_of
@@ -95,6 +96,7 @@ PROMISES: tuple[type[Promise], ...] = (
 
 _LOOK_MS = 400
 _SOON_MS = 1_100
+_DEFAULT_SCHEDULE = BackupPolicy("*/6 * * * * *", keep=Retention(last=2))
 _EVENTUALLY_MS = 90_000
 _WRITE_MS = 1_500
 _GROWTHS = (0.3, 0.6, 1.5, 3.0, *(1.0,) * 12)  # of a database, by one transaction
@@ -152,6 +154,7 @@ class OperatorWorld(World):
         self.promises = [kind(self) for kind in PROMISES]
         self.backup: tuple[list[Object], dict[str, Told]] | None = None
         self.destination = Destination(self)
+        self.default_schedule = Random(f"{seed} default").choice((None, _DEFAULT_SCHEDULE))
         self.to_restore: Snapshot | None = None  # while the operator follows the advice of a refused restore
         self._saved_with_data: set[str] = (
             set()
@@ -167,6 +170,10 @@ class OperatorWorld(World):
     # --- the phases of a run ---
 
     def _run(self) -> None:
+        with self.destination.on_virtual_time():
+            self._run_phases()
+
+    def _run_phases(self) -> None:
         self.clock.run(2_000)
         self._bootstrap()
         self.clock.run(3_000)
@@ -191,9 +198,8 @@ class OperatorWorld(World):
         cluster = next(iter(draft.all(Cluster)))
         destination = create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 1)
         settings = BackupSettings(destination.id, ADDRESS)
-        draft.put(
-            replace(cluster, backups=settings, spec=replace(cluster.spec, backup=NEVER, volume_backup=NEVER))
-        )
+        spec = replace(cluster.spec, backup=NEVER, volume_backup=self.default_schedule or NEVER)
+        draft.put(replace(cluster, backups=settings, spec=spec))
         draft.put(Network(id=NETWORKS[1], spec=NetworkSpec(name="b")))
         if self.operator.fixes_addresses:
             addresses.prepare(draft)
