@@ -1,7 +1,8 @@
 """Which services the default schedule of backups leaves out, although they take it. Pure."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
+from covey.backups.dumped_files import saved_mounts
 from covey.model.backups import has_dump
 from covey.model.objects import Task
 from covey.model.specs import ServiceSpec
@@ -18,3 +19,8 @@ def has_database(spec: ServiceSpec, tasks: Iterable[Task]) -> bool:
 def is_dispensable(spec: ServiceSpec, tasks: Iterable[Task]) -> bool:
     """Tell whether a service has declared files that each replica can do without, such as a cache."""
     return is_separate(spec) and not has_database(spec, tasks)
+
+
+def has_data_to_save(spec: ServiceSpec, tasks: Collection[Task]) -> bool:
+    """Tell whether the default schedule would save anything of a service."""
+    return (bool(saved_mounts(spec)) or has_database(spec, tasks)) and not is_dispensable(spec, tasks)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from covey.backups.dumped_files import saved_mounts
-from covey.derived.default_backups import has_database, is_dispensable
+from covey.derived.default_backups import has_data_to_save
 from covey.model.backup_schedules import is_undecided, takes_default
 from covey.model.names import listed
 from covey.model.objects import Service
@@ -25,7 +25,7 @@ def without_decision(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         if not (writes_files(spec) and takes_default(spec)):
             continue
         tasks, sources = facts.view.tasks_of(service.id), {each.source for each in saved_mounts(spec)}
-        if (sources - saved if sources else has_database(spec, tasks)) and not is_dispensable(spec, tasks):
+        if has_data_to_save(spec, tasks) and (sources - saved or not sources):
             names.append(service.name)
     if names:
         yield ClusterProblem(

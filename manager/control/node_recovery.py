@@ -16,6 +16,7 @@ from covey.derived.known_copies import BACKUP_KINDS, KnownCopies, KnownCopy, is_
 from covey.derived.lost_data import backups_of, is_member, volumes_of_slot, writing_slots
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
 from covey.errors import InvalidArgument, Refused
+from covey.model.backup_schedules import with_schedule
 from covey.model.backups import SeriesEntry, moment_text
 from covey.model.data_waits import awaits_data
 from covey.model.names import listed
@@ -30,7 +31,7 @@ from manager.backups.restore_target import NoEmptyNode, own_target
 from manager.backups.sources import has_data, mounts_on
 from manager.orchestrator.dependency_graph import dependencies_first
 from manager.store.draft import Draft
-from manager.store.lookup import name_of_service
+from manager.store.lookup import get_cluster, name_of_service
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
 from manager.volumes.mounts import mounted_volumes
 from manager.volumes.restores import is_restoring
@@ -282,7 +283,7 @@ class _Planner:
             then = f"; `covey backup ls {slot.service.name}` lists what can be restored then"
             return (
                 f"folder {listed(folders)} has no backup; put its files on another node, then run: "
-                f"{self._start_empty(slot)}{then if slot.spec.backup else ''}"
+                f"{self._start_empty(slot)}{then if with_schedule(get_cluster(self._draft), slot.spec).backup else ''}"
             )
         return ""
 

@@ -12,11 +12,13 @@ from msgspec.structs import replace
 from covey import limits
 from covey.client.backups import BackupClient
 from covey.client.views import Explanation
+from covey.derived.default_backups import has_data_to_save
 from covey.errors import CoveyError
+from covey.model.backup_schedules import with_schedule
 from covey.model.backups import is_overdue, policy_text, source_text
 from covey.model.difference import flat
 from covey.model.names import node_name, place_name
-from covey.model.objects import BackupSeries, Task
+from covey.model.objects import BackupSeries, Cluster, Task
 from covey.model.routing.access import access_in_force
 from covey.model.services.autoscaling import scaling_text
 from covey.model.specs import ServiceMode, ServiceSpec
@@ -60,7 +62,7 @@ async def service(visit: Visit) -> Html:
         schedule=shown_schedule(visit.tables, detail),
         ports=ports_and_routes(detail),
         access=access_in_force(detail.service, visit.tables.revision.get),
-        backup=detail.stable.spec.backup and policy_text(detail.stable.spec.backup),
+        backup=_schedule_of_backups(visit, view),
         series=[(each, source_text(each.source), is_overdue(each, visit.now_ns)) for each in series],
         destination=next((each.backups.address for each in visit.tables.cluster.values()), ""),
         settings=_settings(detail.revision.spec, network_names(visit)),
@@ -86,11 +88,18 @@ async def _last_lines(visit: Visit, tasks: Iterable[Task]) -> dict[str, Sequence
     return await visit.readings.last_lines(visit.client, [task.id for task in tasks if has_logs(task)])
 
 
+def _schedule_of_backups(visit: Visit, view: ServiceView) -> str:
+    """Return the service's own schedule, or else the default if that has anything to save; otherwise nothing."""
+    spec, cluster = view.detail.stable.spec, next(iter(visit.tables.cluster.values()), Cluster())
+    policy = with_schedule(cluster, spec).backup
+    return policy_text(policy) if policy and (spec.backup or has_data_to_save(spec, view.current)) else ""
+
+
 async def _backup_series(visit: Visit, view: ServiceView) -> Sequence[BackupSeries]:
     """Return the last results of its backups, failures first. The change feed has none, so they are kept a while."""
     series: Sequence[BackupSeries]
     at_ns, series = visit.memory.get("series", (0, ()))
-    if view.detail.stable.spec.backup is not None and visit.now_ns - at_ns > _SERIES_AGE_NS:
+    if _schedule_of_backups(visit, view) and visit.now_ns - at_ns > _SERIES_AGE_NS:
         with suppress(CoveyError, TimeoutError):  # the explanation says that the manager does not answer
             async with asyncio.timeout(limits.dashboard_explain_s):
                 found = await BackupClient(visit.client().channel).series()

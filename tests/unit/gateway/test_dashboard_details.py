@@ -12,7 +12,7 @@ from covey.errors import InvalidArgument
 from covey.model import objects as o
 from covey.model import specs
 from covey.model.stacks import NAMESPACE_LABEL
-from covey.model.states import FileKind, NodeState, ReleaseOutcome, RunState
+from covey.model.states import FileKind, MountKind, NodeState, ReleaseOutcome, RunState
 from covey.v1 import cluster_images_pb2 as pb
 from gateway.dashboard.page import stack_url
 from gateway.dashboard.pages import (
@@ -164,6 +164,22 @@ def test_a_service_shows_its_limits_secrets_and_backups() -> None:
     for id, name in (("f", "key"), ("g", "staff"), ("h", "unused")):
         tables.file[id] = o.StoredFile(id, spec=specs.StoredFileSpec(FileKind.SECRET, name))
     assert html(stored_files.stored_files, tables).count('href="services/web"') == 2
+
+
+def test_a_service_with_a_volume_shows_the_default_schedule() -> None:
+    def page(*mounts: specs.Mount) -> str:
+        tables = tables_with([], replace(WEB, task=specs.TaskSpec(specs.ContainerSpec("a", mounts=mounts))))
+        settings = specs.ClusterSpec(volume_backup=specs.BackupPolicy("@weekly"))
+        tables.cluster.clear()
+        tables.cluster["c"] = o.Cluster(
+            "c", spec=settings, feature_level=9, backups=o.BackupSettings("s", "s3:there")
+        )
+        return html(service.service, tables, OF_WEB)
+
+    assert ("@weekly" in page(specs.Mount(MountKind.VOLUME, "rows", "/db")), "@weekly" in page()) == (
+        True,
+        False,
+    )
 
 
 def test_the_map_offers_running_services_first_and_the_others_on_request() -> None:
