@@ -58,7 +58,9 @@ def query(dev: SeveralManagers, service: str, statement: str) -> str:
 
 
 def backups(dev: SeveralManagers) -> dict[str, int]:
-    return {each["name"].rpartition(".")[0]: len(each["backups"]) for each in dev.rows("backup", "ls")}
+    """Count by series, but for the incomplete dumps of `copied`."""
+    listed = (each for each in dev.rows("backup", "ls") if not each["name"].startswith("copied.1.dump."))
+    return {each["name"].rpartition(".")[0]: len(each["backups"]) for each in listed}
 
 
 def fill(dev: SeveralManagers, folder: Path) -> None:
@@ -90,6 +92,9 @@ def fill(dev: SeveralManagers, folder: Path) -> None:
             *("--health-start-period", "5m", IMAGE),
         )
         query(dev, name, f"CREATE TABLE orders AS SELECT generate_series(1, {ROWS}) AS n; CHECKPOINT")
+    query(
+        dev, "copied", "ALTER SYSTEM SET work_mem = '5MB'"
+    )  # no dump brings this back, so its files are saved
 
 
 def destroy(dev: SeveralManagers) -> None:

@@ -96,6 +96,9 @@ def test_all_rows_are_back_from_a_volume_and_from_a_dump(
     dev: SeveralManagers, s3: S3Server, tmp_path: Path
 ) -> None:
     image = create_databases(dev, tmp_path, "copied", "dumped")
+    query(
+        dev, "copied", "ALTER SYSTEM SET work_mem = '5MB'"
+    )  # no dump brings this back, so its files are saved
     dev.covey("service", "update", "--detach", "--backup-command", "pg_dumpall -U postgres", "dumped")
     dev.covey("backup", "run", "copied", "dumped", timeout_s=300)
     query(dev, "dumped", "INSERT INTO orders VALUES (0)")  # after the last backup
@@ -117,7 +120,8 @@ def test_all_rows_are_back_from_a_volume_and_from_a_dump(
 
     dev.covey("node", "rm", "--force", "w1")
     dev.covey("backup", "run", "copied", "dumped", timeout_s=300)
-    assert [len(each["backups"]) for each in dev.rows("backup", "ls")] == [2, 2], "both series go on"
+    saved = {each["name"].rpartition(".")[0]: len(each["backups"]) for each in dev.rows("backup", "ls")}
+    assert (saved["copied.1.copied"], saved["dumped.1.dump"]) == (2, 2), "both series go on"
 
 
 def test_a_backup_in_which_something_dies_is_not_listed_and_is_made_again(
