@@ -30,15 +30,9 @@ def coverage_text(
 
 
 def _others(rows: Sequence[CoveredData], volumes: Sequence[NodeVolume]) -> Iterator[CoveredData]:
-    """Yield the volumes that no service keeps its data in. Anonymous ones only count while a container has them."""
+    """Yield the named volumes that no service keeps its data in."""
     known = {(each.node_id, each.name) for each in rows}
     for each in volumes:
-        if (each.node_id, each.name) in known or each.superseded:
-            continue
-        if ANONYMOUS_LABEL not in each.labels:
+        if not ((each.node_id, each.name) in known or each.superseded or ANONYMOUS_LABEL in each.labels):
             why = "no service writes to it; `covey volume backup` saves it once"
             yield CoveredData(each.name, node_id=each.node_id, reason=why)
-        elif each.used_by:
-            why = "it is anonymous, and ends with its container; mount a named volume there"
-            service, size = each.used_by[0].partition(".")[0], max(each.size_bytes, 0)
-            yield CoveredData(each.name[:12], service, each.node_id, reason=why, bytes=size)

@@ -3,7 +3,7 @@
 from collections.abc import Container, Iterator
 
 from covey.backups.dumped_files import covers_mount, saved_mounts
-from covey.derived.bindings import data_folders
+from covey.derived.bindings import data_folders, placed
 from covey.derived.default_backups import is_dispensable
 from covey.model.backup_coverage import CoveredData
 from covey.model.backup_schedules import (
@@ -15,15 +15,17 @@ from covey.model.backup_schedules import (
 )
 from covey.model.backups import IMAGES, STATE, policy_text, slot_name
 from covey.model.objects import Cluster, Node, Service, Task
+from covey.model.project_data import anonymous_targets
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import MountKind
-from covey.model.volumes import is_of_one_task, volume_name
+from covey.model.updates.stable_revision import stable_revision
+from covey.model.volumes import is_of_one_task, volume_name, writes_files
 from manager.images.catalog import images_in_use
 from manager.store.lookup import get_cluster
-from manager.store.view import BY_DATA, BY_SERVICE, View
+from manager.store.view import BY_SERVICE, View
 from manager.volumes.records import at_place
 
-from .schedules import service_items, services_by
+from .schedules import service_items
 from .sources import BackupItem, SlotVolumes, slots_of
 
 
@@ -55,9 +57,11 @@ def coverage(view: View) -> list[CoveredData]:
         for name in _names(item):
             row = CoveredData(name, source.service, item.node_id, schedule, is_dumped=not source.volume)
             rows.setdefault((item.node_id, name), row)
-    for service, spec in services_by(view, BY_DATA):
-        for row in _others(view, cluster, service, spec, rows) if spec.one_off is None else ():
-            rows.setdefault((row.node_id, row.name), row)
+    for service in (each for each in view.all(Service) if not each.pending_delete):
+        if (spec := stable_revision(view, service).spec).one_off is None:
+            for row in _others(view, cluster, service, spec, rows) if writes_files(spec) else ():
+                rows.setdefault((row.node_id, row.name), row)
+            rows |= {(service.id, each.name): each for each in _anonymous(view, service, spec)}
     return [*_own(view, cluster), *sorted(rows.values(), key=lambda e: (e.service, e.name, e.node_id))]
 
 
@@ -98,6 +102,15 @@ def _others(
             yield CoveredData(
                 name, service.name, node_id, policy_text(policy) if policy and not why else "", why
             )
+
+
+def _anonymous(view: View, service: Service, spec: ServiceSpec) -> Iterator[CoveredData]:
+    """Yield the volumes that end with their containers. Nodes do not say where an image declares them."""
+    names = [f"(anonymous) {each}" for each in anonymous_targets(spec)]
+    if any(each.status.image_volumes for each in placed(view.find(Task, BY_SERVICE, service.id))):
+        names.append("(anonymous) a VOLUME of its image")
+    why = "it ends with its task; if its files matter, mount a named volume there"
+    return (CoveredData(each, service.name, reason=why) for each in names)
 
 
 def _why_impossible(spec: ServiceSpec, mount: Mount, *, is_remote: bool) -> str:

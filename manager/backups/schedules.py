@@ -34,10 +34,10 @@ class ScheduledItem(NamedTuple):
 
 def services_with_own_schedule(view: View) -> list[Service]:
     """List the services whose stable spec has a schedule."""
-    return [service for service, spec in services_by(view, BY_BACKUP) if spec.backup is not None]
+    return [service for service, spec in _services_by(view, BY_BACKUP) if spec.backup is not None]
 
 
-def services_by(view: View, *indexes: Index) -> Iterator[tuple[Service, ServiceSpec]]:
+def _services_by(view: View, *indexes: Index) -> Iterator[tuple[Service, ServiceSpec]]:
     """Yield the services that have a revision in one of these indexes, each with its stable spec."""
     for id in sorted({each.service_id for by in indexes for each in view.find(Revision, by, True)}):
         service = view.get(Service, id)
@@ -75,7 +75,7 @@ def _candidates(view: View, cluster: Cluster) -> Iterator[tuple[tuple[bool | str
 
     The order is: a schedule of its own, a dump, a database server, and a series that exists, so that it goes on.
     """
-    for service, stated in services_by(view, BY_BACKUP, *([BY_DATA] if volume_policy(cluster) else [])):
+    for service, stated in _services_by(view, BY_BACKUP, *([BY_DATA] if volume_policy(cluster) else [])):
         spec, is_default = with_schedule(cluster, stated), stated.backup is None
         tasks = view.find(Task, BY_SERVICE, service.id)
         if spec.backup is None or (is_default and is_dispensable(spec, tasks)):

@@ -35,15 +35,14 @@ def test_naming_a_destination_is_enough(dev: DevCluster, tmp_path: Path) -> None
         ("backup", "destination", "backups"), os.environ | cluster.exports(dev.paths, "m1"), 120
     )
     try:
-        print(named.stderr)
         assert (named.returncode, named.stdout) == (0, f"{tmp_path}/root\n")
         for line in (
             r"cluster.state +@hourly",
             r"pages +site +w1 +2\S*MB +0 3 \* \* \* keep-daily=7",
             r"cache +cache +w1 .* it says none;",
-            r"\w{12} +cache +w1 .* it is anonymous",
+            r"\(anonymous\) /x +cache +it ends with its task",
         ):
-            assert re.search(f"^{line}", named.stderr, re.MULTILINE), line
+            assert re.search(f"^{line}", named.stderr, re.MULTILINE), named.stderr
         assert "Backups of volumes: * * * * * *" in dev.covey(
             "cluster", "update", "--volume-backup", "* * * * * *"
         )

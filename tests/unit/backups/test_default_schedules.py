@@ -276,13 +276,13 @@ def test_the_list_has_sizes_and_the_volumes_that_only_nodes_know(cluster: NamedC
         backup_database="postgres",
     )
     cluster.run(10)
-    anonymous = NodeVolume("f" * 64, node_id="a", labels={ANONYMOUS_LABEL: ""}, size_bytes=2_000)
+    (task,) = cluster.running(cluster.deploy("cron", "", Mount(MountKind.VOLUME, "", "/x")))
+    cluster.write(lambda draft: draft.put(replace(task, status=replace(task.status, image_volumes=True))))
     volumes = (
         NodeVolume("data", node_id="a", size_bytes=3 * 10**9),
         NodeVolume("forgotten", node_id="a", size_bytes=0),
         NodeVolume("data", node_id="b", superseded=True),
-        replace(anonymous, used_by=("web.1",)),
-        replace(anonymous, name="e" * 64),
+        NodeVolume("f" * 64, node_id="a", labels={ANONYMOUS_LABEL: ""}),
     )
     lines = coverage_text(coverage(cluster.tables), volumes, {"a": "w1"}).splitlines()
     assert [re.split("  +", line.partition(";")[0].partition(" keep-")[0]) for line in lines] == [
@@ -292,6 +292,7 @@ def test_the_list_has_sizes_and_the_volumes_that_only_nodes_know(cluster: NamedC
         ["data", "web", "w1", "3GB", "0 3 * * *"],
         [""],
         ["NOT SAVED", "SERVICE", "NODE", "SIZE", "WHY"],
+        ["(anonymous) /x", "cron", "it ends with its task"],
+        ["(anonymous) a VOLUME of its image", "cron", "it ends with its task"],
         ["forgotten", "w1", "0B", "no service writes to it"],
-        ["f" * 12, "web", "w1", "2kB", "it is anonymous, and ends with its container"],
     ]
