@@ -87,13 +87,13 @@ def _attach(source: int, target: str) -> None:
 
 
 def _restrict(target: str, flags: int) -> None:
-    """Set the flags of a mount, and of all below it."""
+    """Set the flags of a mount, and of all below it. One that is read-only stays so."""
     with open("/proc/self/mountinfo", "rb") as file:
-        places = [line.split(b" ")[4] for line in file]
-    for place in places:
+        mounts = [line.split(b" ")[4:6] for line in file]
+    for place, options in mounts:
         path = os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda found: bytes([int(found[1], 8)]), place))
         if f"{path}/".startswith(f"{target}/") and os.path.lexists(path):
-            _mount("none", path, _REMOUNT | _BIND | flags)
+            _mount("none", path, _REMOUNT | _BIND | flags | (_READ_ONLY if options.startswith(b"ro") else 0))
 
 
 def _share(source: str, place: str, flags: int) -> None:

@@ -214,6 +214,15 @@ def test_restic_sees_only_the_volume_and_follows_no_link(
         assert dict(zip(tests, map("True".__eq__, shell.communicate()[0].split()), strict=True)) == tests
 
 
+def test_a_repository_that_is_mounted_read_only_stays_so(
+    volume: Path, small_disk: Path, tmp_path: Path
+) -> None:
+    subprocess.run(["mount", "-o", "remount,bind,ro", small_disk], check=True)
+    root = ResticRoot(str(volume), repository=str(small_disk))
+    with in_root(root, "touch /repository/new 2>&1", tmp_path) as shell:
+        assert "Read-only file system" in shell.communicate()[0]
+
+
 async def test_a_link_whose_target_is_not_utf8_is_kept_or_named(
     restic: Restic, volume: Path, tmp_path: Path
 ) -> None:
