@@ -13,6 +13,8 @@ THE_TRASH = "agent/volumes/io/trash.py"
 DELETES = {"remove_tree", "clean_up", "remove_or_move", "delete_hidden", "hide"}
 ALLOWED = {
     "blobs.py: self._partial": "downloads",
+    "database_copy.py: copy": "a part of the copy for a backup",
+    "database_copy.py: posixpath.basename(path)": "a part of the copy for a backup",
     "skopeo_images.py: self._downloads": "downloads",
     "skopeo_images.py: downloads": "downloads",
     "skopeo_images.py: folder": "downloads",
