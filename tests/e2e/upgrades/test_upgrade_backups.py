@@ -61,3 +61,6 @@ def test_backups_go_on_through_an_upgrade(tmp_path: Path) -> None:
             (files["w1"] / "plain").write_text("changed")
             covey("backup", "restore", "--force", backup)
             assert odd_tree.describe_volume(files["w1"]) == before["w1"]
+            assert " /data/plain\n" in covey("backup", "files", backup)
+            covey("backup", "cp", "--force", backup, "/data/plain", str(tmp_path))
+            assert (tmp_path / "plain").read_bytes() == (files["w1"] / "plain").read_bytes()
