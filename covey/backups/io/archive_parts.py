@@ -163,9 +163,11 @@ async def content_of(file: ArchiveEntry, data: ArchiveParts) -> Pieces:
                 yield bytes(min(size, offset - at))
             end, left = offset + length, length
             while left:
-                part = pending or await anext(data)
-                assert isinstance(part, bytes), "the parser has checked the length"
-                yield part[:left]
-                pending, left = part[left:], max(0, left - len(part))
+                if not pending:
+                    part = await anext(data)
+                    assert isinstance(part, bytes), "the parser has checked the length"
+                    pending = part
+                yield pending[:left]
+                pending, left = pending[left:], max(0, left - len(pending))
         async for _ in data:  # its source may yet report an error
             pass
