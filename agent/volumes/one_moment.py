@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
+from typing import TypeVar, cast
 from uuid import uuid4
 
 from covey import limits
@@ -25,7 +25,7 @@ from covey.io.own_thread import run_to_end
 
 from .holders import Holders
 from .io import subvolumes
-from .io.database_copy import TOP, DatabaseCopy, FoundDatabase, find_databases
+from .io.database_copy import TOP, DatabaseCopy, FoundDatabase, Stopped, find_databases
 from .io.snapshot_folders import delete_folder
 from .node_volumes import FilesToSave
 
@@ -143,7 +143,13 @@ class OneMoment:
 
 
 async def _in_thread(work: Callable[[], T], stop: threading.Event) -> T:
-    return await run_to_end(work, stop.set)
+    def until_stopped() -> T | None:
+        with suppress(Stopped):  # only after a cancellation, which the caller gets instead
+            return work()
+        return None
+
+    result = await run_to_end(until_stopped, stop.set)
+    return cast("T", result)
 
 
 def _can_snapshot(volume: Path) -> bool:

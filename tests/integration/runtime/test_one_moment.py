@@ -1,6 +1,7 @@
 """What a backup reads of a volume with databases, beside real containers."""
 
 import asyncio
+import gc
 import mmap
 import os
 import threading
@@ -14,6 +15,7 @@ from agent.volumes.io.database_copy import DatabaseCopy
 from agent.volumes.node_volumes import FilesToSave
 from covey import limits
 from covey.errors import Unavailable
+from covey.io.waiting import cancel_and_wait
 from tests.support.agents.container_bed import ContainerBed
 from tests.support.data.standby_bed import data_of, files_in, start, task, volumes_of, with_agents, write
 from tests.support.faults.small_disk import mounted
@@ -108,6 +110,25 @@ async def test_a_freeze_that_runs_out_is_not_repeated_before_the_next_time(
         patch.setattr(limits, "backup_freeze_s", 0.001)
         assert "PostgreSQL at 'in/pg' is not saved, as its changes could not be copied" in await unsaved(1)
     assert [bool(await unsaved(each)) for each in (1, 0, 2)] == [True, False, False]
+    await bed.runtime.remove(id)
+
+
+@with_agents
+async def test_a_backup_that_is_cancelled_in_its_copy_leaves_nothing(bed: ContainerBed) -> None:
+    async def back_up() -> None:
+        async with bed.runtime.volumes.at_one_moment("db"):
+            pytest.fail("it was cancelled too late")
+
+    id, unhandled = await writing(bed), list[object]()
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: unhandled.append(context))
+    os.truncate(data_of(bed) / "in/pg/m1", 8 << 30)
+    running = asyncio.create_task(back_up())
+    await wait_until_async("the copy", lambda: list(volumes_of(bed).glob(".new-*/data/in/pg/m1")))
+    await cancel_and_wait(running)
+    del running
+    await goes_on(bed)
+    gc.collect()
+    assert (unhandled, list(volumes_of(bed).glob(".new-*"))) == ([], [])
     await bed.runtime.remove(id)
 
 
