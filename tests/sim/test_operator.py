@@ -7,7 +7,7 @@ from covey.backups import retention
 from covey.derived.wanted_volumes import WantedVolumes
 from covey.errors import FailedPrecondition
 from covey.model.backups import slot_name
-from covey.model.objects import Cluster
+from covey.model.cluster.bootstrap import content_of
 from covey.model.states import VolumeFault
 from covey.model.updates.canaries import settings_revision_id
 from manager.backups import planner, restore_plan
@@ -92,8 +92,8 @@ def free_lost_volumes(patch: pytest.MonkeyPatch) -> None:
 def save_during_a_drill(patch: pytest.MonkeyPatch) -> None:
     """A restored cluster is not paused."""
     patch.setattr(
-        "manager.group.bootstrap.content.storable",
-        lambda value, level: replace(value, is_paused=False) if isinstance(value, Cluster) else value,
+        "manager.group.bootstrap.content.content_of",
+        lambda cluster, objects: content_of(replace(cluster, is_paused=False), objects),
     )
 
 
@@ -135,7 +135,7 @@ def order_backups_by_time(patch: pytest.MonkeyPatch) -> None:
 
 def name_series_by_slot(patch: pytest.MonkeyPatch) -> None:
     """A task that has started without its data goes on with the series of its slot."""
-    patch.setattr("manager.backups.planner.series_name", lambda cluster_id, source: slot_name(source))
+    patch.setattr("manager.backups.schedules.series_name", lambda cluster_id, source: slot_name(source))
 
 
 def start_without_addresses(patch: pytest.MonkeyPatch) -> None:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from covey.backups.dumped_files import dumped_mounts, dumps_folder, saved_mounts
-from covey.model.backup_schedules import declines_backups, with_schedule
+from covey.model.backup_schedules import with_schedule
 from covey.model.backups import has_dump
 from covey.model.names import listed
 from covey.model.objects import Cluster, Volume
@@ -35,12 +35,14 @@ def backup_warnings(
 
 
 def _unscheduled_dump(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Warn of a way to dump that no schedule uses. One beside `none` is only named when that begins."""
+    """Warn of a way to dump that no schedule uses, when that begins."""
     cluster = find_cluster(view) or Cluster()
-    scheduled = with_schedule(cluster, spec)
-    if not has_dump(spec) or (scheduled.backup is not None and has_dump(scheduled)):
-        return []
-    if before is not None and has_dump(before) and declines_backups(before) and declines_backups(spec):
+
+    def is_unused(each: ServiceSpec) -> bool:
+        scheduled = with_schedule(cluster, each)
+        return has_dump(each) and not (scheduled.backup and has_dump(scheduled))
+
+    if not is_unused(spec) or (before is not None and is_unused(before)):
         return []
     label = "backup-database" if spec.backup_database else "backup-command"
     if spec.mode.kind.job:

@@ -25,6 +25,7 @@ from manager.backups.destination import clear_destination, set_destination
 from manager.backups.planner import BackupPlanner, request_backups
 from manager.control.clusters import update_cluster
 from manager.control.files.changes import create_file
+from manager.control.services.backup_notes import backup_warnings
 from manager.store.lookup import get_cluster
 from tests.support.planners.backup_clusters import POSTGRES, BackupCluster
 from tests.support.planners.data_cluster import mount
@@ -296,3 +297,15 @@ def test_the_list_has_sizes_and_the_volumes_that_only_nodes_know(cluster: NamedC
         ["(anonymous) a VOLUME of its image", "cron", "it ends with its task"],
         ["forgotten", "w1", "0B", "no service writes to it"],
     ]
+
+
+def test_a_dump_is_called_unused_once_and_only_if_no_schedule_applies(cluster: NamedCluster) -> None:
+    spec = replace(cluster.revision(cluster.deploy("db", "", POSTGRES)).spec, backup_database="postgres")
+    declined = replace(spec, no_backup=True)
+    assert backup_warnings(cluster.tables, spec, None, ()) == []
+    assert backup_warnings(cluster.tables, declined, declined, ()) == []
+    assert backup_warnings(cluster.tables, declined, spec, ()) == [
+        "backup: backup-database makes no backups without a schedule; add --backup"
+    ]
+    cluster.write(clear_destination)
+    assert "set a destination" in backup_warnings(cluster.tables, spec, None, ())[0]

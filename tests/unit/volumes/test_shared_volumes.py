@@ -10,7 +10,6 @@ from covey.model.reasons import TaskReason, with_error
 from covey.model.specs import Mount, ServiceMode, ServiceSpec, SpreadPreference
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState, UpdateState
 from covey.parse.labelled_options import VOLUME_SHARING, follow_labels
-from covey.validation.backups import backup_risks
 from manager.control.services.volume_notes import volume_warnings
 from manager.control.volumes.empty_start import start_empty
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
@@ -293,11 +292,6 @@ def test_members_that_read_a_volume_of_another_service_run_on_its_node() -> None
     id = cluster.create(one_per_node(members))
     cluster.wait(200)
     assert (cluster.where(id), len(cluster.waiting(id))) == (["a"], 2)
-
-
-def test_declaring_a_database_is_not_called_useless_without_backups() -> None:
-    (doubt,) = backup_risks(spec("db", database="postgres"))
-    assert "makes no backups" in doubt
 
 
 @pytest.mark.parametrize(("sharing", "started"), [("auto", 3), ("shared", 1)])
